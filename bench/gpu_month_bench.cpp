@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// A simulated month of GPU requests on 32 machines of eight, placed by drover's scheduler, by Nomad's rule
-// and by first fit. Prints the table of docs/reference/performance.md, and draws how long requests for eight
-// GPUs wait.
+// Simulates a month of GPU requests on 32 machines with eight GPUs each, placed by drover's scheduler, by
+// Nomad's rule and by first fit. Prints a table, and plots the wait times of eight-GPU requests.
 //
-//     drover-bench-gpu-month [MONTHS [LOAD [PICTURE.svg]]]
+// Usage: drover-bench-gpu-month [MONTHS [LOAD [PICTURE.svg]]]
 //
-// LOAD is the percentage of all GPU time that is asked for. Single months differ more than the rules do, so
-// many are taken together, each with a seed of its own, and the table says how much of a lead may be chance.
-// The requests have the shape that studies of public traces describe (Microsoft's Philly, SenseTime's Helios,
-// Alibaba's PAI): most ask for one GPU, lives spread from seconds to days, larger ones live longer, and more
-// come by day.
+// LOAD is the requested percentage of total GPU time. Months vary more than the rules do, so many seeds are
+// aggregated and the table gives standard errors.
+//
+// The workload is synthetic, shaped after studies of public traces (Microsoft's Philly, SenseTime's Helios,
+// Alibaba's PAI): most requests need one GPU, durations range from seconds to days, larger requests run
+// longer, and more arrive during the day.
 #include <bit>
 #include <cmath>
 #include <list>
@@ -31,10 +31,10 @@ namespace {
 constexpr int kNodes = 32, kGpus = 8;
 constexpr model::Comparable kNode{.cpu = 96 * 2500, .memory_mb = 1'000'000};
 constexpr double kDay = 24 * 60, kMonth = 30 * kDay;  // minutes
-constexpr double kPatience = 12 * 60;                 // a request is abandoned after this many minutes
+constexpr double kWaitMax = 12 * 60;                  // a request is abandoned after this many minutes
 
 struct Request {
-    double arrives, lives;
+    double arrives, duration;
     int gpus;
     model::Comparable need;
 };
@@ -44,19 +44,20 @@ std::vector<Request> month_of_requests(uint64_t seed, double load) {
     const auto uniform = [&] { return (static_cast<double>(seeded.below(1ull << 53)) + 0.5) / 0x1p53; };
     const auto wave = [](double turns) { return std::cos(2 * std::numbers::pi * turns); };
     std::vector<Request> out;
-    for (double asked = 0; asked < load * kNodes * kGpus * kMonth;) {
+    for (double requested = 0; requested < load * kNodes * kGpus * kMonth;) {
         const double arrives = uniform() * kMonth, size = uniform();
         if (uniform() > 0.75 + 0.25 * wave(arrives / kDay)) continue;
         const int gpus = size < 0.7 ? 1 : size < 0.8 ? 2 : size < 0.9 ? 4 : 8;
         const double radius = std::sqrt(-2 * std::log(uniform())), normal = radius * wave(uniform());
-        const double lives = std::min(7 * kDay, 20 * std::sqrt(gpus) * std::exp(1.8 * normal));
+        const double duration = std::min(7 * kDay, 20 * std::sqrt(gpus) * std::exp(1.8 * normal));
         // Each request needs 25 to 100% of the CPU and memory in proportion to its GPUs.
         const auto part = [&](int64_t whole) {
             return static_cast<int64_t>((0.25 + 0.75 * uniform()) * gpus / kGpus *
                                         static_cast<double>(whole));
         };
-        out.push_back({arrives, lives, gpus, {.cpu = part(kNode.cpu), .memory_mb = part(kNode.memory_mb)}});
-        asked += gpus * lives;
+        out.push_back(
+            {arrives, duration, gpus, {.cpu = part(kNode.cpu), .memory_mb = part(kNode.memory_mb)}});
+        requested += gpus * duration;
     }
     std::ranges::sort(out, {}, &Request::arrives);
     return out;
@@ -71,7 +72,7 @@ struct Machine {
         out.add(request.need);
         return out;
     }
-    bool has_room(const Request& request) const {
+    bool fits(const Request& request) const {
         return gpus + request.gpus <= kGpus && kNode.exhausted_by(with(request)).empty();
     }
 };
@@ -87,7 +88,7 @@ struct Rule {
 struct FirstFit : Rule {
     size_t place(const Request& request, const Machines& machines, double) override {
         return static_cast<size_t>(
-            std::ranges::find_if(machines, [&](const Machine& one) { return one.has_room(request); }) -
+            std::ranges::find_if(machines, [&](const Machine& one) { return one.fits(request); }) -
             machines.begin());
     }
 };
@@ -95,17 +96,17 @@ struct FirstFit : Rule {
 // Bin-packs by CPU and memory over a random sample of feasible nodes; GPUs do not affect the score. Nomad
 // samples log2(nodes) for service jobs and two for batch jobs.
 struct NomadsRule : Rule {
-    explicit NomadsRule(size_t nodes) : looks_at(nodes) {}
+    explicit NomadsRule(size_t nodes) : sample_size(nodes) {}
     size_t place(const Request& request, const Machines& machines, double) override {
         std::vector<size_t> fitting;
         for (size_t at = 0; at < kNodes; ++at)
-            if (machines[at].has_room(request)) fitting.push_back(at);
+            if (machines[at].fits(request)) fitting.push_back(at);
         for (size_t i = fitting.size(); i > 1; --i) std::swap(fitting[i - 1], fitting[seeded.below(i)]);
-        fitting.resize(std::min(fitting.size(), looks_at));
+        fitting.resize(std::min(fitting.size(), sample_size));
         return std::ranges::max(
             fitting, {}, [&](size_t at) { return model::score_binpack(kNode, machines[at].with(request)); });
     }
-    size_t looks_at;
+    size_t sample_size;
     Seeded seeded{1};
 };
 
@@ -167,7 +168,7 @@ struct Waits {
     std::vector<double> all, of_eight;  // in minutes; kWaitMax for abandoned requests
 
     double placed() const {
-        return static_cast<double>(of_eight.size() - std::ranges::count(of_eight, kPatience));
+        return static_cast<double>(of_eight.size() - std::ranges::count(of_eight, kWaitMax));
     }
     double p95() const {
         auto some = all;
@@ -200,7 +201,7 @@ std::string lead(const std::vector<double>& more, const std::vector<double>& les
 }
 
 // Places waiting requests as soon as they fit, oldest first.
-Waits play(const std::vector<Request>& requests, Rule&& rule) {
+Waits simulate(const std::vector<Request>& requests, Rule&& rule) {
     Waits out;
     Machines machines;
     std::multimap<double, std::pair<const Request*, size_t>> ends;
@@ -217,14 +218,13 @@ Waits play(const std::vector<Request>& requests, Rule&& rule) {
             rule.ended(*request);
         }
         waiting.remove_if([&](const Request* request) {
-            const double waited = std::min(kPatience, now - request->arrives);
-            if (waited < kPatience) {
-                if (std::ranges::none_of(machines,
-                                         [&](const Machine& one) { return one.has_room(*request); }))
+            const double waited = std::min(kWaitMax, now - request->arrives);
+            if (waited < kWaitMax) {
+                if (std::ranges::none_of(machines, [&](const Machine& one) { return one.fits(*request); }))
                     return false;
                 const size_t at = rule.place(*request, machines, now);
                 machines[at] = {machines[at].gpus + request->gpus, machines[at].with(*request)};
-                ends.emplace(now + request->lives, std::pair(request, at));
+                ends.emplace(now + request->duration, std::pair(request, at));
             }
             out.all.push_back(waited);
             if (request->gpus == kGpus) out.of_eight.push_back(waited);
@@ -238,9 +238,9 @@ Waits play(const std::vector<Request>& requests, Rule&& rule) {
 std::string curve(const Row& row, int line) {
     const auto& waits = row.waits.of_eight;
     std::string points;
-    for (double minutes = 0; minutes <= kPatience; minutes += 5) {
+    for (double minutes = 0; minutes <= kWaitMax; minutes += 5) {
         const auto longer =
-            std::ranges::count_if(waits, [&](double wait) { return wait > minutes || wait == kPatience; });
+            std::ranges::count_if(waits, [&](double wait) { return wait > minutes || wait == kWaitMax; });
         const double part = static_cast<double>(longer) / static_cast<double>(waits.size());
         if (part >= 1e-3)
             points += fmt::format("{:.0f},{:.1f} ", 60 + minutes * 0.75, 40 - 80 * std::log10(part));
@@ -283,10 +283,10 @@ int main(int argc, char** argv) {
     auto& [drovers, first, service, batch] = rows;
     for (uint64_t seed = 1; seed <= months; ++seed) {
         const auto requests = month_of_requests(seed, static_cast<double>(load) / 100);
-        drovers.add(play(requests, DroversRule()));
-        first.add(play(requests, FirstFit()));
-        service.add(play(requests, NomadsRule(std::bit_width(kNodes - 1u))));
-        batch.add(play(requests, NomadsRule(2)));
+        drovers.add(simulate(requests, DroversRule()));
+        first.add(simulate(requests, FirstFit()));
+        service.add(simulate(requests, NomadsRule(std::bit_width(kNodes - 1u))));
+        batch.add(simulate(requests, NomadsRule(2)));
     }
     fmt::print("{} requests, {} of them for eight GPUs\n\n", first.waits.all.size(),
                first.waits.of_eight.size());
@@ -298,7 +298,7 @@ int main(int argc, char** argv) {
     for (const auto& row : rows) {
         const auto& eights = row.waits.of_eight;
         fmt::print("| {} | {:.0f} | {} | {} | {:.1f} min | {} | {} |\n", row.name, row.waits.placed(),
-                   std::ranges::count(eights, kPatience), std::ranges::count(eights, 0), row.waits.p95(),
+                   std::ranges::count(eights, kWaitMax), std::ranges::count(eights, 0), row.waits.p95(),
                    line == 0 ? "-" : lead(rows[0].placed, row.placed),
                    line == 0 ? "-" : lead(row.p95, rows[0].p95));
         curves += curve(row, line++);

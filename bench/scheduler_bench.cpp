@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The scheduler alone, on one core: one evaluation of a service job on empty nodes, from the snapshot to the
-// plan. docs/reference/performance.md has the workload and the figures.
+// Benchmarks the scheduler on one core: one evaluation of a service job on empty nodes, from snapshot to
+// plan.
 //
-//     drover-bench-scheduler [--nodes N] [--count N] [--groups N] [--gpus N] [--algorithm binpack|spread]
-//                            [--spread rack]
+// Usage: drover-bench-scheduler [--nodes N] [--count N] [--groups N] [--gpus N] [--algorithm binpack|spread]
+// [--spread rack]
 //
-// --count is shared among the groups. With --gpus each task asks for so many, and each node has eight.
+// --count is divided among the groups. With --gpus, each task requests N GPUs and each node has eight.
 #include <cmath>
 #include <random>
 
@@ -115,7 +115,7 @@ StatePtr state_of(const Workload& load) {
 // Returns how many nodes the job would use if, as in Nomad, each placement picked the best of the next
 // log2(nodes) feasible nodes. The nodes are identical, so their order does not matter.
 int64_t nodes_used_by_sampling(const Workload& load) {
-    const auto room = model::available(node_of(0));
+    const auto capacity = model::available(node_of(0));
     const auto sample = std::max<int64_t>(2, std::llround(std::ceil(std::log2(load.nodes))));
     std::vector<int64_t> held(static_cast<size_t>(load.nodes));
     size_t next = 0;
@@ -125,9 +125,9 @@ int64_t nodes_used_by_sampling(const Workload& load) {
             auto& here = held[next++ % held.size()];
             const model::Comparable used{.cpu = kAsk.cpu * (here + 1),
                                          .memory_mb = kAsk.memory_mb * (here + 1)};
-            if (!room.exhausted_by(used).empty()) continue;
+            if (!capacity.exhausted_by(used).empty()) continue;
             double score =
-                (load.algorithm == "spread" ? model::score_spread : model::score_binpack)(room, used);
+                (load.algorithm == "spread" ? model::score_spread : model::score_binpack)(capacity, used);
             if (here > 0)
                 score = (score - static_cast<double>(here + 1) / static_cast<double>(load.count)) / 2;
             if (++scored == 1 || score > best.first) best = {score, &here};

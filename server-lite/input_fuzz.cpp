@@ -24,7 +24,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     (void)raft::decode_members(text);
     (void)read_peers(text, {});
 
-    (void)Age::parse(text);
+    (void)CreationKey::parse(text);
     (void)check_placeholders(text, true);
     const size_t newline = text.find('\n');
     for (const auto rules : {VersionRules::Lenient, VersionRules::Semver})

@@ -25,7 +25,7 @@ struct Server::Impl {
     Core core;
     PeerManager voters{core};
     BackupSchedule backups{core};
-    std::unique_ptr<RpcRouter> door;
+    std::unique_ptr<RpcRouter> router;
     std::unique_ptr<GrpcListener> listener;
     std::unique_ptr<gossip::Gossip> gossip;
     std::mutex stop_mutex;
@@ -79,14 +79,14 @@ Result<std::unique_ptr<Server>> Server::start(ServerOptions options) {
         impl.core.set_bound_address(join_host_port(host, port->port()));
     }
     DROVER_CHECK(impl.core.start(std::move(log)));
-    impl.door = std::make_unique<RpcRouter>(impl.core, [&core = impl.core](const std::string& region) {
+    impl.router = std::make_unique<RpcRouter>(impl.core, [&core = impl.core](const std::string& region) {
         return servers_of_region(core, region);
     });
-    impl.core.cluster = impl.door.get();
+    impl.core.cluster = impl.router.get();
     if (port) {
-        warn_of_open_port(impl.core, port->beyond_this_machine());
+        warn_of_open_port(impl.core, port->is_remotely_reachable());
         DROVER_TRY(impl.listener,
-                   GrpcListener::start(std::move(port), *impl.door, impl.core.tls, &impl.voters.service(),
+                   GrpcListener::start(std::move(port), *impl.router, impl.core.tls, &impl.voters.service(),
                                        impl.core.runtime, limits_of(config)));
         DROVER_TRY(impl.gossip, start_gossip(impl.core));
         impl.core.gossip = impl.gossip.get();
@@ -105,7 +105,7 @@ void Server::stop() {
     std::lock_guard lock(impl_->stop_mutex);
     if (std::exchange(impl_->stopped, true)) return;
     impl_->voters.stop();
-    if (impl_->door) impl_->door->stop();
+    if (impl_->router) impl_->router->stop();
     impl_->listener.reset();
     impl_->backups.stop();
     impl_->core.stop();  // what it has under way may ask who is there
@@ -114,7 +114,7 @@ void Server::stop() {
 }
 
 ports::ClusterPort& Server::port() {
-    return *impl_->door;
+    return *impl_->router;
 }
 
 ports::MembersPort* Server::members() {

@@ -15,29 +15,29 @@ class Authorizer {
     using Message = google::protobuf::Message;
 
     explicit Authorizer(const google::protobuf::MethodDescriptor& method);
-    bool open() const { return need_.open; }  // true if the method needs no token
-    const std::string& secret(const Message& request) const { return secret_.of(request); }
+    bool open() const { return required_.open; }  // true if the method needs no token
+    const std::string& secret(const Message& request) const { return secret_.get(request); }
     // Fails with PermissionDenied, or with NotFound if the caller must not learn that the object exists.
-    Status may(const Caller& caller, const State& state, const Message& request) const;
+    Status authorize(const Caller& caller, const State& state, const Message& request) const;
 
  private:
     // A string field of the request or of one of its submessages.
     struct Field {
-        const std::string& of(const Message& request) const;
+        const std::string& get(const Message& request) const;
         const google::protobuf::FieldDescriptor* part = nullptr;
         const google::protobuf::FieldDescriptor* text = nullptr;  // null if the request has no such field
     };
     static Field find(const google::protobuf::Descriptor& request, std::initializer_list<const char*> parts,
                       const char* name);
-    std::string_view asked_namespace(const Message& request) const;
+    std::string_view requested_namespace(const Message& request) const;
     Status may_use_variable(const Caller& caller, const Message& request) const;
-    bool may_as_node(const model::Node& node, const Message& request) const;
+    bool allows_node(const model::Node& node, const Message& request) const;
 
     std::string method_;  // for example "Node.Get"
-    acl::RequiredCapability need_;
-    bool of_object_;      // authorize in the target object's namespace, not the request's
-    bool lists_;          // the method lists an object's allocations, and returns none if it is missing
-    bool proves_itself_;  // the request carries a node secret, which the endpoint verifies
+    acl::RequiredCapability required_;
+    bool uses_object_namespace_;  // authorize in the target object's namespace, not the request's
+    bool lists_allocs_;     // the method lists an object's allocations, and returns none if it is missing
+    bool has_node_secret_;  // the request carries a node secret, which the endpoint verifies
     Field secret_, path_, alloc_, eval_, deployment_, node_;
     Field namespaces_[2];  // the first non-empty one applies, as in the endpoints
 };

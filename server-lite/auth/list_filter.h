@@ -13,24 +13,25 @@ class ListFilter {
         : caller_(std::move(caller)),
           need_(need),
           namespace_(std::move(ns)),
-          everywhere_(namespace_ == "*") {}
+          all_namespaces_(namespace_ == "*") {}
 
     const Caller& caller() const { return *caller_; }
     // Returns true if the caller has the capability in any requested namespace. RpcRouter has already checked
     // this for methods that require a single capability.
-    bool may_look() const {
+    bool permitted() const {
         if (open_to_node() || need_.scope == acl::Scope::Variables) return true;
-        return everywhere_ ? caller_->rights.may_in_any_namespace(need_)
-                           : caller_->rights.may(need_, namespace_);
+        return all_namespaces_ ? caller_->rights.may_in_any_namespace(need_)
+                               : caller_->rights.may(need_, namespace_);
     }
-    bool everywhere() const { return everywhere_; }
-    const std::string& asked() const { return namespace_; }
-    bool sees(std::string_view ns) const {
-        if (!everywhere_) return ns == namespace_;
+    bool all_namespaces() const { return all_namespaces_; }
+    const std::string& requested_namespace() const { return namespace_; }
+    bool includes(std::string_view ns) const {
+        if (!all_namespaces_) return ns == namespace_;
         return open_to_node() || caller_->rights.may(need_, ns);
     }
-    bool sees_variable(const std::string& ns, const std::string& path) const {
-        return (everywhere_ || ns == namespace_) && caller_->rights.may_use_variable(need_.any_of, ns, path);
+    bool includes_variable(const std::string& ns, const std::string& path) const {
+        return (all_namespaces_ || ns == namespace_) &&
+               caller_->rights.may_use_variable(need_.any_of, ns, path);
     }
 
  private:
@@ -39,7 +40,7 @@ class ListFilter {
     CallerPtr caller_;
     acl::RequiredCapability need_;
     std::string namespace_;
-    bool everywhere_;
+    bool all_namespaces_;
 };
 
 }  // namespace drover::server

@@ -10,14 +10,14 @@ namespace drover::server {
 
 class Redactor {
  public:
-    Redactor(TokenResolver& callers, const State& state, const std::string& secret)
-        : callers_(callers), state_(state), secret_(secret) {}
+    Redactor(TokenResolver& resolver, const State& state, const std::string& secret)
+        : resolver_(resolver), state_(state), secret_(secret) {}
 
-    bool reads(const std::string& ns) const;
+    bool can_read_jobs(const std::string& ns) const;
     // Returns an allocation or stub without the IDs of allocations that the caller may not read.
     template <class Alloc>
-    Alloc shown(Alloc alloc) const {
-        const auto hidden = [this](const std::string& id) { return !reads_alloc(id); };
+    Alloc redact(Alloc alloc) const {
+        const auto hidden = [this](const std::string& id) { return !can_read_alloc(id); };
         auto& victims = *alloc.mutable_preempted_allocations();
         victims.erase(std::remove_if(victims.begin(), victims.end(), hidden), victims.end());
         if (const auto& by = alloc.preempted_by_allocation(); !by.empty() && hidden(by)) {
@@ -26,15 +26,15 @@ class Redactor {
         }
         return alloc;
     }
-    bool reads_nodes() const;
+    bool can_read_nodes() const;
     // Removes node details from placement failures, unless the caller may read nodes.
-    void hide_nodes(model::Evaluation& eval) const;
+    void redact_nodes(model::Evaluation& eval) const;
 
  private:
     const Caller* caller() const;  // null if the secret is invalid
-    bool reads_alloc(const std::string& id) const;
+    bool can_read_alloc(const std::string& id) const;
 
-    TokenResolver& callers_;
+    TokenResolver& resolver_;
     const State& state_;
     const std::string& secret_;
     mutable std::optional<CallerPtr> caller_;  // resolved lazily: most responses do not need it

@@ -15,7 +15,7 @@ namespace {
 constexpr std::string_view kAnonymous = "anonymous";
 constexpr std::string_view kManagement = "management";
 constexpr int64_t kWorkloadLeewayNs = kMinute;
-constexpr size_t kKnownMax = 1u << 15;  // bounds the cache, since workload identities are short-lived
+constexpr size_t kCacheEntriesMax = 1u << 15;  // bounds the cache, since workload identities are short-lived
 
 void add_policy(acl::Permissions& rights, const State& state, std::string_view name) {
     if (const auto policy = state.access_policies.get(name)) rights.add(policy->rules_json());
@@ -39,51 +39,51 @@ bool is_attached(const model::ACLPolicy& policy, const std::string& ns, const st
 TokenResolver::TokenResolver(Runtime& runtime, bool enabled)
     : runtime_(runtime),
       enabled_(enabled),
-      everybody_(std::make_shared<const Caller>(Caller{.rights = acl::Permissions(true)})) {}
+      unrestricted_(std::make_shared<const Caller>(Caller{.rights = acl::Permissions(true)})) {}
 
-Result<CallerPtr> TokenResolver::of(const State& state, const std::string& secret) {
-    if (!enabled_) return everybody_;
+Result<CallerPtr> TokenResolver::resolve(const State& state, const std::string& secret) {
+    if (!enabled_) return unrestricted_;
     const Version version = {state.table(TableId::AccessPolicies), state.table(TableId::AccessRoles),
                              state.table(TableId::SigningKeys)};
     CallerPtr caller;
     {
         const std::shared_lock lock(mutex_);
         if (version == version_)
-            if (const auto found = known_.find(secret);
-                found != known_.end() && is_so(found->second, state, secret))
+            if (const auto found = cache_.find(secret);
+                found != cache_.end() && is_current(found->second, state, secret))
                 caller = found->second.caller;
     }
     if (!caller) {
-        DROVER_TRY(caller, find_out(state, secret));
+        DROVER_TRY(caller, look_up(state, secret));
         if (caller->node) return caller;
         const std::unique_lock lock(mutex_);
         if (version > version_) {  // a reader of an older snapshot must not evict newer entries
-            known_.clear();
+            cache_.clear();
             version_ = version;
         }
-        if (known_.size() >= kKnownMax) known_.clear();
+        if (cache_.size() >= kCacheEntriesMax) cache_.clear();
         if (version == version_) {
-            auto& known = known_[secret];
-            known.caller = caller;
-            known.tokens = state.table(TableId::AccessTokens);
+            auto& entry = cache_[secret];
+            entry.caller = caller;
+            entry.tokens = state.table(TableId::AccessTokens);
         }
     }
-    if (is_over(*caller, state)) return permission_denied();
+    if (is_expired(*caller, state)) return permission_denied();
     return caller;
 }
 
 // Tokens change often, so a change revalidates each entry on use instead of clearing the cache.
-bool TokenResolver::is_so(Known& known, const State& state, const std::string& secret) {
+bool TokenResolver::is_current(CacheEntry& entry, const State& state, const std::string& secret) {
     const auto tokens = state.table(TableId::AccessTokens);
-    if (known.tokens >= tokens) return true;
+    if (entry.tokens >= tokens) return true;
     const model::ACLToken* token = nullptr;
     state.access_tokens.each_in(AccessTokens::BySecret, secret, [&](const auto& row) { token = row.get(); });
-    if (known.caller->token.get() != token) return false;
-    known.tokens = tokens;
+    if (entry.caller->token.get() != token) return false;
+    entry.tokens = tokens;
     return true;
 }
 
-bool TokenResolver::is_over(const Caller& caller, const State& state) const {
+bool TokenResolver::is_expired(const Caller& caller, const State& state) const {
     const int64_t until = caller.token      ? caller.token->expiration_time()
                           : caller.workload ? caller.workload->expires
                                             : 0;
@@ -93,13 +93,13 @@ bool TokenResolver::is_over(const Caller& caller, const State& state) const {
     return !record || model::client_terminal(*record->alloc);
 }
 
-Result<CallerPtr> TokenResolver::find_out(const State& state, const std::string& secret) const {
+Result<CallerPtr> TokenResolver::look_up(const State& state, const std::string& secret) const {
     auto caller = std::make_shared<Caller>();
     if (secret.empty()) {
         add_policy(caller->rights, state, kAnonymous);
         return CallerPtr(std::move(caller));
     }
-    if (secret.find('.') != std::string::npos) return find_workload(state, secret);
+    if (secret.find('.') != std::string::npos) return look_up_workload(state, secret);
     const auto tokens = state.access_tokens.in(AccessTokens::BySecret, secret);
     if (tokens.empty()) {
         const auto nodes = state.nodes.in(Nodes::BySecret, secret);
@@ -119,10 +119,10 @@ Result<CallerPtr> TokenResolver::find_out(const State& state, const std::string&
     return CallerPtr(std::move(caller));
 }
 
-Result<CallerPtr> TokenResolver::find_workload(const State& state, const std::string& token) const {
+Result<CallerPtr> TokenResolver::look_up_workload(const State& state, const std::string& token) const {
     const auto claims = verify_cluster_token(state, token, runtime_.unix_now(), kWorkloadLeewayNs);
     if (!claims) {  // the reason is logged, but not revealed to the caller
-        log::debug("server.access", "a signed identity is refused", {{"why", claims.error().message()}});
+        log::debug("server.access", "rejected a workload identity", {{"why", claims.error().message()}});
         return permission_denied();
     }
     Workload workload;

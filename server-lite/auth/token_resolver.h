@@ -50,25 +50,25 @@ class TokenResolver {
     // With ACLs disabled, every caller has all capabilities. An empty secret gets the `anonymous` policy.
     // Fails with PermissionDenied if the secret is unknown or expired. A workload identity expires when its
     // allocation stops.
-    Result<CallerPtr> of(const State& state, const std::string& secret);
+    Result<CallerPtr> resolve(const State& state, const std::string& secret);
 
  private:
     using Version = std::array<uint64_t, 3>;  // indexes of the policy, role and signing key tables
-    Result<CallerPtr> find_out(const State& state, const std::string& secret) const;
-    Result<CallerPtr> find_workload(const State& state, const std::string& token) const;
-    bool is_over(const Caller& caller, const State& state) const;
-    struct Known {
+    Result<CallerPtr> look_up(const State& state, const std::string& secret) const;
+    Result<CallerPtr> look_up_workload(const State& state, const std::string& token) const;
+    bool is_expired(const Caller& caller, const State& state) const;
+    struct CacheEntry {
         CallerPtr caller;
         std::atomic<uint64_t> tokens = 0;  // token table index at the last validation
     };
-    static bool is_so(Known& known, const State& state, const std::string& secret);
+    static bool is_current(CacheEntry& entry, const State& state, const std::string& secret);
 
     Runtime& runtime_;
     const bool enabled_;
-    const CallerPtr everybody_;
+    const CallerPtr unrestricted_;
     std::shared_mutex mutex_;
     Version version_{};
-    std::unordered_map<std::string, Known> known_;  // keyed by secret; node secrets are not cached
+    std::unordered_map<std::string, CacheEntry> cache_;  // keyed by secret; node secrets are not cached
 };
 
 }  // namespace drover::server

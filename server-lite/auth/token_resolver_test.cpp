@@ -71,12 +71,12 @@ State large_state() {
     return state;
 }
 
-TEST(TokenResolver, AreJudgedWithoutMemory) {
+TEST(TokenResolver, AuthorizesWithoutAllocatingMemory) {
     auto state = large_state();
-    TokenResolver callers(system_runtime(), true);
-    const auto may = [&](const Authorizer& judge, const google::protobuf::Message& request) {
-        const auto caller = callers.of(state, judge.secret(request));
-        return caller && judge.may(**caller, state, request);
+    TokenResolver resolver(system_runtime(), true);
+    const auto may = [&](const Authorizer& authorizer, const google::protobuf::Message& request) {
+        const auto caller = resolver.resolve(state, authorizer.secret(request));
+        return caller && authorizer.authorize(**caller, state, request);
     };
     const Authorizer get(ports::cluster_method("Job.Get")), stop(ports::cluster_method("Job.Deregister")),
         list(ports::cluster_method("Job.List")), nodes(ports::cluster_method("Node.List")),
@@ -96,30 +96,30 @@ TEST(TokenResolver, AreJudgedWithoutMemory) {
     evaluation.set_eval_id("8e0f2a4c-0000-4000-8000-000000000001");
     end.mutable_write()->set_auth_token(secret_of(4321));
     end.mutable_write()->set_namespace_("team-321");
-    const auto all_may = [&] {
+    const auto all_allowed = [&] {
         return may(get, job) && may(stop, end) && may(list, all) && may(nodes, machines) &&
                may(variable, setting) && may(eval, evaluation);
     };
-    EXPECT_TRUE(all_may());  // fills the cache
+    EXPECT_TRUE(all_allowed());  // fills the cache
     size_t before = g_allocations;
-    EXPECT_TRUE(all_may());
+    EXPECT_TRUE(all_allowed());
     EXPECT_EQ(g_allocations - before, 0u);
 
     put_token(state, kTokens, 1);  // an unrelated token
     before = g_allocations;
-    EXPECT_TRUE(all_may());
+    EXPECT_TRUE(all_allowed());
     EXPECT_EQ(g_allocations - before, 0u);
 }
 
-TEST(TokenResolver, AChangeCountsFromTheNextRequestOn) {
+TEST(TokenResolver, ChangesApplyToTheNextRequest) {
     State state;
     put_policy(state, "everybody", R"(namespace "*" { policy = "read" })");
     put_policy(state, "team-1", R"(namespace "default" { policy = "write" })");
     put_token(state, 7, 1);
-    TokenResolver callers(system_runtime(), true);
+    TokenResolver resolver(system_runtime(), true);
     const auto submit = acl::RequiredCapability::parse("submit-job").value();
     const auto may = [&] {
-        const auto caller = callers.of(state, secret_of(7));
+        const auto caller = resolver.resolve(state, secret_of(7));
         return caller && (*caller)->rights.may(submit, "default");
     };
     EXPECT_TRUE(may());

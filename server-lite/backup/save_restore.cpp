@@ -160,7 +160,7 @@ Result<uint64_t> restore_snapshot(Core& core, int fd, const cluster::RestoreRequ
         DROVER_CHECK(core.keyring->copy_from(*keys, id));
         if (!core.key_exchange) continue;
         DROVER_CHECK(await_callback<Status>(
-            [&](auto done) { core.key_exchange->give(id, KeyExchange::Quorum::Majority, done); }));
+            [&](auto done) { core.key_exchange->distribute(id, KeyExchange::Quorum::Majority, done); }));
     }
     DROVER_TRY(const auto index, replicate_snapshot(core, fd, term->number(), request.write().request_id()));
     // The former state may have removed one of the keys while the records were replicated.

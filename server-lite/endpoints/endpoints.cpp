@@ -92,12 +92,12 @@ void propose_for_index(Core& core, cmd::Command command,
     });
 }
 
-const std::string& right_of(std::string_view method) {
+const std::string& capability_of(std::string_view method) {
     return ports::cluster_method(method).options().GetExtension(cluster::policy).right();
 }
 
-Result<ListFilter> Endpoints::sight(const cluster::QueryOptions& query, std::string_view right) const {
-    DROVER_TRY(auto caller, core_.callers.of(*core_.store.snapshot(), query.auth_token()));
+Result<ListFilter> Endpoints::list_filter(const cluster::QueryOptions& query, std::string_view right) const {
+    DROVER_TRY(auto caller, core_.resolver.resolve(*core_.store.snapshot(), query.auth_token()));
     return ListFilter(std::move(caller), acl::RequiredCapability::parse(right).value(), namespace_of(query));
 }
 
@@ -282,8 +282,8 @@ void Endpoints::stop() {
     for (auto& w : left) finish(w, Error(Code::Cancelled, "the server is shutting down"));
 }
 
-std::string eval_made_at(uint64_t index, const State& state, const std::string& ns,
-                         const std::string& job_id) {
+std::string eval_created_at(uint64_t index, const State& state, const std::string& ns,
+                            const std::string& job_id) {
     for (const auto& eval : state.job_evals(ns, job_id))
         if (eval->create_index() == index) return eval->id();
     return {};

@@ -72,7 +72,7 @@ class Endpoints {
     // question is said at once. It puts into the list what `sight` sees.
     template <class Request, class Response>
     void list(std::string_view name, std::vector<TableId> tables,
-              std::function<Status(const Request&, const State&, const ListFilter& sight, Response&)> fill);
+              std::function<Status(const Request&, const State&, const ListFilter& scope, Response&)> fill);
     template <class Request, class Response>
     using Act = std::function<void(std::shared_ptr<const Request>, std::function<void(Result<Response>)>)>;
     // What this server knows of itself; the caller's thread says it.
@@ -117,9 +117,9 @@ class Endpoints {
     // For what another server or region has to say about an answer.
     ports::ClusterPort& cluster() { return cluster_; }
     // What the caller of a question sees who needs `right` (cluster/policy.proto) in each namespace.
-    Result<ListFilter> sight(const cluster::QueryOptions& query, std::string_view right) const;
-    Redactor onlooker(const cluster::QueryOptions& query, const State& state) const {
-        return {core_.callers, state, query.auth_token()};
+    Result<ListFilter> list_filter(const cluster::QueryOptions& query, std::string_view right) const;
+    Redactor redactor(const cluster::QueryOptions& query, const State& state) const {
+        return {core_.resolver, state, query.auth_token()};
     }
 
  private:
@@ -196,30 +196,30 @@ std::string namespace_of(const Options& options) {
 }
 
 // The evaluation that the log entry of this index made for a job; empty when it made none.
-std::string eval_made_at(uint64_t index, const State& state, const std::string& ns,
-                         const std::string& job_id);
+std::string eval_created_at(uint64_t index, const State& state, const std::string& ns,
+                            const std::string& job_id);
 
 // For writes whose whole answer is their index.
 void propose_for_index(Core& core, cmd::Command command,
                        std::function<void(Result<cluster::WriteMeta>)> done);
 
 // In the order in which they were made.
-void add_stubs(std::vector<AllocPtr> records, const Redactor& onlooker, cluster::AllocListResponse& out);
+void add_stubs(std::vector<AllocPtr> records, const Redactor& redactor, cluster::AllocListResponse& out);
 
 // Returns an evaluation as the caller may see it. The leader adds a batch job's position in the queue.
-model::Evaluation shown_eval(const Core& core, const Redactor& onlooker, model::Evaluation eval);
+model::Evaluation redacted_eval(const Core& core, const Redactor& redactor, model::Evaluation eval);
 
 // InvalidArgument for what is too long, or has other characters than names may have. `what`: "policy".
 Status check_name(std::string_view what, const std::string& name);
 Status check_description(const std::string& description);
 
 // Who reads quotas, or sees a namespace that has this one.
-bool sees_quota(const State& state, const Caller& caller, std::string_view quota);
+bool can_read_quota(const State& state, const Caller& caller, std::string_view quota);
 
 // PermissionDenied unless it is the one that the node registered with.
 Status check_secret(const model::Node& node, const std::string& secret);
 // The node that proves itself so. NotFound makes it register again.
-Result<NodePtr> asking_node(const State& state, const std::string& id, const std::string& secret);
+Result<NodePtr> authenticate_node(const State& state, const std::string& id, const std::string& secret);
 
 // PermissionDenied unless the token's policies allow plugin:read, which much of CSI takes besides its own
 // right.
@@ -229,7 +229,7 @@ Status may_read_plugins(const Core& core, const std::string& token);
 Status check_id_prefix(const cluster::QueryOptions& query, std::string_view what);
 
 // Of a method, as cluster.proto says it.
-const std::string& right_of(std::string_view method);
+const std::string& capability_of(std::string_view method);
 
 // ---- templates
 
@@ -263,9 +263,9 @@ void Endpoints::list(std::string_view name, std::vector<TableId> tables,
     for (const auto table : tables) keys.push_back(watch::table(table));
     read<Request, Response>(
         name, [keys](const Request&) { return keys; },
-        [this, tables, right = right_of(name), fill = std::move(fill)](
+        [this, tables, right = capability_of(name), fill = std::move(fill)](
             const Request& request, const State& state, Response& response) -> Result<uint64_t> {
-            DROVER_TRY(const auto seen, sight(request.query(), right));
+            DROVER_TRY(const auto seen, list_filter(request.query(), right));
             DROVER_CHECK(fill(request, state, seen, response));
             return index_of(state, tables);
         });

@@ -13,7 +13,7 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kKeyAnswerNs = 5 * kSecond;
+constexpr int64_t kKeyRpcTimeoutNs = 5 * kSecond;
 
 Status check_no_server_stopped(const State& current, const std::vector<raft::Peer>& running) {
     std::vector<std::string> stopped;
@@ -31,15 +31,15 @@ Status check_no_server_stopped(const State& current, const std::vector<raft::Pee
 }  // namespace
 
 // Tracks the distribution of one key to the peers.
-struct KeyExchange::Gift {
-    ~Gift() { wipe(*key.mutable_key()); }
+struct KeyExchange::Push {
+    ~Push() { wipe(*key.mutable_key()); }
 
     cluster::RootKeyBytes key;
     Quorum quorum = Quorum::Majority;
-    int64_t until = 0;                       // deadline for retries
+    int64_t deadline = 0;                    // deadline for retries
     std::mutex mutex;                        // guards the members below
     size_t servers = 0, have = 0, open = 0;  // voters; voters that have the key; pending RPCs
-    std::vector<std::string> refusals;
+    std::vector<std::string> errors;
     std::function<void(Status)> done;  // null once called
 
     // Returns the completion callback once the outcome is known, otherwise null. Requires `mutex`.
@@ -50,69 +50,69 @@ struct KeyExchange::Gift {
         Status status;
         if (!enough)
             status = make_error(Code::Unavailable, "a root key reached {} of {} servers, and needs {}: {}",
-                                have, servers, needed, join(refusals, "; "));
+                                have, servers, needed, join(errors, "; "));
         return [done = std::exchange(done, nullptr), status] { done(status); };
     }
 };
 
-void KeyExchange::give(const std::string& key_id, Quorum quorum, std::function<void(Status)> done) {
+void KeyExchange::distribute(const std::string& key_id, Quorum quorum, std::function<void(Status)> done) {
     const auto peers = core_.log->peers();
     if (quorum == Quorum::All)
         if (auto all = check_no_server_stopped(*core_.store.snapshot(), peers); !all)
             return done(std::move(all));
-    auto gift = std::make_shared<Gift>();
-    if (auto key = core_.keyring->export_key(key_id, gift->key); !key) return done(std::move(key).error());
-    gift->until = core_.runtime.mono_now() + kKeyAnswerNs;
-    gift->quorum = quorum;
-    gift->done = std::move(done);
+    auto push = std::make_shared<Push>();
+    if (auto key = core_.keyring->export_key(key_id, push->key); !key) return done(std::move(key).error());
+    push->deadline = core_.runtime.mono_now() + kKeyRpcTimeoutNs;
+    push->quorum = quorum;
+    push->done = std::move(done);
     const auto own = core_.log->standing().id;
     for (const auto& peer : peers) {
-        if (peer.voter) ++gift->servers;
-        peer.id == own ? ++gift->have : ++gift->open;
+        if (peer.voter) ++push->servers;
+        peer.id == own ? ++push->have : ++push->open;
     }
     for (const auto& peer : peers)
-        if (peer.id != own) give_to(gift, peer.address, peer.voter);
-    std::function<void()> tell;
+        if (peer.id != own) push_to(push, peer.address, peer.voter);
+    std::function<void()> notify;
     {
-        const std::lock_guard lock(gift->mutex);
-        tell = gift->outcome();
+        const std::lock_guard lock(push->mutex);
+        notify = push->outcome();
     }
-    if (tell) tell();
+    if (notify) notify();
 }
 
-void KeyExchange::give_to(const std::shared_ptr<Gift>& gift, const std::string& address, bool voter) {
-    const std::shared_ptr<const Message> request(gift, &gift->key);
-    ask(address, "RootKeys.Store", request,
-        [this, gift, address, voter](const Result<std::unique_ptr<Message>>& answer) {
-            // Retry, because a busy server can miss the connection timeout.
-            if (!answer && answer.error().code() == Code::Unavailable &&
-                core_.runtime.mono_now() < gift->until) {
-                const std::lock_guard lock(mutex_);
-                if (!stopped_) {
-                    again_.push_back([this, gift, address, voter] { give_to(gift, address, voter); });
-                    return;
-                }
-            }
-            std::function<void()> tell;
-            {
-                const std::lock_guard lock(gift->mutex);
-                --gift->open;
-                if (answer && voter) ++gift->have;
-                if (!answer)
-                    gift->refusals.push_back(fmt::format("{}: {}", address, answer.error().message()));
-                tell = gift->outcome();
-            }
-            if (tell) tell();
-        });
+void KeyExchange::push_to(const std::shared_ptr<Push>& push, const std::string& address, bool voter) {
+    const std::shared_ptr<const Message> request(push, &push->key);
+    call_peer(address, "RootKeys.Store", request,
+              [this, push, address, voter](const Result<std::unique_ptr<Message>>& response) {
+                  // Retry, because a busy server can miss the connection timeout.
+                  if (!response && response.error().code() == Code::Unavailable &&
+                      core_.runtime.mono_now() < push->deadline) {
+                      const std::lock_guard lock(mutex_);
+                      if (!stopped_) {
+                          retries_.push_back([this, push, address, voter] { push_to(push, address, voter); });
+                          return;
+                      }
+                  }
+                  std::function<void()> notify;
+                  {
+                      const std::lock_guard lock(push->mutex);
+                      --push->open;
+                      if (response && voter) ++push->have;
+                      if (!response)
+                          push->errors.push_back(fmt::format("{}: {}", address, response.error().message()));
+                      notify = push->outcome();
+                  }
+                  if (notify) notify();
+              });
 }
 
-void KeyExchange::look() {
-    std::vector<std::function<void()>> again;
+void KeyExchange::sync() {
+    std::vector<std::function<void()>> retries;
     {
         const std::lock_guard lock(mutex_);
-        again.swap(again_);
+        retries.swap(retries_);
     }
-    for (const auto& give : again) give();
+    for (const auto& retry : retries) retry();
     learn_start_index();
     std::vector<std::string> missing;
     const bool leads = core_.leader();
@@ -128,29 +128,29 @@ void KeyExchange::look() {
     std::string address;
     {
         const std::lock_guard lock(mutex_);
-        std::erase_if(asked_, [&](const auto& entry) { return core_.keyring->has(entry.first); });
+        std::erase_if(failed_fetches_, [&](const auto& entry) { return core_.keyring->has(entry.first); });
         if (missing.empty() || others.empty() || stopped_ || std::exchange(fetching_, true)) return;
-        address = others[next_++ % others.size()].address;
+        address = others[next_peer_++ % others.size()].address;
         for (const auto& id : missing)
-            if (++asked_[id] == static_cast<int>(2 * others.size()) + 1)
+            if (++failed_fetches_[id] == static_cast<int>(2 * others.size()) + 1)
                 log::error(
                     "server.keyring",
-                    "a root key is missing here and at all other servers that answer: the variables that it "
-                    "has sealed are out of reach",
+                    "a root key is missing on all reachable servers: its variables cannot be decrypted",
                     {{"key", id}});
     }
     fetch(address, missing, *core_.keyring,
-          [this, address, missing](const Status& status) { fetched(address, missing, status); });
+          [this, address, missing](const Status& status) { on_fetched(address, missing, status); });
 }
 
 void KeyExchange::learn_start_index() {
     const auto standing = core_.log->standing();
     if (start_index_ != kUnknownIndex || !standing.leader) return;
     if (standing.leader->id == standing.id) return start_index_.store(standing.last_index);
-    ask(standing.leader->address, "Operator.Progress", std::make_shared<cluster::StatusRequest>(),
-        [this](Result<std::unique_ptr<Message>> response) {
-            if (response) start_index_ = static_cast<cluster::ProgressResponse&>(**response).last_index();
-        });
+    call_peer(standing.leader->address, "Operator.Progress", std::make_shared<cluster::StatusRequest>(),
+              [this](Result<std::unique_ptr<Message>> response) {
+                  if (response)
+                      start_index_ = static_cast<cluster::ProgressResponse&>(**response).last_index();
+              });
 }
 
 void KeyExchange::changed(const Changes& changes) {
@@ -171,20 +171,20 @@ void KeyExchange::fetch(const std::string& address, const std::vector<std::strin
                         std::function<void(Status)> done) {
     const auto request = std::make_shared<cluster::RootKeyIds>();
     for (const auto& id : ids) request->add_key_ids(id);
-    ask(address, "RootKeys.Fetch", request,
-        [&into, done = std::move(done)](Result<std::unique_ptr<Message>> response) {
-            if (!response) return done(Error(Code::Unavailable, response.error().message()));
-            Status status;
-            for (auto& key : *static_cast<cluster::RootKeysFetched&>(**response).mutable_keys()) {
-                if (auto stored = into.import_key(key); !stored) status = std::move(stored);
-                wipe(*key.mutable_key());
-            }
-            done(std::move(status));
-        });
+    call_peer(address, "RootKeys.Fetch", request,
+              [&into, done = std::move(done)](Result<std::unique_ptr<Message>> response) {
+                  if (!response) return done(Error(Code::Unavailable, response.error().message()));
+                  Status status;
+                  for (auto& key : *static_cast<cluster::RootKeysFetched&>(**response).mutable_keys()) {
+                      if (auto stored = into.import_key(key); !stored) status = std::move(stored);
+                      wipe(*key.mutable_key());
+                  }
+                  done(std::move(status));
+              });
 }
 
-void KeyExchange::fetched(const std::string& address, const std::vector<std::string>& ids,
-                          const Status& status) {
+void KeyExchange::on_fetched(const std::string& address, const std::vector<std::string>& ids,
+                             const Status& status) {
     for (const auto& id : ids) {
         if (!core_.keyring->has(id)) continue;
         core_.keyring->settle(id, Keyring::Resolution::Keep);
@@ -192,51 +192,51 @@ void KeyExchange::fetched(const std::string& address, const std::vector<std::str
                   {{"key", id}, {"address", address}});
     }
     if (!status && status.error().code() != Code::Unavailable)
-        log::error("server.keyring", "a root key of another server cannot be stored",
+        log::error("server.keyring", "cannot store a root key fetched from another server",
                    {{"error", status.error().message()}});
     const std::lock_guard lock(mutex_);
     fetching_ = false;
 }
 
-void KeyExchange::ask(const std::string& address, std::string_view method,
-                      std::shared_ptr<const Message> request, ports::ClusterPort::Done done) {
+void KeyExchange::call_peer(const std::string& address, std::string_view method,
+                            std::shared_ptr<const Message> request, ports::ClusterPort::Done done) {
     const auto cancel = std::make_shared<ports::CancelToken>();
     bool stopped;
     {
         const std::lock_guard lock(mutex_);
         stopped = stopped_;
-        if (!stopped) open_.insert(cancel);
+        if (!stopped) in_flight_.insert(cancel);
     }
     if (stopped) return done(Error(Code::Cancelled, "the server is shutting down"));
     const auto timer =
-        core_.timers.schedule(core_.runtime.mono_now() + kKeyAnswerNs, [cancel] { cancel->cancel(); });
+        core_.timers.schedule(core_.runtime.mono_now() + kKeyRpcTimeoutNs, [cancel] { cancel->cancel(); });
     ports::ServerChannel(address, core_.tls, core_.region)
         .call(
             ports::cluster_method(method), request, 0,
-            [this, cancel, timer, done = std::move(done)](Result<std::unique_ptr<Message>> answer) {
+            [this, cancel, timer, done = std::move(done)](Result<std::unique_ptr<Message>> response) {
                 core_.timers.cancel(timer);
-                done(std::move(answer));
+                done(std::move(response));
                 // This must come last: once stop() is notified, this object may be destroyed.
                 const std::lock_guard lock(mutex_);
-                open_.erase(cancel);
-                if (open_.empty()) none_open_.notify_all();
+                in_flight_.erase(cancel);
+                if (in_flight_.empty()) idle_.notify_all();
             },
             cancel);
 }
 
 void KeyExchange::stop() {
     std::set<std::shared_ptr<ports::CancelToken>> open;
-    std::vector<std::function<void()>> again;
+    std::vector<std::function<void()>> retries;
     {
         const std::lock_guard lock(mutex_);
         stopped_ = true;
-        open = open_;
-        again.swap(again_);
+        open = in_flight_;
+        retries.swap(retries_);
     }
-    for (const auto& give : again) give();  // each retry now fails immediately
+    for (const auto& retry : retries) retry();  // each retry now fails immediately
     for (const auto& cancel : open) cancel->cancel();
     std::unique_lock lock(mutex_);
-    none_open_.wait(lock, [this] { return open_.empty(); });
+    idle_.wait(lock, [this] { return in_flight_.empty(); });
 }
 
 }  // namespace drover::server

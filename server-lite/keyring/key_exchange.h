@@ -33,23 +33,23 @@ class KeyExchange {
         All,       // including stopped servers: with etcd, any single server may be the only one left
     };
     // Calls `done` when the quorum, counting this server, has the key on disk.
-    void give(const std::string& key_id, Quorum quorum, std::function<void(Status)> done);
+    void distribute(const std::string& key_id, Quorum quorum, std::function<void(Status)> done);
     // Fetches the keys `ids` from the server at `address`, and adds those that it has to `into`.
     void fetch(const std::string& address, const std::vector<std::string>& ids, Keyring& into,
                std::function<void(Status)> done);
     // Retries failed pushes, and requests missing keys from one peer. Called periodically.
-    void look();
+    void sync();
     // Deletes the local files of keys that were removed from the state. Called on the apply thread.
     void changed(const Changes& changes);
     void stop();  // cancels all RPCs and waits for their callbacks
 
  private:
     using Message = google::protobuf::Message;
-    struct Gift;
-    void give_to(const std::shared_ptr<Gift>& gift, const std::string& address, bool voter);
-    void ask(const std::string& address, std::string_view method, std::shared_ptr<const Message> request,
-             ports::ClusterPort::Done done);
-    void fetched(const std::string& address, const std::vector<std::string>& ids, const Status& status);
+    struct Push;
+    void push_to(const std::shared_ptr<Push>& push, const std::string& address, bool voter);
+    void call_peer(const std::string& address, std::string_view method,
+                   std::shared_ptr<const Message> request, ports::ClusterPort::Done done);
+    void on_fetched(const std::string& address, const std::vector<std::string>& ids, const Status& status);
     void learn_start_index();
 
     static constexpr uint64_t kUnknownIndex = UINT64_MAX;
@@ -58,12 +58,12 @@ class KeyExchange {
     // The leader's last log index when this server first reached it. Entries up to it may be a replay.
     std::atomic<uint64_t> start_index_{kUnknownIndex};
     std::mutex mutex_;
-    std::condition_variable none_open_;
+    std::condition_variable idle_;
     bool stopped_ = false, fetching_ = false;
-    size_t next_ = 0;                           // round-robin index of the peer to fetch from
-    std::vector<std::function<void()>> again_;  // pushes to retry at the next sync()
-    std::map<std::string, int> asked_;          // failed fetches per missing key
-    std::set<std::shared_ptr<ports::CancelToken>> open_;
+    size_t next_peer_ = 0;                        // round-robin index of the peer to fetch from
+    std::vector<std::function<void()>> retries_;  // pushes to retry at the next sync()
+    std::map<std::string, int> failed_fetches_;   // failed fetches per missing key
+    std::set<std::shared_ptr<ports::CancelToken>> in_flight_;
 };
 
 }  // namespace drover::server

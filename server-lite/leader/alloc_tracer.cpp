@@ -18,15 +18,15 @@ void AllocTracer::changed(const Effects& effects) {
         core.measures.observe(ServerMetrics::Latency::Placement,
                               alloc.create_time - origin_of(*effects.state, alloc).requested);
     }
-    std::vector<AllocTrace> journeys;
-    for (const auto& record : effects.begun) {
+    std::vector<AllocTrace> batch;
+    for (const auto& record : effects.started) {
         const auto& alloc = record->brief;
         const auto& origin = origin_of(*effects.state, alloc);
         if (alloc.client_status != model::kAllocClientFailed)
             core.measures.observe(ServerMetrics::Latency::Start, alloc.modify_time - origin.requested);
-        if (core.traces) journeys.push_back({record, origin});
+        if (core.traces) batch.push_back({record, origin});
     }
-    if (!journeys.empty()) core.traces->send(std::move(journeys));
+    if (!batch.empty()) core.traces->send(std::move(batch));
 }
 
 // Finds the original trigger by following the chain of blocked evaluations back from the one that placed

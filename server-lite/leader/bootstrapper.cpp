@@ -31,20 +31,20 @@ void Bootstrapper::begin(const State& state) {
     if (state.cluster_id.empty()) {
         cmd::Command command;
         command.set_cluster_id(term_.core.runtime.new_uuid());
-        term_.propose_quietly(std::move(command), "name the cluster");
+        term_.propose_quietly(std::move(command), "write the cluster ID");
     }
     if (state.autopilot().modify_index() == 0) {
-        const auto& said = term_.core.options.config->autopilot();
+        const auto& configured = term_.core.options.config->autopilot();
         cmd::Command command;
         auto& out = *command.mutable_autopilot_set()->mutable_config();
-        out.set_cleanup_dead_servers(said.cleanup_dead_servers());
-        out.set_last_contact_threshold(said.last_contact_threshold());
-        out.set_max_trailing_logs(static_cast<uint64_t>(said.max_trailing_logs()));
-        out.set_min_quorum(static_cast<uint64_t>(said.min_quorum()));
-        out.set_server_stabilization_time(said.server_stabilization_time());
-        out.set_enable_redundancy_zones(said.enable_redundancy_zones());
-        out.set_disable_upgrade_migration(said.disable_upgrade_migration());
-        out.set_enable_custom_upgrades(said.enable_custom_upgrades());
+        out.set_cleanup_dead_servers(configured.cleanup_dead_servers());
+        out.set_last_contact_threshold(configured.last_contact_threshold());
+        out.set_max_trailing_logs(static_cast<uint64_t>(configured.max_trailing_logs()));
+        out.set_min_quorum(static_cast<uint64_t>(configured.min_quorum()));
+        out.set_server_stabilization_time(configured.server_stabilization_time());
+        out.set_enable_redundancy_zones(configured.enable_redundancy_zones());
+        out.set_disable_upgrade_migration(configured.disable_upgrade_migration());
+        out.set_enable_custom_upgrades(configured.enable_custom_upgrades());
         term_.propose_quietly(std::move(command), "write the autopilot's configuration");
     }
     if (state.config().modify_index() != 0) return;

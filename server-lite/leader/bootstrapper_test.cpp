@@ -9,10 +9,10 @@ namespace {
 
 using testing::eventually;
 
-class FounderTest : public CoreTest {
+class BootstrapperTest : public CoreTest {
  protected:
     // Runs `change` between two leadership terms.
-    void lead_anew(const std::function<void()>& change = [] {}) {
+    void restart_term(const std::function<void()>& change = [] {}) {
         log_->lose();
         change();
         log_->regain();
@@ -22,7 +22,7 @@ class FounderTest : public CoreTest {
     }
 };
 
-TEST_F(FounderTest, GivesWhatIsInNoNamespaceOneOnce) {
+TEST_F(BootstrapperTest, CreatesMissingNamespacesOnce) {
     start();
     job_.set_namespace_("attic");
     State old;
@@ -41,7 +41,7 @@ TEST_F(FounderTest, GivesWhatIsInNoNamespaceOneOnce) {
         records.emplace_back(record);
         return {};
     }));
-    lead_anew([&] {
+    restart_term([&] {
         size_t next = 0;
         EXPECT_TRUE(core_->fsm.restore([&]() -> Result<std::optional<std::string>> {
             return next == records.size() ? std::optional<std::string>() : std::optional(records[next++]);
@@ -56,7 +56,7 @@ TEST_F(FounderTest, GivesWhatIsInNoNamespaceOneOnce) {
     put(stop);
     removal.mutable_namespace_change()->add_removed_namespaces("attic");
     put(removal);
-    lead_anew();
+    restart_term();
     put(register_node_command());
     EXPECT_FALSE(found("attic"));
     EXPECT_TRUE(core_->store.snapshot()->job("attic", "web"));

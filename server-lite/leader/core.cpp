@@ -31,7 +31,7 @@ Core::Core(ServerOptions o)
       runtime(options.runtime ? *options.runtime : system_runtime()),
       scheduler_threads(config.num_schedulers() > 0 ? static_cast<unsigned>(config.num_schedulers())
                                                     : runtime.cores()),
-      callers(runtime, options.config->acl().enabled()),
+      resolver(runtime, options.config->acl().enabled()),
       timers_(runtime.timers()),
       pool_(runtime.pool(std::max(2u, runtime.cores()))),
       reads_(runtime.pool(std::max(2u, runtime.cores()))),

@@ -70,7 +70,7 @@ struct Core final : private raft::Leadership {
     const unsigned scheduler_threads;
     StateStore store;
     Fsm fsm{store, [this](size_t count, const auto& part) { run_in_parallel(pool, count, part); }};
-    mutable TokenResolver callers;  // who may do what; remembers them
+    mutable TokenResolver resolver;  // who may do what; remembers them
     DriverConfigs driver_configs{options};
     SuspendDetector awake{runtime};
     ServerMetrics measures{runtime};

@@ -79,7 +79,7 @@ TEST_F(CoreTest, PlacesNothingForAJobThatWasPurgedMeanwhile) {
     put(register_node_command());
     put(register_job_command());
     auto late = placement();
-    late.mutable_plan()->set_job_create_index(came_at());
+    late.mutable_plan()->set_job_create_index(job_create_index());
     cmd::Command purge;
     purge.mutable_job_deregister()->set_namespace_(job_.namespace_());
     purge.mutable_job_deregister()->set_job_id(job_.id());
@@ -88,7 +88,7 @@ TEST_F(CoreTest, PlacesNothingForAJobThatWasPurgedMeanwhile) {
     put(register_job_command());  // again, with the same version
     put(late);
     EXPECT_EQ(placed(), 0u);
-    late.mutable_plan()->set_job_create_index(came_at());
+    late.mutable_plan()->set_job_create_index(job_create_index());
     put(late);
     EXPECT_EQ(placed(), 1u);
 }

@@ -14,7 +14,7 @@ namespace {
 constexpr int64_t kAttachPauseNs = 500 * kMillisecond;
 constexpr int64_t kAttachPauseNsMax = 30 * kSecond;
 
-cmd::Command change_of_volume(const model::CSIVolume& volume) {
+cmd::Command volume_command(const model::CSIVolume& volume) {
     cmd::Command command;
     command.mutable_csi_change()->set_namespace_(volume.namespace_());
     command.mutable_csi_change()->set_id(volume.id());
@@ -22,7 +22,7 @@ cmd::Command change_of_volume(const model::CSIVolume& volume) {
 }
 
 // Returns the node's attachment if it is waiting to be attached or detached, otherwise null.
-const model::CSIAttachment* unsettled(const RowPtr<CsiVolumes>& volume, const std::string& node_id) {
+const model::CSIAttachment* pending_attachment(const RowPtr<CsiVolumes>& volume, const std::string& node_id) {
     const auto* found = volume ? model::find_csi_attachment(*volume, node_id) : nullptr;
     return found && found->state() != model::CSIAttachment::ATTACHED ? found : nullptr;
 }
@@ -30,40 +30,40 @@ const model::CSIAttachment* unsettled(const RowPtr<CsiVolumes>& volume, const st
 }  // namespace
 
 void CsiAttacher::begin(const State& state) {
-    if (state.csi_volumes.size() > 0) term_.post([this] { look_at_all(); });
+    if (state.csi_volumes.size() > 0) term_.post([this] { reconcile_all(); });
 }
 
 void CsiAttacher::changed(const Effects& effects) {
     if (effects.state->csi_volumes.size() == 0) return;
     if (std::ranges::any_of(effects.nodes,
                             [&](const std::string& id) { return is_gone(*effects.state, id); }))
-        term_.post([this] { look_at_all(); });
-    for (const auto& key : effects.csi_volumes) term_.post([this, key] { look(key); });
+        term_.post([this] { reconcile_all(); });
+    for (const auto& key : effects.csi_volumes) term_.post([this, key] { reconcile(key); });
 }
 
-void CsiAttacher::look_at_all() {
+void CsiAttacher::reconcile_all() {
     term_.core.store.snapshot()->csi_volumes.each(
         [this](std::string_view key, const RowPtr<CsiVolumes>& volume) {
-            if (!volume->attachments().empty()) look(std::string(key));
+            if (!volume->attachments().empty()) reconcile(std::string(key));
         });
 }
 
-void CsiAttacher::look(const std::string& key) {
+void CsiAttacher::reconcile(const std::string& key) {
     const auto state = term_.core.store.snapshot();
     const auto volume = state->csi_volumes.get(key);
     if (!volume) return;
-    auto command = change_of_volume(*volume);
+    auto command = volume_command(*volume);
     for (const auto& claim : volume->claims())
         if (const auto record = state->alloc(claim.alloc_id());
             is_gone(*state, claim.node_id()) && (!record || model::client_terminal(*record->alloc)))
             command.mutable_csi_change()->mutable_release()->add_alloc_ids(claim.alloc_id());
     if (command.csi_change().has_release())
-        term_.propose_with_retry(std::move(command), "end the claims of a lost node",
-                                 [this, key] { look(key); });
+        term_.propose_with_retry(std::move(command), "release the volume claims of a lost node",
+                                 [this, key] { reconcile(key); });
     for (const auto& one : volume->attachments()) {
         if (one.state() == model::CSIAttachment::ATTACHED) continue;
         std::unique_lock lock(mutex_);
-        if (!under_way_.emplace(key, one.node_id()).second) continue;
+        if (!in_flight_.emplace(key, one.node_id()).second) continue;
         lock.unlock();
         attempt(key, one.node_id(), kAttachPauseNs);
     }
@@ -74,18 +74,18 @@ void CsiAttacher::attempt(const std::string& key, const std::string& node_id, in
     std::unique_lock lock(mutex_);
     const auto state = term_.core.store.snapshot();
     const auto volume = state->csi_volumes.get(key);
-    const auto* wanted = unsettled(volume, node_id);
+    const auto* wanted = pending_attachment(volume, node_id);
     if (!wanted) {
-        under_way_.erase({key, node_id});
+        in_flight_.erase({key, node_id});
         return;
     }
     lock.unlock();
     auto attachment = *wanted;
     const auto controller = csi_controller(*state, volume->plugin_id());
-    if (!controller) return tried(key, std::move(attachment), controller.error(), pause_ns);
+    if (!controller) return record_attempt(key, std::move(attachment), controller.error(), pause_ns);
     if (!controller->supports_attach_detach()) {
         attachment.set_by_controller(false);
-        return tried(key, std::move(attachment), {}, pause_ns);
+        return record_attempt(key, std::move(attachment), {}, pause_ns);
     }
     if (attachment.state() == model::CSIAttachment::DETACHING) {
         csi::ControllerUnpublishVolumeRequest request;
@@ -94,9 +94,9 @@ void CsiAttacher::attempt(const std::string& key, const std::string& node_id, in
         *request.mutable_secrets() = volume->secrets();
         return term_.csi_calls.call<csi::Nothing>(
             volume->plugin_id(), "Controller/ControllerUnpublishVolume", request,
-            [this, key, attachment, pause_ns](const Result<csi::Nothing>& answer) {
-                const bool detached = answer || answer.error().code() == Code::NotFound;
-                tried(key, attachment, detached ? Status() : Status(answer.error()), pause_ns);
+            [this, key, attachment, pause_ns](const Result<csi::Nothing>& response) {
+                const bool detached = response || response.error().code() == Code::NotFound;
+                record_attempt(key, attachment, detached ? Status() : Status(response.error()), pause_ns);
             });
     }
     const auto& claim = *std::ranges::find(volume->claims(), node_id, &model::CSIClaim::node_id);
@@ -112,14 +112,14 @@ void CsiAttacher::attempt(const std::string& key, const std::string& node_id, in
     term_.csi_calls.call<csi::ControllerPublishVolumeResponse>(
         volume->plugin_id(), "Controller/ControllerPublishVolume", request,
         [this, key, attachment,
-         pause_ns](const Result<csi::ControllerPublishVolumeResponse>& answer) mutable {
-            if (answer) *attachment.mutable_publish_context() = answer->publish_context();
-            tried(key, attachment, answer ? Status() : Status(answer.error()), pause_ns);
+         pause_ns](const Result<csi::ControllerPublishVolumeResponse>& response) mutable {
+            if (response) *attachment.mutable_publish_context() = response->publish_context();
+            record_attempt(key, attachment, response ? Status() : Status(response.error()), pause_ns);
         });
 }
 
-void CsiAttacher::tried(const std::string& key, model::CSIAttachment attachment, const Status& status,
-                        int64_t pause_ns) {
+void CsiAttacher::record_attempt(const std::string& key, model::CSIAttachment attachment,
+                                 const Status& status, int64_t pause_ns) {
     if (!status && status.error().code() == Code::Cancelled) return;
     const auto again = [this, key, node_id = attachment.node_id(), pause_ns](bool failed) {
         if (!failed) return term_.post([=, this] { attempt(key, node_id, kAttachPauseNs); });
@@ -133,7 +133,7 @@ void CsiAttacher::tried(const std::string& key, model::CSIAttachment attachment,
         log::warn("server.csi", "a volume is not attached or detached yet, trying again",
                   {{"volume_id", volume->id()}, {"node_id", attachment.node_id()}, {"error", error}});
     attachment.set_error(error);
-    auto command = change_of_volume(*volume);
+    auto command = volume_command(*volume);
     *command.mutable_csi_change()->mutable_tried() = std::move(attachment);
     term_.propose(std::move(command),
                   [again, failed = !status](const Result<uint64_t>& index) { again(failed || !index); });

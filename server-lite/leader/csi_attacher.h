@@ -18,16 +18,16 @@ class CsiAttacher final : public Duty {
     void changed(const Effects& effects) override;
 
  private:
-    void look_at_all();
-    void look(const std::string& key);
+    void reconcile_all();
+    void reconcile(const std::string& key);
     // Only one attempt per volume and node is in flight, because controllers need not support concurrent
     // calls.
     void attempt(const std::string& key, const std::string& node_id, int64_t pause_ns);
-    void tried(const std::string& key, model::CSIAttachment attachment, const Status& status,
-               int64_t pause_ns);
+    void record_attempt(const std::string& key, model::CSIAttachment attachment, const Status& status,
+                        int64_t pause_ns);
 
     std::mutex mutex_;
-    std::set<std::pair<std::string, std::string>> under_way_;  // (volume key, node ID)
+    std::set<std::pair<std::string, std::string>> in_flight_;  // (volume key, node ID)
 };
 
 }  // namespace drover::server

@@ -9,8 +9,8 @@ namespace drover::server {
 namespace {
 
 constexpr int64_t kCsiPollNs = 20 * kSecond;     // shorter than a client's RPC timeout
-constexpr int64_t kCsiLookNs = 5 * kSecond;      // an unacknowledged call is reassigned after this time
-constexpr int64_t kCsiUntakenNs = 20 * kSecond;  // an unacknowledged call fails after this time
+constexpr int64_t kCsiReassignNs = 5 * kSecond;  // an unacknowledged call is reassigned after this time
+constexpr int64_t kCsiAckTimeoutNs = 20 * kSecond;  // an unacknowledged call fails after this time
 constexpr size_t kCsiCallsMax = 10'000;
 
 Error csi_term_over() {
@@ -18,8 +18,8 @@ Error csi_term_over() {
 }
 
 // Maps a plugin's status code. Codes that make callers retry on another server must not be passed through.
-Code csi_code(int32_t of_plugin) {
-    const auto code = static_cast<Code>(of_plugin);
+Code csi_code(int32_t plugin_code) {
+    const auto code = static_cast<Code>(plugin_code);
     if (code == Code::InvalidArgument || code == Code::OutOfRange || code == Code::AlreadyExists)
         return Code::InvalidArgument;
     return code == Code::NotFound ? code : Code::Unknown;
@@ -27,121 +27,125 @@ Code csi_code(int32_t of_plugin) {
 
 }  // namespace
 
-void CsiCalls::with_lock(const std::function<void(Later&)>& change) {
-    Later later;
+void CsiCalls::with_lock(const std::function<void(Callbacks&)>& change) {
+    Callbacks callbacks;
     {
         const std::lock_guard lock(mutex_);
-        change(later);
+        change(callbacks);
     }
-    for (const auto& tell : later) tell();
+    for (const auto& callback : callbacks) callback();
 }
 
 void CsiCalls::end() {
-    with_lock([this](Later& later) {
-        over_ = true;
-        for (auto& [id, open] : std::exchange(calls_, {}))
-            later.emplace_back([done = std::move(open.done)] { done(csi_term_over()); });
+    with_lock([this](Callbacks& callbacks) {
+        ended_ = true;
+        for (auto& [id, pending] : std::exchange(calls_, {}))
+            callbacks.emplace_back([done = std::move(pending.done)] { done(csi_term_over()); });
         for (auto& [node, poll] : std::exchange(polls_, {}))
-            later.emplace_back([done = std::move(poll.done)] { done(csi_term_over()); });
+            callbacks.emplace_back([done = std::move(poll.done)] { done(csi_term_over()); });
     });
 }
 
 void CsiCalls::add(cluster::CSICall call, const std::string& node_id, Done done) {
     const auto id = term_.core.runtime.new_uuid();
     call.set_id(id);
-    with_lock([&](Later& later) {
-        if (over_ || calls_.size() >= kCsiCallsMax) {
-            const auto why = over_ ? csi_term_over()
-                                   : make_error(Code::ResourceExhausted,
-                                                "{} calls of storage plugins are under way", calls_.size());
-            later.emplace_back([done, why] { done(why); });
+    with_lock([&](Callbacks& callbacks) {
+        if (ended_ || calls_.size() >= kCsiCallsMax) {
+            const auto why = ended_
+                                 ? csi_term_over()
+                                 : make_error(Code::ResourceExhausted,
+                                              "{} CSI plugin calls are already in progress", calls_.size());
+            callbacks.emplace_back([done, why] { done(why); });
             return;
         }
-        calls_.emplace(id, Open{std::move(call), node_id, std::move(done)});
-        look_later(id);
-        hand_out(later);
+        calls_.emplace(id, Call{std::move(call), node_id, std::move(done)});
+        schedule_timeout(id);
+        assign_calls(callbacks);
     });
 }
 
-void CsiCalls::look_later(const std::string& id) {
-    term_.after(kCsiLookNs, [this, id] {
-        with_lock([&](Later& later) {
+void CsiCalls::schedule_timeout(const std::string& id) {
+    term_.after(kCsiReassignNs, [this, id] {
+        with_lock([&](Callbacks& callbacks) {
             const auto found = calls_.find(id);
             if (found == calls_.end()) return;
-            auto& open = found->second;
-            open.age_ns += kCsiLookNs;
-            if (open.age_ns <= (open.taken ? model::kCsiCallNs : kCsiUntakenNs)) {
-                if (!open.taken) open.node.clear();  // the poll response may have been lost
-                look_later(id);
-                return hand_out(later);
+            auto& pending = found->second;
+            pending.age_ns += kCsiReassignNs;
+            if (pending.age_ns <= (pending.taken ? model::kCsiCallNs : kCsiAckTimeoutNs)) {
+                if (!pending.taken) pending.node.clear();  // the poll response may have been lost
+                schedule_timeout(id);
+                return assign_calls(callbacks);
             }
-            const auto why = make_error(
-                Code::Unknown, "plugin {:?}: {}: {} within {} s", open.call.plugin_id(), open.call.method(),
-                open.taken ? "no answer" : "no node has taken the call", open.age_ns / kSecond);
-            later.emplace_back([done = std::move(open.done), why] { done(why); });
+            const auto why =
+                make_error(Code::Unknown, "plugin {:?}: {}: {} within {} s", pending.call.plugin_id(),
+                           pending.call.method(), pending.taken ? "no answer" : "no node has taken the call",
+                           pending.age_ns / kSecond);
+            callbacks.emplace_back([done = std::move(pending.done), why] { done(why); });
             calls_.erase(found);
         });
     });
 }
 
-void CsiCalls::hand_out(Later& later) {
+void CsiCalls::assign_calls(Callbacks& callbacks) {
     const auto state = term_.core.store.snapshot();
-    std::map<std::string, cluster::CSICallsResponse> handed;
+    std::map<std::string, cluster::CSICallsResponse> assigned;
     for (auto& entry : calls_) {
-        auto& open = entry.second;
-        if (!open.node.empty()) continue;
+        auto& pending = entry.second;
+        if (!pending.node.empty()) continue;
         const auto serves = [&](const auto& poll) {
-            if (!open.only_node.empty()) return poll.first == open.only_node;
+            if (!pending.only_node.empty()) return poll.first == pending.only_node;
             const auto node = state->node(poll.first);
             if (!node) return false;
-            const auto found = node->csi_controller_plugins().find(open.call.plugin_id());
+            const auto found = node->csi_controller_plugins().find(pending.call.plugin_id());
             return found != node->csi_controller_plugins().end() && found->second.healthy();
         };
         const auto poll = std::ranges::find_if(polls_, serves);
         if (poll == polls_.end()) continue;
-        open.node = poll->first;
-        *handed[open.node].add_calls() = open.call;
+        pending.node = poll->first;
+        *assigned[pending.node].add_calls() = pending.call;
     }
-    for (auto& [node, response] : handed) end_poll(node, std::move(response), later);
+    for (auto& [node, response] : assigned) end_poll(node, std::move(response), callbacks);
 }
 
-void CsiCalls::end_poll(const std::string& node_id, cluster::CSICallsResponse response, Later& later) {
+void CsiCalls::end_poll(const std::string& node_id, cluster::CSICallsResponse response,
+                        Callbacks& callbacks) {
     auto poll = polls_.extract(node_id);
     if (!poll) return;
     term_.cancel(poll.mapped().timer);
-    later.emplace_back(
+    callbacks.emplace_back(
         [done = std::move(poll.mapped().done), response = std::move(response)] { done(response); });
 }
 
-void CsiCalls::poll(const cluster::CSICallsRequest& request, Polled done) {
+void CsiCalls::poll(const cluster::CSICallsRequest& request, PollDone done) {
     const auto& node_id = request.node_id();
-    with_lock([&](Later& later) {
-        if (over_) {
-            later.emplace_back([done] { done(csi_term_over()); });
+    with_lock([&](Callbacks& callbacks) {
+        if (ended_) {
+            callbacks.emplace_back([done] { done(csi_term_over()); });
             return;
         }
-        end_poll(node_id, {}, later);  // replaces the node's previous poll
-        for (auto& [id, open] : calls_) {
+        end_poll(node_id, {}, callbacks);  // replaces the node's previous poll
+        for (auto& [id, pending] : calls_) {
             const bool has = std::ranges::count(request.taken(), id) > 0;
-            if (has && open.node.empty()) open.node = node_id;
-            if (open.node != node_id) continue;
-            open.taken = has;
-            if (!has) open.node.clear();  // the agent restarted or never received the call
+            if (has && pending.node.empty()) pending.node = node_id;
+            if (pending.node != node_id) continue;
+            pending.taken = has;
+            if (!has) pending.node.clear();  // the agent restarted or never received the call
         }
-        const auto timer = term_.after(
-            kCsiPollNs, [this, node_id] { with_lock([&](Later& then) { end_poll(node_id, {}, then); }); });
+        const auto timer = term_.after(kCsiPollNs, [this, node_id] {
+            with_lock([&](Callbacks& then) { end_poll(node_id, {}, then); });
+        });
         polls_[node_id] = {std::move(done), timer};
-        hand_out(later);
+        assign_calls(callbacks);
     });
 }
 
-void CsiCalls::answer(const cluster::CSIAnswerRequest& request) {
-    with_lock([&](Later& later) {
+void CsiCalls::complete(const cluster::CSIAnswerRequest& request) {
+    with_lock([&](Callbacks& callbacks) {
         const auto found = calls_.find(request.call_id());
         if (found == calls_.end() || found->second.node != request.node_id()) return;
         Result<std::string> result = request.response();
         if (request.code() != 0) result = Error(csi_code(request.code()), request.error());
-        later.emplace_back([done = std::move(found->second.done), result] { done(result); });
+        callbacks.emplace_back([done = std::move(found->second.done), result] { done(result); });
         calls_.erase(found);
     });
 }

@@ -32,19 +32,19 @@ class CsiCalls final : public Duty {
         add(std::move(call), node_id, [done = std::move(done), plugin_id, method](Result<std::string> bytes) {
             if (!bytes) return done(std::move(bytes).error());
             if (Response response; response.ParseFromString(*bytes)) return done(std::move(response));
-            done(make_error(Code::Unknown, "plugin {:?}: the answer to {} is not one of CSI", plugin_id,
-                            method));
+            done(make_error(Code::Unknown, "plugin {:?}: the response to {} is not a valid CSI message",
+                            plugin_id, method));
         });
     }
 
-    using Polled = std::function<void(Result<cluster::CSICallsResponse>)>;
-    void poll(const cluster::CSICallsRequest& request, Polled done);
-    void answer(const cluster::CSIAnswerRequest& request);
+    using PollDone = std::function<void(Result<cluster::CSICallsResponse>)>;
+    void poll(const cluster::CSICallsRequest& request, PollDone done);
+    void complete(const cluster::CSIAnswerRequest& request);
 
  private:
     using Done = std::function<void(Result<std::string>)>;
-    using Later = std::vector<std::function<void()>>;  // callbacks to run after unlocking
-    struct Open {
+    using Callbacks = std::vector<std::function<void()>>;  // callbacks to run after unlocking
+    struct Call {
         cluster::CSICall call;
         std::string only_node;
         Done done;
@@ -53,19 +53,19 @@ class CsiCalls final : public Duty {
         int64_t age_ns = 0;
     };
     struct Poll {
-        Polled done;
+        PollDone done;
         uint64_t timer = 0;
     };
 
     void add(cluster::CSICall call, const std::string& node_id, Done done);
-    void look_later(const std::string& id);
-    void hand_out(Later& later);
-    void end_poll(const std::string& node_id, cluster::CSICallsResponse response, Later& later);
-    void with_lock(const std::function<void(Later&)>& change);
+    void schedule_timeout(const std::string& id);
+    void assign_calls(Callbacks& callbacks);
+    void end_poll(const std::string& node_id, cluster::CSICallsResponse response, Callbacks& callbacks);
+    void with_lock(const std::function<void(Callbacks&)>& change);
 
     std::mutex mutex_;
-    bool over_ = false;
-    std::map<std::string, Open> calls_;  // by ID
+    bool ended_ = false;
+    std::map<std::string, Call> calls_;  // by ID
     std::map<std::string, Poll> polls_;  // by node ID
 };
 

@@ -20,7 +20,7 @@ void add_alloc(const AllocRecord* before, const AllocRecord* after, const State&
 }
 
 // A short task can finish before its client reports it as running.
-bool has_begun(const AllocBrief& before, const AllocBrief& after) {
+bool has_started(const AllocBrief& before, const AllocBrief& after) {
     if (before.client_status != model::kAllocClientPending) return false;
     const auto status = after.client_status;
     if (status == model::kAllocClientComplete) return !after.server_terminal;
@@ -55,8 +55,8 @@ Effects effects_of(const Changes& changes, StatePtr state) {
             } else if constexpr (std::is_same_v<T, Allocs>) {
                 add_alloc(before, after, *state, out);
                 if (!before) out.placed.push_back(change.now<Allocs>());
-                if (before && after && has_begun(before->brief, after->brief) && never_started(*before))
-                    out.begun.push_back(change.now<Allocs>());
+                if (before && after && has_started(before->brief, after->brief) && never_started(*before))
+                    out.started.push_back(change.now<Allocs>());
             } else if constexpr (std::is_same_v<T, Namespaces>) {
                 // the namespace may have switched quotas
                 if (before) out.freed_quotas.insert(before->quota());

@@ -10,7 +10,7 @@ struct Effects {
     StatePtr state;              // the state after the changes
     std::vector<EvalPtr> evals;  // created or updated, in log order
     std::vector<AllocPtr> placed;
-    std::vector<AllocPtr> begun;  // allocations that left the pending status for the first time
+    std::vector<AllocPtr> started;  // allocations that left the pending status for the first time
     std::set<JobId> removed_jobs;
     std::set<JobId> periodic_jobs;        // updated or launched
     std::set<std::string> freed_classes;  // computed node classes that gained capacity

@@ -8,20 +8,20 @@
 
 namespace drover::server {
 namespace {
-constexpr int64_t kReleaseRest = 100 * kMillisecond;
-constexpr int64_t kBatchPatience = 2 * kSecond;
+constexpr int64_t kReleaseIntervalNs = 100 * kMillisecond;
+constexpr int64_t kBatchTurnTimeoutNs = 2 * kSecond;
 }  // namespace
 
 Evaluations::Evaluations(Term& term)
     : Duty(term),
       broker(
           {term.core.options.eval_nack_timeout_ns, term.core.options.eval_delivery_limit, &term.core.runtime},
-          [this] { attention(); }),
+          [this] { on_queue_event(); }),
       blocked(
           [this](std::vector<EvalPtr> evals) {
               for (auto& eval : evals) broker.enqueue(std::move(eval), now());
           },
-          [this] { attention(); }) {}
+          [this] { on_queue_event(); }) {}
 
 Now Evaluations::now() const {
     auto& runtime = term_.core.runtime;
@@ -112,7 +112,7 @@ void Evaluations::serve_batch(const State& state) {
     for (auto& eval : batch.next(state)) broker.enqueue(std::move(eval), now());
     const uint64_t turn = batch.turn();
     if (turn == 0 || batch_watched_.exchange(true)) return;
-    term_.after(kBatchPatience, [this, turn] {
+    term_.after(kBatchTurnTimeoutNs, [this, turn] {
         batch_watched_ = false;
         for (auto& eval : batch.expire_turn(turn)) broker.enqueue(std::move(eval), now());
         serve_batch(*term_.core.store.snapshot());
@@ -146,16 +146,16 @@ void Evaluations::unblock_max_plans_later() {
 // Rate-limits unblocking, because every stopped allocation frees capacity and every blocked job then costs a
 // scheduler run. The first release is immediate; later ones are batched per interval.
 void Evaluations::release_blocked() {
-    if (release_rests_ || !blocked.has_room() || release_rests_.exchange(true)) return;
+    if (release_throttled_ || !blocked.has_room() || release_throttled_.exchange(true)) return;
     blocked.release();
-    term_.after(kReleaseRest, [this] {
-        release_rests_ = false;
+    term_.after(kReleaseIntervalNs, [this] {
+        release_throttled_ = false;
         release_blocked();
     });
 }
 
 // Called when a queue's next deadline moves earlier, or when it has dropped evaluations.
-void Evaluations::attention() {
+void Evaluations::on_queue_event() {
     rearm();
     if (!reap_posted_.exchange(true))
         term_.post([this] {
@@ -169,7 +169,7 @@ void Evaluations::rearm() {
     const Now at = now();
     const int64_t due = broker.tick(at);
     if (timer_ != 0) term_.cancel(timer_);
-    timer_ = due == INT64_MAX ? 0 : term_.after(due - at.mono, [this] { attention(); });
+    timer_ = due == INT64_MAX ? 0 : term_.after(due - at.mono, [this] { on_queue_event(); });
 }
 
 // Marks dropped evaluations as canceled or failed. No queue holds them, so they would otherwise stay pending.

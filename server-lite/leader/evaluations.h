@@ -40,12 +40,12 @@ class Evaluations final : public Duty {
     void block(EvalPtr eval, const State& state);
     void release_blocked();  // requeues blocked evaluations that may fit now
     void serve_batch(const State& state);
-    void attention();
+    void on_queue_event();
     void rearm();
     void reap(Dropped dropped);
     void unblock_max_plans_later();
 
-    std::atomic<bool> reap_posted_{false}, release_rests_{false}, batch_watched_{false};
+    std::atomic<bool> reap_posted_{false}, release_throttled_{false}, batch_watched_{false};
     std::mutex rearm_mutex_;
     uint64_t timer_ = 0;
 };

@@ -10,53 +10,53 @@
 
 namespace drover::server {
 namespace {
-constexpr int64_t kAskEveryNs = kSecond;
+constexpr int64_t kProbeIntervalNs = kSecond;
 // With etcd, the last contact is the last renewal of the server's lease, which lasts this long.
 constexpr int64_t kEtcdContactNs = 3 * kSecond;
 }  // namespace
 
-struct HealthMonitor::Asked {
+struct HealthMonitor::Probes {
     std::mutex mutex;
-    bool over = false;
-    std::map<std::string, std::shared_ptr<ports::CancelToken>> open;  // probes in flight, by server ID
-    std::map<std::string, cluster::ProgressResponse> answers;
+    bool ended = false;
+    std::map<std::string, std::shared_ptr<ports::CancelToken>> in_flight;  // probes in flight, by server ID
+    std::map<std::string, cluster::ProgressResponse> responses;
     // by server ID: the leader's last index when it sent the probe
     std::map<std::string, uint64_t> leader_index;
 
-    void forget(const std::string& id) {
+    void cancel_probe(const std::string& id) {
         std::shared_ptr<ports::CancelToken> late;
         {
             const std::lock_guard lock(mutex);
-            if (const auto found = open.find(id); found != open.end()) {
+            if (const auto found = in_flight.find(id); found != in_flight.end()) {
                 late = found->second;
-                open.erase(found);
-                answers.erase(id);
+                in_flight.erase(found);
+                responses.erase(id);
             }
         }
         if (late) late->cancel();
     }
 };
 
-HealthMonitor::HealthMonitor(Term& term) : Duty(term), asked_(std::make_shared<Asked>()) {}
+HealthMonitor::HealthMonitor(Term& term) : Duty(term), probes_(std::make_shared<Probes>()) {}
 HealthMonitor::~HealthMonitor() = default;
 
 void HealthMonitor::begin(const State& /*state*/) {
     began_ = term_.core.runtime.mono_now();
-    term_.post([this] { look(); });
+    term_.post([this] { probe_all(); });
 }
 
 void HealthMonitor::end() {
-    std::vector<std::shared_ptr<ports::CancelToken>> open;
+    std::vector<std::shared_ptr<ports::CancelToken>> in_flight;
     {
-        const std::lock_guard lock(asked_->mutex);
-        asked_->over = true;
-        for (const auto& [id, cancel] : asked_->open) open.push_back(cancel);
+        const std::lock_guard lock(probes_->mutex);
+        probes_->ended = true;
+        for (const auto& [id, cancel] : probes_->in_flight) in_flight.push_back(cancel);
     }
-    for (const auto& cancel : open) cancel->cancel();
+    for (const auto& cancel : in_flight) cancel->cancel();
 }
 
-void HealthMonitor::look() {
-    const auto health = now();
+void HealthMonitor::probe_all() {
+    const auto health = report();
     const auto mono = term_.core.runtime.mono_now();
     {
         const std::lock_guard lock(mutex_);
@@ -70,18 +70,18 @@ void HealthMonitor::look() {
                 healthy_since_.try_emplace(server.id(), mono, term_.core.runtime.unix_now());
     }
     for (const auto& server : health.servers())
-        if (!server.leader()) ask(server.id(), server.address());
-    term_.after(kAskEveryNs, [this] { look(); });
+        if (!server.leader()) probe(server.id(), server.address());
+    term_.after(kProbeIntervalNs, [this] { probe_all(); });
 }
 
-void HealthMonitor::ask(const std::string& id, const std::string& address) {
-    asked_->forget(id);
+void HealthMonitor::probe(const std::string& id, const std::string& address) {
+    probes_->cancel_probe(id);
     if (address.empty()) return;
     const auto cancel = std::make_shared<ports::CancelToken>();
     {
-        const std::lock_guard lock(asked_->mutex);
-        if (asked_->over) return;
-        asked_->open[id] = cancel;
+        const std::lock_guard lock(probes_->mutex);
+        if (probes_->ended) return;
+        probes_->in_flight[id] = cancel;
     }
     auto& channel = channels_[address];
     if (!channel)
@@ -90,16 +90,16 @@ void HealthMonitor::ask(const std::string& id, const std::string& address) {
     channel->call(
         ports::cluster_method<cluster::StatusRequest, cluster::ProgressResponse>("Operator.Progress"),
         std::make_shared<cluster::StatusRequest>(), 1,
-        [asked = asked_, id, cancel, index](Result<std::unique_ptr<google::protobuf::Message>> result) {
-            const std::lock_guard lock(asked->mutex);
-            const auto found = asked->open.find(id);
-            if (found == asked->open.end() || found->second != cancel) return;
-            asked->open.erase(found);
-            asked->leader_index[id] = index;
+        [probes = probes_, id, cancel, index](Result<std::unique_ptr<google::protobuf::Message>> result) {
+            const std::lock_guard lock(probes->mutex);
+            const auto found = probes->in_flight.find(id);
+            if (found == probes->in_flight.end() || found->second != cancel) return;
+            probes->in_flight.erase(found);
+            probes->leader_index[id] = index;
             if (result)
-                asked->answers[id] = static_cast<const cluster::ProgressResponse&>(**result);
+                probes->responses[id] = static_cast<const cluster::ProgressResponse&>(**result);
             else
-                asked->answers.erase(id);
+                probes->responses.erase(id);
         },
         cancel);
 }
@@ -133,19 +133,19 @@ void HealthMonitor::fill(cluster::OperatorHealth& out) const {
             server.set_last_term(standing.term);
             continue;
         }
-        const std::lock_guard lock(asked_->mutex);
-        const auto answer = asked_->answers.find(peer.id);
-        if (answer == asked_->answers.end()) continue;
-        server.set_last_contact(answer->second.last_contact_ns());
-        server.set_last_term(answer->second.last_term());
-        server.set_last_index(answer->second.last_index());
-        leader_index = std::min(leader_index, asked_->leader_index.at(peer.id));
+        const std::lock_guard lock(probes_->mutex);
+        const auto response = probes_->responses.find(peer.id);
+        if (response == probes_->responses.end()) continue;
+        server.set_last_contact(response->second.last_contact_ns());
+        server.set_last_term(response->second.last_term());
+        server.set_last_index(response->second.last_index());
+        leader_index = std::min(leader_index, probes_->leader_index.at(peer.id));
     }
     for (auto& server : *out.mutable_servers())
         if (server.leader()) server.set_last_index(leader_index);
 }
 
-cluster::OperatorHealth HealthMonitor::now() const {
+cluster::OperatorHealth HealthMonitor::report() const {
     cluster::OperatorHealth out;
     fill(out);
     auto config = term_.core.store.snapshot()->autopilot();
@@ -175,14 +175,14 @@ cluster::OperatorHealth HealthMonitor::now() const {
 
 std::map<std::string, uint32_t> HealthMonitor::feature_levels() const {
     std::map<std::string, uint32_t> levels;
-    const std::lock_guard lock(asked_->mutex);
-    for (const auto& [id, answer] : asked_->answers) levels[id] = answer.feature_level();
+    const std::lock_guard lock(probes_->mutex);
+    for (const auto& [id, response] : probes_->responses) levels[id] = response.feature_level();
     return levels;
 }
 
-bool HealthMonitor::may_vote(const std::string& server_id) const {
+bool HealthMonitor::is_stable(const std::string& server_id) const {
     const auto now = term_.core.runtime.mono_now();
-    const auto wanted = must_be_stable(term_.core.store.snapshot()->autopilot(), now - began_);
+    const auto wanted = required_stable_time(term_.core.store.snapshot()->autopilot(), now - began_);
     if (wanted == 0) return true;
     const std::lock_guard lock(mutex_);
     const auto since = healthy_since_.find(server_id);

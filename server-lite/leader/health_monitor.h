@@ -24,18 +24,18 @@ class HealthMonitor final : public Duty {
     void begin(const State& state) override;
     void end() override;
 
-    cluster::OperatorHealth now() const;
-    bool may_vote(const std::string& server_id) const;  // true once the server has been healthy long enough
+    cluster::OperatorHealth report() const;
+    bool is_stable(const std::string& server_id) const;  // true once the server has been healthy long enough
     // Returns the feature level from each server's latest response, by server ID.
     std::map<std::string, uint32_t> feature_levels() const;
 
  private:
-    struct Asked;  // shared with RPC callbacks, which may outlive this object
-    void look();
-    void ask(const std::string& id, const std::string& address);
+    struct Probes;  // shared with RPC callbacks, which may outlive this object
+    void probe_all();
+    void probe(const std::string& id, const std::string& address);
     void fill(cluster::OperatorHealth& out) const;
 
-    const std::shared_ptr<Asked> asked_;
+    const std::shared_ptr<Probes> probes_;
     // by address; used only by probe()
     std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;
     int64_t began_ = 0;

@@ -29,7 +29,7 @@ void Heartbeats::begin(const State& state) {
     });
     term_.post([this] {
         term_.core.store.snapshot()->usage.each(
-            [&](std::string_view id, const UsagePtr&) { look_at_lost(std::string(id)); });
+            [&](std::string_view id, const UsagePtr&) { evaluate_lost_allocs(std::string(id)); });
     });
 }
 
@@ -38,7 +38,7 @@ void Heartbeats::changed(const Effects& effects) {
         const auto node = effects.state->node(id);
         if (!is_cut_off(node.get())) continue;
         if (!node || node->status() == model::kNodeStatusDown) clear(id);
-        term_.post([this, id] { look_at_lost(id); });
+        term_.post([this, id] { evaluate_lost_allocs(id); });
     }
 }
 
@@ -53,7 +53,7 @@ Heartbeats::Contact Heartbeats::contact(const std::string& node_id) const {
     const auto found = timers_.find(node_id);
     if (found == timers_.end() || found->second.awake != term_.core.awake.since()) return {};
     const int64_t age = term_.core.runtime.mono_now() - found->second.started;
-    return {.age_ns = found->second.heard ? std::optional(age) : std::nullopt,
+    return {.age_ns = found->second.from_heartbeat ? std::optional(age) : std::nullopt,
             .overdue = age > 2 * base_ttl() + term_.core.config.heartbeat_grace()};
 }
 
@@ -69,15 +69,16 @@ int64_t Heartbeats::reset(const std::string& node_id) {
     return ttl;
 }
 
-void Heartbeats::start(const std::string& node_id, int64_t ttl_ns, bool heard) {
+void Heartbeats::start(const std::string& node_id, int64_t ttl_ns, bool from_heartbeat) {
     std::lock_guard lock(mutex_);
     auto& timer = timers_[node_id];
     if (timer.id != 0) term_.cancel(timer.id);
-    timer.turn = ++turns_;
+    timer.generation = ++generations_;
     timer.started = term_.core.runtime.mono_now();
-    timer.heard = heard;
+    timer.from_heartbeat = from_heartbeat;
     timer.awake = term_.core.awake.since();
-    timer.id = term_.after(ttl_ns, [this, node_id, turn = timer.turn] { expired(node_id, turn); });
+    timer.id =
+        term_.after(ttl_ns, [this, node_id, generation = timer.generation] { expired(node_id, generation); });
 }
 
 void Heartbeats::clear(const std::string& node_id) {
@@ -93,17 +94,17 @@ size_t Heartbeats::active() const {
     return timers_.size();
 }
 
-void Heartbeats::expired(const std::string& node_id, uint64_t turn) {
-    bool slept;
+void Heartbeats::expired(const std::string& node_id, uint64_t generation) {
+    bool suspended;
     {
         std::lock_guard lock(mutex_);
         auto found = timers_.find(node_id);
         // A heartbeat arrived after this timer fired, too late to cancel it.
-        if (found == timers_.end() || found->second.turn != turn) return;
-        slept = found->second.awake != term_.core.awake.since();
-        if (!slept) timers_.erase(found);
+        if (found == timers_.end() || found->second.generation != generation) return;
+        suspended = found->second.awake != term_.core.awake.since();
+        if (!suspended) timers_.erase(found);
     }
-    if (slept) return start(node_id, term_.core.config.failover_heartbeat_ttl());
+    if (suspended) return start(node_id, term_.core.config.failover_heartbeat_ttl());
     mark_down(node_id);
 }
 
@@ -138,7 +139,7 @@ void Heartbeats::mark_down(const std::string& node_id) {
     });
 }
 
-void Heartbeats::look_at_lost(const std::string& node_id) {
+void Heartbeats::evaluate_lost_allocs(const std::string& node_id) {
     const auto state = term_.core.store.snapshot();
     const auto node = state->node(node_id);
     if (!is_cut_off(node.get())) return;
@@ -160,8 +161,8 @@ void Heartbeats::look_at_lost(const std::string& node_id) {
         if (node) eval.set_node_modify_index(node->modify_index());
     }
     if (evals.evals().empty()) return;
-    term_.propose_with_retry(std::move(command), "evaluate what was placed on a lost node",
-                             [this, node_id] { look_at_lost(node_id); });
+    term_.propose_with_retry(std::move(command), "create evaluations for a lost node",
+                             [this, node_id] { evaluate_lost_allocs(node_id); });
 }
 
 }  // namespace drover::server

@@ -20,7 +20,7 @@ class Heartbeats final : public Duty {
 
     // Restarts the node's timer. Returns the TTL in ns within which the next heartbeat is due.
     int64_t reset(const std::string& node_id);
-    void start(const std::string& node_id, int64_t ttl_ns, bool heard = false);
+    void start(const std::string& node_id, int64_t ttl_ns, bool from_heartbeat = false);
     size_t active() const;
 
     struct Contact {
@@ -31,22 +31,22 @@ class Heartbeats final : public Duty {
 
  private:
     struct Timer {
-        uint64_t id = 0, turn = 0;
+        uint64_t id = 0, generation = 0;
         int64_t awake = 0;  // the server's last resume time when the timer started; detects a suspend
         int64_t started = 0;
-        bool heard = false;  // started by a heartbeat
+        bool from_heartbeat = false;  // started by a heartbeat
     };
     int64_t base_ttl() const;  // requires mutex_; jitter makes a node's TTL up to twice this
-    void expired(const std::string& node_id, uint64_t turn);
+    void expired(const std::string& node_id, uint64_t generation);
     void mark_down(const std::string& node_id);
     void clear(const std::string& node_id);
     // Creates evaluations for live allocations on a node that is down or removed. A placement can race with
     // the node's failure in the log, and no other evaluation would then cover the allocation.
-    void look_at_lost(const std::string& node_id);
+    void evaluate_lost_allocs(const std::string& node_id);
 
     mutable std::mutex mutex_;
     std::unordered_map<std::string, Timer> timers_;
-    uint64_t turns_ = 0;
+    uint64_t generations_ = 0;
 };
 
 }  // namespace drover::server

@@ -182,7 +182,7 @@ void Janitor::schedule(int64_t interval, std::function<GcCutoffs(int64_t)> cutof
     });
 }
 
-void Janitor::forget_tokens() {
+void Janitor::collect_expired_tokens() {
     term_.after(kInterval, [this] {
         const int64_t cutoff = term_.core.runtime.unix_now() - term_.core.config.acl_token_gc_threshold();
         cmd::Command command;
@@ -195,13 +195,13 @@ void Janitor::forget_tokens() {
                     token->expiration_time() < cutoff && removed.size() < kTokensAtOnce)
                     removed.Add(std::string(accessor));
             });
-        if (!removed.empty()) term_.propose_quietly(std::move(command), "forget expired tokens");
-        forget_tokens();
+        if (!removed.empty()) term_.propose_quietly(std::move(command), "remove expired tokens");
+        collect_expired_tokens();
     });
 }
 
 void Janitor::begin(const State& /*state*/) {
-    forget_tokens();
+    collect_expired_tokens();
     const auto& config = term_.core.config;  // outlives the timers
     schedule(kInterval, [&config](int64_t now) {
         return GcCutoffs{now - config.eval_gc_threshold(), now - config.batch_eval_gc_threshold(), 0, 0, 0};

@@ -22,7 +22,7 @@ class Janitor final : public Duty {
     void collect_all(std::function<void(Result<uint64_t>)> done);
 
  private:
-    void forget_tokens();  // that have expired
+    void collect_expired_tokens();  // that have expired
     void schedule(int64_t interval, std::function<GcCutoffs(int64_t now)> cutoffs);
 };
 

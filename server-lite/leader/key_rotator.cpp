@@ -11,10 +11,10 @@ namespace drover::server {
 namespace {
 
 // Limits per log entry when re-encrypting variables.
-constexpr int kResealItemsMax = 256;
-constexpr size_t kResealBytesMax = 1u << 20;
+constexpr int kReencryptItemsMax = 256;
+constexpr size_t kReencryptBytesMax = 1u << 20;
 
-void tell(std::string_view what, const std::string& key_id, const Status& status) {
+void log_key_event(std::string_view what, const std::string& key_id, const Status& status) {
     if (status)
         log::info("server.keyring", what, {{"key", key_id}});
     else if (status.error().code() != Code::Cancelled)
@@ -29,26 +29,25 @@ void KeyRotator::begin(const State& state) {
     keyring.settle_all([&](const std::string& id) { return state.root_keys.find(id) != nullptr; });
     state.root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         const auto used = state.variables.in(Variables::ByRootKey, key->key_id()).size();
-        if (!keyring.has(key->key_id()) && alone() && (used > 0 || key->state() == "active"))
-            log::error("server.keyring",
-                       "a root key is missing: the variables that it has sealed are out of reach",
+        if (!keyring.has(key->key_id()) && is_only_server() && (used > 0 || key->state() == "active"))
+            log::error("server.keyring", "a root key is missing: its variables cannot be decrypted",
                        {{"key", key->key_id()}, {"variables", used}});
     });
-    term_.post([this] { look(); });
+    term_.post([this] { reconcile(); });
 }
 
 void KeyRotator::changed(const Effects& effects) {
-    if (effects.root_keys) term_.post([this] { look(); });
+    if (effects.root_keys) term_.post([this] { reconcile(); });
 }
 
 void KeyRotator::active(Done then) {
     // Do not create a second key if peers may have the active one: each server could then decrypt only some
     // variables.
     const auto current = term_.core.store.snapshot()->active_root_key();
-    if (current && !term_.core.keyring->has(current->key_id()) && !alone())
+    if (current && !term_.core.keyring->has(current->key_id()) && !is_only_server())
         return then(
             make_error(Code::FailedPrecondition,
-                       "root key {} is not on this server, which leads now and asks the others for it",
+                       "root key {} is not on the leader, which is fetching it from the other servers",
                        current->key_id()));
     std::string id;
     {
@@ -72,7 +71,7 @@ void KeyRotator::active(Done then) {
     });
 }
 
-bool KeyRotator::alone() const {
+bool KeyRotator::is_only_server() const {
     return term_.core.log->peers().size() <= 1;
 }
 
@@ -85,12 +84,13 @@ void KeyRotator::rotate(const Rotation& rotation, Done done) {
     const bool needs_all =
         term_.core.config.log().engine() == "etcd" && term_.core.store.snapshot()->active_root_key();
     const auto quorum = needs_all ? KeyExchange::Quorum::All : KeyExchange::Quorum::Majority;
-    term_.core.key_exchange->give(
+    term_.core.key_exchange->distribute(
         *made, quorum,
         [this, self = term_.shared_from_this(), rotation, id = *made, done = std::move(done)](Status given) {
             if (given) return propose_new(rotation, id, done);
             const Result<uint64_t> refused = given.error();
-            settle_later(id, refused, Keyring::Resolution::Keep, [refused, done] { done(refused.error()); });
+            resolve_key_file(id, refused, Keyring::Resolution::Keep,
+                             [refused, done] { done(refused.error()); });
         });
 }
 
@@ -108,7 +108,7 @@ void KeyRotator::propose_new(const Rotation& rotation, const std::string& id, Do
     key.set_publish_time(rotation.publish_time);
     key.set_state(rotation.publish_time > now ? "prepublished" : "active");
     term_.propose(std::move(command), [this, id, done = std::move(done)](Result<uint64_t> index) {
-        settle_later(id, index, Keyring::Resolution::Keep, [id, index, done] {
+        resolve_key_file(id, index, Keyring::Resolution::Keep, [id, index, done] {
             if (!index) return done(index.error());
             done(id);
         });
@@ -121,12 +121,12 @@ void KeyRotator::remove(const std::string& key_id, bool force, std::function<voi
     command.mutable_root_key_remove()->set_key_id(key_id);
     command.mutable_root_key_remove()->set_force(force);
     term_.propose(std::move(command), [this, key_id, done = std::move(done)](Result<uint64_t> index) {
-        settle_later(key_id, index, Keyring::Resolution::Discard, [index, done] { done(index); });
+        resolve_key_file(key_id, index, Keyring::Resolution::Discard, [index, done] { done(index); });
     });
 }
 
-void KeyRotator::settle_later(const std::string& key_id, const Result<uint64_t>& index,
-                              Keyring::Resolution fate, std::function<void()> then) {
+void KeyRotator::resolve_key_file(const std::string& key_id, const Result<uint64_t>& index,
+                                  Keyring::Resolution fate, std::function<void()> then) {
     const auto refused =
         fate == Keyring::Resolution::Keep ? Keyring::Resolution::Discard : Keyring::Resolution::Keep;
     // A canceled proposal may still have been committed. The next begin() resolves its key file.
@@ -140,17 +140,17 @@ void KeyRotator::settle_later(const std::string& key_id, const Result<uint64_t>&
     if (!term_.core.pool.post(settle)) settle();
 }
 
-void KeyRotator::look() {
+void KeyRotator::reconcile() {
     const auto state = term_.core.store.snapshot();
     const int64_t now = term_.core.runtime.unix_now();
     const int64_t lifetime = term_.core.config.root_key_rotation_threshold();
     RowPtr<RootKeys> next;
-    std::string worn, unused, old_key;
+    std::string expired, unused, old_key;
     state->root_keys.each([&](std::string_view id, const RowPtr<RootKeys>& key) {
         const int64_t age = now - std::max(key->create_time(), key->publish_time());
         if (key->state() == "prepublished" && (!next || key->publish_time() < next->publish_time()))
             next = key;
-        if (key->state() == "active" && age > lifetime) worn = id;
+        if (key->state() == "active" && age > lifetime) expired = id;
         if (key->state() == "inactive" && age > lifetime + term_.core.config.root_key_gc_threshold() &&
             state->variables.in(Variables::ByRootKey, id).empty())
             unused = id;
@@ -163,23 +163,22 @@ void KeyRotator::look() {
         std::lock_guard lock(mutex_);
         if (timer_ != 0) term_.cancel(timer_);
         timer_ = term_.after(next && !due ? std::min(interval, next->publish_time() - now) : interval,
-                             [this] { look(); });
-        const auto current = state->root_keys.get(resealing_);
+                             [this] { reconcile(); });
+        const auto current = state->root_keys.get(reencrypting_);
         busy = current && current->state() == "rekeying";
-        if (!busy) resealing_ = old_key;
+        if (!busy) reencrypting_ = old_key;
     }
     if (due)
         publish(*state, *next);
-    else if (!worn.empty())
-        rotate({}, [worn](const Result<std::string>& made) {
-            tell("root key is old: a new one takes its place", worn, made ? Status() : Status(made.error()));
+    else if (!expired.empty())
+        rotate({}, [expired](const Result<std::string>& made) {
+            log_key_event("rotating an expired root key", expired, made ? Status() : Status(made.error()));
         });
     if (!unused.empty())
         remove(unused, false, [unused](const Result<uint64_t>& index) {
-            tell("root key is not needed any more: removed", unused,
-                 index ? Status() : Status(index.error()));
+            log_key_event("removing an unused root key", unused, index ? Status() : Status(index.error()));
         });
-    if (!busy && !old_key.empty()) reseal(old_key, "");
+    if (!busy && !old_key.empty()) reencrypt(old_key, "");
 }
 
 void KeyRotator::publish(const State& state, const model::RootKeyMeta& key) {
@@ -188,10 +187,10 @@ void KeyRotator::publish(const State& state, const model::RootKeyMeta& key) {
     *set.mutable_key() = key;
     set.mutable_key()->set_state("active");
     if (const auto current = state.active_root_key()) set.set_replaces(current->key_id());
-    term_.propose_with_retry(std::move(command), "publish a root key", [this] { look(); });
+    term_.propose_with_retry(std::move(command), "publish a root key", [this] { reconcile(); });
 }
 
-void KeyRotator::reseal(const std::string& old_key, const std::string& after) {
+void KeyRotator::reencrypt(const std::string& old_key, const std::string& after) {
     const auto state = term_.core.store.snapshot();
     const auto active = state->active_root_key();
     cmd::Command command;
@@ -200,34 +199,34 @@ void KeyRotator::reseal(const std::string& old_key, const std::string& after) {
     std::string last = after;
     size_t bytes = 0;
     state->variables.each_in(Variables::ByRootKey, old_key, [&](const RowPtr<Variables>& variable) {
-        const auto about = Variables::key(*variable);
-        if (about <= after) return true;  // skip variables that an earlier batch failed to decrypt
-        last = about;
-        auto plain = term_.core.keyring->decrypt(old_key, variable->items(), about);
-        auto sealed = plain ? term_.core.keyring->encrypt(active->key_id(), *plain, about)
-                            : Result<std::string>(plain.error());
+        const auto aad = Variables::key(*variable);
+        if (aad <= after) return true;  // skip variables that an earlier batch failed to decrypt
+        last = aad;
+        auto plain = term_.core.keyring->decrypt(old_key, variable->items(), aad);
+        auto ciphertext = plain ? term_.core.keyring->encrypt(active->key_id(), *plain, aad)
+                                : Result<std::string>(plain.error());
         if (plain) wipe(*plain);
-        if (!sealed) {
-            log::error("server.keyring", "a variable stays with its old root key",
-                       {{"path", variable->meta().path()}, {"error", sealed.error().message()}});
+        if (!ciphertext) {
+            log::error("server.keyring", "cannot re-encrypt a variable; it keeps its old root key",
+                       {{"path", variable->meta().path()}, {"error", ciphertext.error().message()}});
             return true;
         }
-        bytes += sealed->size();
+        bytes += ciphertext->size();
         auto& item = *batch.add_items();
         item.set_namespace_(variable->meta().namespace_());
         item.set_path(variable->meta().path());
         item.set_modify_index(variable->meta().modify_index());
-        item.set_items(std::move(*sealed));
-        return bytes < kResealBytesMax && batch.items_size() < kResealItemsMax;
+        item.set_items(std::move(*ciphertext));
+        return bytes < kReencryptBytesMax && batch.items_size() < kReencryptItemsMax;
     });
     if (batch.items().empty()) return finish(old_key);
     term_.propose(std::move(command), [this, old_key, after, last](const Result<uint64_t>& index) {
         if (index) {
-            term_.post([this, old_key, last] { reseal(old_key, last); });
+            term_.post([this, old_key, last] { reencrypt(old_key, last); });
         } else if (index.error().code() != Code::Cancelled) {
-            log::warn("server.keyring", "failed to seal variables anew, trying again",
+            log::warn("server.keyring", "failed to re-encrypt variables, trying again",
                       {{"error", index.error().message()}});
-            term_.after(kSecond, [this, old_key, after] { reseal(old_key, after); });
+            term_.after(kSecond, [this, old_key, after] { reencrypt(old_key, after); });
         }
     });
 }
@@ -238,7 +237,7 @@ void KeyRotator::finish(const std::string& old_key) {
     cmd::Command command;
     *command.mutable_root_key_set()->mutable_key() = *key;
     command.mutable_root_key_set()->mutable_key()->set_state("inactive");
-    term_.propose_with_retry(std::move(command), "end the use of a root key",
+    term_.propose_with_retry(std::move(command), "deactivate a root key",
                              [this, old_key] { finish(old_key); });
 }
 

@@ -31,21 +31,21 @@ class KeyRotator final : public Duty {
     void remove(const std::string& key_id, bool force, std::function<void(Result<uint64_t> index)> done);
 
  private:
-    bool alone() const;
+    bool is_only_server() const;
     void propose_new(const Rotation& rotation, const std::string& key_id, Done done);
     // Rotates, publishes and removes keys as needed. Runs periodically and whenever the keys change.
-    void look();
+    void reconcile();
     // Keeps or deletes a pending key file once its log entry is decided: applies `fate` if the entry was
     // committed, and the opposite if it was rejected.
-    void settle_later(const std::string& key_id, const Result<uint64_t>& index, Keyring::Resolution fate,
-                      std::function<void()> then);
+    void resolve_key_file(const std::string& key_id, const Result<uint64_t>& index, Keyring::Resolution fate,
+                          std::function<void()> then);
     void publish(const State& state, const model::RootKeyMeta& key);
-    void reseal(const std::string& old_key, const std::string& after);
+    void reencrypt(const std::string& old_key, const std::string& after);
     void finish(const std::string& old_key);
 
     std::mutex mutex_;
     std::vector<Done> waiting_;  // callers waiting for the first key
-    std::string resealing_;      // ID of the key whose variables are being re-encrypted
+    std::string reencrypting_;   // ID of the key whose variables are being re-encrypted
     uint64_t timer_ = 0;
 };
 

@@ -12,10 +12,10 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kAskRegionsNs = 500 * kMillisecond;
+constexpr int64_t kRegionPollNs = 500 * kMillisecond;
 
 // Returns the job version being deployed, or null unless the deployment is active and multiregion.
-JobPtr job_in_regions(const State& state, const DeploymentPtr& deployment) {
+JobPtr multiregion_job(const State& state, const DeploymentPtr& deployment) {
     if (!deployment || !deployment->is_multiregion() || !model::deployment_active(deployment->status()))
         return nullptr;
     return state.job_version(deployment->namespace_(), deployment->job_id(), deployment->job_version());
@@ -32,31 +32,31 @@ void MultiregionWatcher::changed(const Effects& effects) {
 }
 
 void MultiregionWatcher::watch(const State& state, const std::string& deployment_id) {
-    if (!job_in_regions(state, state.deployment(deployment_id))) return;
+    if (!multiregion_job(state, state.deployment(deployment_id))) return;
     const std::lock_guard lock(mutex_);
-    if (watched_.insert(deployment_id).second) term_.post([this, deployment_id] { ask(deployment_id); });
+    if (watched_.insert(deployment_id).second) term_.post([this, deployment_id] { poll(deployment_id); });
 }
 
-void MultiregionWatcher::ask_later(const std::string& deployment_id) {
-    term_.after(kAskRegionsNs, [this, deployment_id] { ask(deployment_id); });
+void MultiregionWatcher::poll_later(const std::string& deployment_id) {
+    term_.after(kRegionPollNs, [this, deployment_id] { poll(deployment_id); });
 }
 
-void MultiregionWatcher::ask(const std::string& deployment_id) {
+void MultiregionWatcher::poll(const std::string& deployment_id) {
     const auto state = term_.core.store.snapshot();
-    const auto job = job_in_regions(*state, state->deployment(deployment_id));
+    const auto job = multiregion_job(*state, state->deployment(deployment_id));
     if (!job) {
         const std::lock_guard lock(mutex_);
         watched_.erase(deployment_id);
         return;
     }
     auto* cluster = term_.core.cluster.load();
-    if (!cluster) return ask_later(deployment_id);
+    if (!cluster) return poll_later(deployment_id);
     const auto& regions = job->multiregion().regions();
     // The deleter runs after the last region has responded.
     const std::shared_ptr<std::vector<std::string>> statuses(
         new std::vector<std::string>(static_cast<size_t>(regions.size())),
         [this, self = term_.shared_from_this(), deployment_id](std::vector<std::string>* all) {
-            term_.post([this, deployment_id, said = *all] { decide(deployment_id, said); });
+            term_.post([this, deployment_id, result = *all] { decide(deployment_id, result); });
             delete all;
         });
     cluster::RolloutProgressRequest request;
@@ -68,8 +68,8 @@ void MultiregionWatcher::ask(const std::string& deployment_id) {
         request.mutable_query()->set_region(regions[i].name());
         ports::call<cluster::RolloutProgressResponse>(
             *cluster, "Rollouts.Progress", request,
-            [statuses, i](const Result<cluster::RolloutProgressResponse>& said) {
-                if (said) (*statuses)[static_cast<size_t>(i)] = said->status();
+            [statuses, i](const Result<cluster::RolloutProgressResponse>& result) {
+                if (result) (*statuses)[static_cast<size_t>(i)] = result->status();
             });
     }
 }
@@ -77,15 +77,15 @@ void MultiregionWatcher::ask(const std::string& deployment_id) {
 void MultiregionWatcher::decide(const std::string& deployment_id, std::vector<std::string> statuses) {
     const auto state = term_.core.store.snapshot();
     const auto deployment = state->deployment(deployment_id);
-    const auto job = job_in_regions(*state, deployment);
-    if (!job) return ask_later(deployment_id);
+    const auto job = multiregion_job(*state, deployment);
+    if (!job) return poll_later(deployment_id);
     std::string_view step;
     for (int i = 0; i < job->multiregion().regions_size(); ++i) {
         if (job->multiregion().regions(i).name() != term_.core.region) continue;
         statuses[static_cast<size_t>(i)] = deployment->status();
         step = multiregion_step(job->multiregion().strategy(), statuses, static_cast<size_t>(i));
     }
-    if (step.empty()) return ask_later(deployment_id);
+    if (step.empty()) return poll_later(deployment_id);
     cmd::Command command;
     auto& update = *command.mutable_deployment_update();
     if (step == model::kDeploymentFailed) {
@@ -100,7 +100,7 @@ void MultiregionWatcher::decide(const std::string& deployment_id, std::vector<st
         update.mutable_eval()->set_deployment_id(deployment_id);
     }
     term_.propose(std::move(command),
-                  [this, deployment_id](const Result<uint64_t>&) { ask_later(deployment_id); });
+                  [this, deployment_id](const Result<uint64_t>&) { poll_later(deployment_id); });
 }
 
 }  // namespace drover::server

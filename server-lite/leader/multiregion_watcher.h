@@ -20,9 +20,9 @@ class MultiregionWatcher final : public Duty {
 
  private:
     void watch(const State& state, const std::string& deployment_id);
-    void ask(const std::string& deployment_id);
+    void poll(const std::string& deployment_id);
     void decide(const std::string& deployment_id, std::vector<std::string> statuses);
-    void ask_later(const std::string& deployment_id);
+    void poll_later(const std::string& deployment_id);
 
     std::mutex mutex_;
     std::set<std::string> watched_;  // deployments with a poll in flight or scheduled

@@ -52,28 +52,28 @@ class PeerManager {
 
     // Returns this region's servers, except those that have left.
     Servers servers_in(const model::ServerMembers& members) const;
-    void look();
-    void look_later();
-    void found(Servers known);
-    void keep(const Servers& known);
-    std::set<std::string> newcomers(const Servers& known, const std::vector<raft::Peer>& peers);
+    void reconcile();
+    void reconcile_later();
+    void try_bootstrap(Servers known);
+    void update_peers(const Servers& known);
+    std::set<std::string> addable_servers(const Servers& known, const std::vector<raft::Peer>& peers);
     template <class Response>
-    Result<Response> ask(const Server& server, std::string_view method);
-    void say(const std::string& why);
+    Result<Response> call_peer(const Server& server, std::string_view method);
+    void log_waiting(const std::string& why);
     // Runs a last Raft operation if this server is the leader, and waits a few seconds for it.
-    void last_wish(const std::function<void(raft::Consensus::Done done)>& wish);
+    void run_final_operation(const std::function<void(raft::Consensus::Done done)>& operation);
 
     Core& core_;
     raft::GrpcNetwork network_;
     const std::unique_ptr<WorkPool> thread_;
 
     std::mutex mutex_;  // guards the next two members
-    std::shared_ptr<ports::CancelToken> asking_;
+    std::shared_ptr<ports::CancelToken> in_flight_;
     bool stopped_ = false;
 
     // Accessed only on thread_.
     std::set<std::string> seen_;  // IDs of all servers ever seen in gossip
-    std::set<std::string> said_;  // messages already logged
+    std::set<std::string> logged_;  // messages already logged
 };
 
 }  // namespace drover::server

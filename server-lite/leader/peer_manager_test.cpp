@@ -13,7 +13,7 @@ namespace {
 
 using testing::eventually;
 
-class VotersTest : public ::testing::Test {
+class PeerManagerTest : public ::testing::Test {
  protected:
     void TearDown() override { log::remove_tap(tap_); }
 
@@ -73,7 +73,7 @@ class VotersTest : public ::testing::Test {
     });
 };
 
-TEST_F(VotersTest, FoundOnlyWhenTheyAreAsManyAsExpected) {
+TEST_F(PeerManagerTest, BootstrapsOnlyWithTheExpectedServerCount) {
     auto a = start("a", 3), b = start("b", 3), c = start("c", 3), d = start("d", 3);
     join(*a, *b);
     join(*c, *d);
@@ -130,7 +130,7 @@ void write(Server& server, const std::string& path) {
     EXPECT_TRUE(answer) << answer.error().message();
 }
 
-TEST_F(VotersTest, ShareTheirRootKeysBeforeTheyUseThem) {
+TEST_F(PeerManagerTest, DistributesRootKeysBeforeUse) {
     auto a = start("a", 3), b = start("b", 3), c = start("c", 3);
     join(*a, *b);
     join(*a, *c);
@@ -178,7 +178,7 @@ TEST_F(VotersTest, ShareTheirRootKeysBeforeTheyUseThem) {
         }));
 }
 
-TEST_F(VotersTest, JoinAServerThatWasAloneAndRunsOn) {
+TEST_F(PeerManagerTest, GrowsARunningSingleServerCluster) {
     testing::TempDir dir;
     auto first = start("first", 1, dir.path);
     testing::run(*first, testing::service_job("web", 1));

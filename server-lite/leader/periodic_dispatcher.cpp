@@ -11,7 +11,7 @@ namespace drover::server {
 namespace {
 
 // Caps timer delays, because the wall clock can jump.
-constexpr int64_t kLookAgain = kMinute;
+constexpr int64_t kLaunchTimerMaxNs = kMinute;
 
 }  // namespace
 
@@ -30,20 +30,20 @@ cmd::JobLaunch periodic_launch(const Core& core, const model::Job& parent, int64
 void PeriodicDispatcher::begin(const State& /*state*/) {
     term_.post([this] {
         term_.core.store.snapshot()->jobs.each([&](std::string_view, const JobPtr& job) {
-            if (model::is_periodic(*job)) look({job->namespace_(), job->id()});
+            if (model::is_periodic(*job)) reconcile({job->namespace_(), job->id()});
         });
     });
 }
 
 void PeriodicDispatcher::changed(const Effects& effects) {
-    for (const auto& id : effects.periodic_jobs) term_.post([this, id] { look(id); });
+    for (const auto& id : effects.periodic_jobs) term_.post([this, id] { reconcile(id); });
 }
 
 void PeriodicDispatcher::wait(const JobId& id, int64_t time) {
-    timers_[id] = term_.after(std::min(time, kLookAgain), [this, id] { look(id); });
+    timers_[id] = term_.after(std::min(time, kLaunchTimerMaxNs), [this, id] { reconcile(id); });
 }
 
-void PeriodicDispatcher::look(const JobId& id) {
+void PeriodicDispatcher::reconcile(const JobId& id) {
     const std::lock_guard lock(mutex_);
     if (const auto timer = timers_.extract(id)) term_.cancel(timer.mapped());
     const auto state = term_.core.store.snapshot();
@@ -72,7 +72,7 @@ void PeriodicDispatcher::look(const JobId& id) {
         *launch.mutable_last() = *last;
         launch.set_parent_modify_index(job->job_modify_index());
     }
-    term_.propose_with_retry(std::move(command), "launch a periodic job", [this, id] { look(id); });
+    term_.propose_with_retry(std::move(command), "launch a periodic job", [this, id] { reconcile(id); });
 }
 
 }  // namespace drover::server

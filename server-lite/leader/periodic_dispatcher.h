@@ -22,7 +22,7 @@ class PeriodicDispatcher final : public Duty {
     void changed(const Effects& effects) override;
 
  private:
-    void look(const JobId& id);
+    void reconcile(const JobId& id);
     void wait(const JobId& id, int64_t time);
 
     std::mutex mutex_;

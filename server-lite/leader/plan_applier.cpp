@@ -21,25 +21,25 @@ Result<PlanResult> PlanApplier::submit(cmd::Plan plan) {
     const int64_t priority = plan.priority();
     Pending mine{std::move(plan), {}};
     std::unique_lock lock(mutex_);
-    if (over_) return Error(Code::Cancelled, "plan queue is disabled");
+    if (ended_) return Error(Code::Cancelled, "plan queue is disabled");
     queue_.add(priority, &mine);
     for (;;) {
         term_.core.runtime.wait(
-            changed_, lock, [&] { return mine.result || unanswered_ == 0; }, Runtime::kNoLimit);
+            changed_, lock, [&] { return mine.result || in_flight_ == 0; }, Runtime::kNoLimit);
         if (mine.result) return std::move(*mine.result);
         // No batch is in flight and this plan is still queued, so this worker applies the next batch.
         const auto batch = queue_.take(kBatchMax);
-        unanswered_ = batch.size();
+        in_flight_ = batch.size();
         lock.unlock();
         apply(batch);
         lock.lock();
     }
 }
 
-void PlanApplier::answer(Pending& pending, Result<PlanResult> result) {
+void PlanApplier::complete(Pending& pending, Result<PlanResult> result) {
     std::lock_guard lock(mutex_);
     pending.result = std::move(result);
-    --unanswered_;
+    --in_flight_;
     changed_.notify_all();
 }
 
@@ -55,10 +55,10 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
     auto& core = term_.core;
     for (auto* pending : batch) {
         const int64_t began = core.runtime.mono_now();
-        const int asked = pending->plan.placements_size();
+        const int requested = pending->plan.placements_size();
         auto checked = check_plan(working, std::move(pending->plan));
-        const int64_t judged = core.runtime.mono_now();
-        core.measures.observe(ServerMetrics::Timer::PlanEvaluate, judged - began);
+        const int64_t checked_at = core.runtime.mono_now();
+        core.measures.observe(ServerMetrics::Timer::PlanEvaluate, checked_at - began);
         core.measures.add(ServerMetrics::Count::NodesRejected, checked.refused.size());
         for (const auto& [node, reason] : checked.refused)
             log::debug("server.planner", "plan for node rejected",
@@ -69,9 +69,10 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
                           {{"node_id", mark.node_eligibility().node_id()}});
                 term_.propose_quietly(std::move(mark), "mark a node as ineligible");
             }
-        const PlanResult result{checked.full(), !checked.empty(), asked - checked.accepted.placements_size()};
+        const PlanResult result{checked.full(), !checked.empty(),
+                                requested - checked.accepted.placements_size()};
         if (checked.empty()) {
-            answer(*pending, result);
+            complete(*pending, result);
             continue;
         }
         cmd::Command command, ahead;
@@ -79,10 +80,10 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
         *command.mutable_plan() = std::move(checked.accepted);
         const bool last = pending == batch.back();
         if (!last) ahead = command;
-        term_.propose(std::move(command), [this, pending, result, judged](Result<uint64_t> index) {
-            if (index) term_.core.measures.since(ServerMetrics::Timer::PlanApply, judged);
-            answer(*pending,
-                   index ? Result<PlanResult>(result) : Result<PlanResult>(std::move(index).error()));
+        term_.propose(std::move(command), [this, pending, result, checked_at](Result<uint64_t> index) {
+            if (index) term_.core.measures.since(ServerMetrics::Timer::PlanApply, checked_at);
+            complete(*pending,
+                     index ? Result<PlanResult>(result) : Result<PlanResult>(std::move(index).error()));
         });
         if (last) break;
         Changes ignored;
@@ -94,7 +95,7 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
 
 void PlanApplier::end() {
     std::lock_guard lock(mutex_);
-    over_ = true;
+    ended_ = true;
     for (auto* pending : queue_.take(queue_.size()))
         pending->result = Error(Code::Cancelled, "plan queue is disabled");
     changed_.notify_all();

@@ -37,13 +37,13 @@ class PlanApplier final : public Duty {
         std::optional<Result<PlanResult>> result;
     };
     void apply(const std::vector<Pending*>& batch);
-    void answer(Pending& pending, Result<PlanResult> result);
+    void complete(Pending& pending, Result<PlanResult> result);
 
     mutable std::mutex mutex_;
     std::condition_variable changed_;
     PlanQueue<Pending*> queue_;
-    size_t unanswered_ = 0;  // plans of the current batch that have no result yet
-    bool over_ = false;
+    size_t in_flight_ = 0;  // plans of the current batch that have no result yet
+    bool ended_ = false;
     // set if plan_rejection_tracker is enabled; used only in apply()
     std::optional<RejectionTracker> rejections_;
 };

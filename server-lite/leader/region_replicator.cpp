@@ -13,15 +13,15 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kRestNs = 100 * kMillisecond;  // minimum time between fetches
+constexpr int64_t kFetchIntervalNs = 100 * kMillisecond;  // minimum time between fetches
 constexpr int64_t kPauseFirstNs = kSecond, kPauseLastNs = 30 * kSecond;
 constexpr int kTokensInEntry = 1000;
 
 template <class Row>
-bool alike(const Row& here, Row there) {
-    there.set_create_index(here.create_index());
-    there.set_modify_index(here.modify_index());
-    return google::protobuf::util::MessageDifferencer::Equals(here, there);
+bool same_row(const Row& local, Row remote) {
+    remote.set_create_index(local.create_index());
+    remote.set_modify_index(local.modify_index());
+    return google::protobuf::util::MessageDifferencer::Equals(local, remote);
 }
 
 template <class T>
@@ -32,8 +32,8 @@ template <class T>
 void copy_table(const State& state, const RowList<T>& wanted, RowList<T>& changed, KeyList& removed) {
     std::set<std::string> keys;
     for (const auto& row : wanted) {
-        const auto here = state.of<T>().get(T::key(row));
-        if (!here || !alike(*here, row)) *changed.Add() = row;
+        const auto local = state.of<T>().get(T::key(row));
+        if (!local || !same_row(*local, row)) *changed.Add() = row;
         keys.insert(T::key(row));
     }
     state.of<T>().each([&](std::string_view key, const RowPtr<T>&) {
@@ -41,11 +41,11 @@ void copy_table(const State& state, const RowList<T>& wanted, RowList<T>& change
     });
 }
 
-void copy_namespaces(const State& state, const cluster::ReplicationResponse& said,
+void copy_namespaces(const State& state, const cluster::ReplicationResponse& response,
                      cmd::NamespaceChange& change) {
     KeyList namespaces, quotas;
-    copy_table<Namespaces>(state, said.namespaces(), *change.mutable_namespaces(), namespaces);
-    copy_table<Quotas>(state, said.quotas(), *change.mutable_quotas(), quotas);
+    copy_table<Namespaces>(state, response.namespaces(), *change.mutable_namespaces(), namespaces);
+    copy_table<Quotas>(state, response.quotas(), *change.mutable_quotas(), quotas);
     // Namespaces and quotas that are still in use are removed in a later round.
     for (const auto& name : namespaces)
         if (namespace_contents(state, name).empty()) change.add_removed_namespaces(name);
@@ -56,29 +56,30 @@ void copy_namespaces(const State& state, const cluster::ReplicationResponse& sai
 }  // namespace
 
 std::optional<std::vector<cmd::Command>> replication_commands(const State& state,
-                                                              const cluster::ReplicationResponse& said) {
+                                                              const cluster::ReplicationResponse& response) {
     std::vector<cmd::Command> out(1);
-    copy_namespaces(state, said, *out[0].mutable_namespace_change());
+    copy_namespaces(state, response, *out[0].mutable_namespace_change());
     if (out[0].namespace_change().ByteSizeLong() == 0) out.clear();
-    if (!said.access_control()) return out;
+    if (!response.access_control()) return out;
     const size_t first = out.size();
     out.resize(first + 2);
     auto& access = *out[first].mutable_access_change();
     auto& login = *out[first + 1].mutable_login_change();
-    copy_table<AccessPolicies>(state, said.policies(), *access.mutable_policies(),
+    copy_table<AccessPolicies>(state, response.policies(), *access.mutable_policies(),
                                *access.mutable_removed_policies());
-    copy_table<AccessRoles>(state, said.roles(), *access.mutable_roles(), *access.mutable_removed_roles());
-    copy_table<AuthMethods>(state, said.auth_methods(), *login.mutable_auth_methods(),
+    copy_table<AccessRoles>(state, response.roles(), *access.mutable_roles(),
+                            *access.mutable_removed_roles());
+    copy_table<AuthMethods>(state, response.auth_methods(), *login.mutable_auth_methods(),
                             *login.mutable_removed_auth_methods());
-    copy_table<BindingRules>(state, said.binding_rules(), *login.mutable_binding_rules(),
+    copy_table<BindingRules>(state, response.binding_rules(), *login.mutable_binding_rules(),
                              *login.mutable_removed_binding_rules());
-    std::set<std::string> tokens(said.same_tokens().begin(), said.same_tokens().end());
+    std::set<std::string> tokens(response.same_tokens().begin(), response.same_tokens().end());
     for (const auto& accessor : tokens)
         if (!state.access_tokens.get(accessor)) return std::nullopt;
-    for (const auto& token : said.tokens()) {
+    for (const auto& token : response.tokens()) {
         tokens.insert(token.accessor_id());
-        const auto here = state.access_tokens.get(token.accessor_id());
-        if (here && alike(*here, token)) continue;
+        const auto local = state.access_tokens.get(token.accessor_id());
+        if (local && same_row(*local, token)) continue;
         if (out.back().access_change().tokens_size() >= kTokensInEntry || !out.back().has_access_change())
             out.emplace_back();
         *out.back().mutable_access_change()->add_tokens() = token;
@@ -101,36 +102,36 @@ std::optional<std::vector<cmd::Command>> replication_commands(const State& state
 void RegionReplicator::begin(const State& /*state*/) {
     const auto& core = term_.core;
     if (core.authoritative_region == core.region) return;
-    if (core.callers.enabled() && core.options.config->acl().replication_token().empty())
+    if (core.resolver.enabled() && core.options.config->acl().replication_token().empty())
         log::warn(
             "server",
-            "acl.replication_token is missing: this region does not hear of policies and tokens of another",
+            "acl.replication_token is missing: ACL policies and tokens are not replicated to this region",
             {{"authoritative_region", core.authoritative_region}});
     else
-        term_.post([this] { ask(0); });
+        term_.post([this] { fetch(0); });
 }
 
 void RegionReplicator::end() {
-    std::shared_ptr<ports::CancelToken> question;
+    std::shared_ptr<ports::CancelToken> cancel;
     {
         std::lock_guard lock(mutex_);
-        over_ = true;
-        question = question_;
+        ended_ = true;
+        cancel = in_flight_;
     }
-    if (question) question->cancel();
+    if (cancel) cancel->cancel();
 }
 
-void RegionReplicator::ask(uint64_t since) {
+void RegionReplicator::fetch(uint64_t since) {
     auto* cluster = term_.core.cluster.load();
     if (!cluster) {  // the RPC router has not started yet
-        term_.after(kRestNs, [this, since] { ask(since); });
+        term_.after(kFetchIntervalNs, [this, since] { fetch(since); });
         return;
     }
-    const auto question = std::make_shared<ports::CancelToken>();
+    const auto cancel = std::make_shared<ports::CancelToken>();
     {
         std::lock_guard lock(mutex_);
-        if (over_) return;
-        question_ = question;
+        if (ended_) return;
+        in_flight_ = cancel;
     }
     cluster::ListRequest request;
     request.mutable_query()->set_region(term_.core.authoritative_region);
@@ -138,20 +139,22 @@ void RegionReplicator::ask(uint64_t since) {
     request.mutable_query()->set_min_index(since);
     ports::call<cluster::ReplicationResponse>(
         *cluster, "Replication.Read", std::move(request),
-        [this, self = term_.shared_from_this(), since](Result<cluster::ReplicationResponse> said) {
-            auto shared = std::make_shared<const Result<cluster::ReplicationResponse>>(std::move(said));
-            term_.post([this, since, shared] { *shared ? take(since, **shared) : fail(shared->error()); });
+        [this, self = term_.shared_from_this(), since](Result<cluster::ReplicationResponse> response) {
+            auto shared = std::make_shared<const Result<cluster::ReplicationResponse>>(std::move(response));
+            term_.post(
+                [this, since, shared] { *shared ? on_response(since, **shared) : fail(shared->error()); });
         },
-        question);
+        cancel);
 }
 
-void RegionReplicator::take(uint64_t since, const cluster::ReplicationResponse& said) {
-    if (!said.access_control() && term_.core.callers.enabled())
-        return fail(Error(Code::FailedPrecondition, "access control is off in the authoritative region"));
+void RegionReplicator::on_response(uint64_t since, const cluster::ReplicationResponse& response) {
+    if (!response.access_control() && term_.core.resolver.enabled())
+        return fail(Error(Code::FailedPrecondition, "ACLs are disabled in the authoritative region"));
     // A lower index means that the source cluster was replaced, so fetch everything again.
-    auto commands =
-        said.meta().index() < since ? std::nullopt : replication_commands(*term_.core.store.snapshot(), said);
-    const uint64_t next = commands ? said.meta().index() : 0;
+    auto commands = response.meta().index() < since
+                        ? std::nullopt
+                        : replication_commands(*term_.core.store.snapshot(), response);
+    const uint64_t next = commands ? response.meta().index() : 0;
     if (!commands) commands.emplace();
     write(std::make_shared<const std::vector<cmd::Command>>(std::move(*commands)), 0, next);
 }
@@ -163,7 +166,7 @@ void RegionReplicator::write(std::shared_ptr<const std::vector<cmd::Command>> co
             std::lock_guard lock(mutex_);
             pause_ = 0;
         }
-        term_.after(kRestNs, [this, since] { ask(since); });
+        term_.after(kFetchIntervalNs, [this, since] { fetch(since); });
         return;
     }
     auto command = (*commands)[next];
@@ -178,12 +181,12 @@ void RegionReplicator::fail(const Error& error) {
     int64_t pause;
     {
         std::lock_guard lock(mutex_);
-        if (over_) return;
+        if (ended_) return;
         pause = pause_ = std::clamp(2 * pause_, kPauseFirstNs, kPauseLastNs);
     }
-    log::warn("server", "what the authoritative region says is not copied, trying again",
+    log::warn("server", "cannot replicate from the authoritative region, trying again",
               {{"region", term_.core.authoritative_region}, {"error", error.message()}});
-    term_.after(pause, [this] { ask(0); });
+    term_.after(pause, [this] { fetch(0); });
 }
 
 }  // namespace drover::server

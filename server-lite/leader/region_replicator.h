@@ -22,7 +22,7 @@ namespace drover::server {
 // Returns the commands that make `state` match the response. Returns nullopt if an incremental response omits
 // tokens that are missing here.
 std::optional<std::vector<cmd::Command>> replication_commands(const State& state,
-                                                              const cluster::ReplicationResponse& said);
+                                                              const cluster::ReplicationResponse& response);
 
 class RegionReplicator final : public Duty {
  public:
@@ -31,14 +31,14 @@ class RegionReplicator final : public Duty {
     void end() override;
 
  private:
-    void ask(uint64_t since);  // `since` is an index in the source region; 0 fetches everything
-    void take(uint64_t since, const cluster::ReplicationResponse& said);
+    void fetch(uint64_t since);  // `since` is an index in the source region; 0 fetches everything
+    void on_response(uint64_t since, const cluster::ReplicationResponse& response);
     void write(std::shared_ptr<const std::vector<cmd::Command>> commands, size_t next, uint64_t since);
     void fail(const Error& error);
 
     std::mutex mutex_;
-    bool over_ = false;
-    std::shared_ptr<ports::CancelToken> question_;
+    bool ended_ = false;
+    std::shared_ptr<ports::CancelToken> in_flight_;
     int64_t pause_ = 0;
 };
 

@@ -107,7 +107,7 @@ class Replicas : public ::testing::Test {
     ReplicaServer replicas[3];
 };
 
-TEST_F(Replicas, OnlyTheLeaderSendsAllocationsAlong) {
+TEST_F(Replicas, OnlyTheLeaderInlinesAllocations) {
     const auto node = add_node();
     run("first");
     ASSERT_TRUE(eventually([&] { return placed_everywhere("first"); }));
@@ -118,19 +118,19 @@ TEST_F(Replicas, OnlyTheLeaderSendsAllocationsAlong) {
     poll.mutable_query()->set_allow_stale(true);
     poll.mutable_query()->set_min_index(replicas[0].core->store.snapshot()->usage_of(node.id()).placed_index);
     run("second");
-    std::deque<RpcRouter> doors;
+    std::deque<RpcRouter> routers;
     for (auto& replica : replicas) {
-        auto& door = doors.emplace_back(*replica.core, nullptr);
+        auto& router = routers.emplace_back(*replica.core, nullptr);
         EXPECT_TRUE(eventually([&] {  // the leader may change during the call
             const auto news =
-                testing::ask<cluster::NodeClientAllocsResponse>(door, "Node.GetClientAllocs", poll);
+                testing::ask<cluster::NodeClientAllocsResponse>(router, "Node.GetClientAllocs", poll);
             return news.allocs_size() == 1 && news.changed_size() == (leader() == &replica ? 1 : 0);
         }));
     }
     for (auto& replica : replicas) replica.core->stop();
 }
 
-TEST_F(Replicas, GoOnWhereTheLeaderWasLost) {
+TEST_F(Replicas, KeepSchedulingAfterTheLeaderFails) {
     add_node();
     run("first");
     EXPECT_TRUE(eventually([&] { return placed_everywhere("first"); }));

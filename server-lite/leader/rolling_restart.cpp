@@ -8,7 +8,7 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kReportedNs = 2 * kSecond;  // time for a client to report a granted restart
+constexpr int64_t kRestartReportNs = 2 * kSecond;  // time for a client to report a granted restart
 
 bool is_restarting(const model::TaskState& state) {
     for (int i = state.events_size() - 1; i >= 0; --i) {
@@ -18,7 +18,7 @@ bool is_restarting(const model::TaskState& state) {
     return false;
 }
 
-bool runs_well(const model::TaskGroup& group, const model::Allocation& alloc) {
+bool tasks_healthy(const model::TaskGroup& group, const model::Allocation& alloc) {
     return std::all_of(group.tasks().begin(), group.tasks().end(), [&](const model::Task& task) {
         const auto& hook = task.lifecycle().hook();
         if (hook == model::kLifecyclePoststop) return true;
@@ -31,7 +31,7 @@ bool runs_well(const model::TaskGroup& group, const model::Allocation& alloc) {
 }
 
 bool is_serving(const State& state, const model::TaskGroup& group, const model::Allocation& alloc) {
-    if (alloc.client_status() != model::kAllocClientRunning || !runs_well(group, alloc)) return false;
+    if (alloc.client_status() != model::kAllocClientRunning || !tasks_healthy(group, alloc)) return false;
     if (group.update().health_check() != "checks") return true;
     return std::ranges::all_of(
         state.services.in(ServiceRegistrations::ByAlloc, alloc.id()), [](const ServicePtr& service) {
@@ -51,7 +51,7 @@ int64_t min_uptime(const model::Allocation& alloc, int64_t now) {
 }
 
 int64_t settle_time(const model::TaskGroup& group) {
-    return std::max(group.update().min_healthy_time(), kReportedNs);
+    return std::max(group.update().min_healthy_time(), kRestartReportNs);
 }
 
 // The group's live allocations, and the failed ones that it still lacks a replacement for.
@@ -112,18 +112,18 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     const auto* spec = job ? model::find_group(*job, alloc.task_group()) : nullptr;
     const int64_t now = term_.core.runtime.unix_now();
     std::erase_if(settling_, [&](const auto& turn) { return turn.second <= now; });
-    std::string before;
-    if (const auto given = given_.find(group); given != given_.end())
-        before = given->second;
+    std::string blocked_by;
+    if (const auto granting = granting_.find(group); granting != granting_.end())
+        blocked_by = granting->second;
     else if (spec)
-        before = blocker(*state, *job, *spec, alloc, now);
-    if (!before.empty()) {
+        blocked_by = blocker(*state, *job, *spec, alloc, now);
+    if (!blocked_by.empty()) {
         cluster::TakeTurnResponse response;
         response.mutable_meta()->set_index(state->index);
-        response.set_held_by(std::move(before));
+        response.set_held_by(std::move(blocked_by));
         return done(std::move(response));
     }
-    given_[group] = alloc.id();
+    granting_[group] = alloc.id();
     lock.unlock();
     cmd::Command command;  // an empty transition updates the modify time, which a new leader sees
     (*command.mutable_alloc_transition()->mutable_transitions())[alloc.id()];
@@ -131,7 +131,7 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     term_.propose(std::move(command), [this, group, alloc_id, settle, done](const Result<uint64_t>& index) {
         {
             const std::lock_guard again(mutex_);
-            given_.erase(group);
+            granting_.erase(group);
             if (index) settling_[alloc_id] = term_.core.runtime.unix_now() + settle;
         }
         if (!index) return done(index.error());

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// RestartTurns: the allocations of a group whose tasks all have a reason to restart do it one after another,
-// as their update block says (docs/decisions/0017-rolling-restarts.md). Whose turn it is is read off the
-// state.
+// Staggers the restarts of a task group's allocations according to its update block. A client requests
+// permission (a "turn") before it restarts one. See docs/decisions/0017-rolling-restarts.md.
 #pragma once
 #include <functional>
 #include <map>
@@ -34,7 +33,7 @@ class RollingRestart final : public Duty {
     // allocation ID -> until when it counts as down after a restart
     std::map<std::string, int64_t> settling_;
     // task group -> allocation whose restart is granted but not yet committed
-    std::map<std::string, std::string> given_;
+    std::map<std::string, std::string> granting_;
 };
 
 }  // namespace drover::server

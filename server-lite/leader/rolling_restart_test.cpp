@@ -11,7 +11,7 @@ namespace {
 using namespace cluster;
 using namespace testing;
 
-class RestartTurnsTest : public ::testing::Test {
+class RollingRestartTest : public ::testing::Test {
  protected:
     void SetUp() override { begin(); }
     void begin() {
@@ -36,7 +36,7 @@ class RestartTurnsTest : public ::testing::Test {
         for (const auto& alloc : client_->allocs()) ids_.push_back(alloc.id());
     }
     // Reports a task event as the client would: "Restart Signaled", "Started" or "failed".
-    bool say(const std::string& id, const std::string& what) {
+    bool report_event(const std::string& id, const std::string& what) {
         NodeUpdateAllocsRequest request;
         request.set_node_id(node_->id());
         request.set_secret_id(node_->secret_id());
@@ -66,11 +66,11 @@ class RestartTurnsTest : public ::testing::Test {
         service.add_checks()->set_status(status);
         ASSERT_TRUE(call_rpc<NodeUpdateServicesResponse>(server_->port(), "Node.UpdateServices", request));
     }
-    bool soon(const std::string& id) {
-        return eventually([&] { return take(id).empty(); });
+    bool eventually_granted(const std::string& id) {
+        return eventually([&] { return request_restart(id).empty(); });
     }
     // Requests a restart. Returns the ID of the blocking allocation, or "" if the restart is granted.
-    std::string take(const std::string& id) {
+    std::string request_restart(const std::string& id) {
         TakeTurnRequest request;
         request.set_node_id(node_->id());
         request.set_secret_id(node_->secret_id());
@@ -87,37 +87,37 @@ class RestartTurnsTest : public ::testing::Test {
     std::map<std::string, int64_t> started_;
 };
 
-TEST_F(RestartTurnsTest, TheNextMayRestartWhenTheOneBeforeIsHealthy) {
+TEST_F(RollingRestartTest, TheNextMayRestartWhenTheOneBeforeIsHealthy) {
     run_healthy(3, 1);
-    ASSERT_TRUE(soon(ids_[0]));
-    ASSERT_TRUE(say(ids_[0], "Restart Signaled"));
-    EXPECT_EQ(take(ids_[1]), ids_[0]) << "its old instance still runs";
+    ASSERT_TRUE(eventually_granted(ids_[0]));
+    ASSERT_TRUE(report_event(ids_[0], "Restart Signaled"));
+    EXPECT_EQ(request_restart(ids_[1]), ids_[0]) << "its old instance still runs";
     begin();
-    EXPECT_EQ(take(ids_[1]), ids_[0]) << "a new server knows";
-    ASSERT_TRUE(say(ids_[0], "Started"));
-    EXPECT_TRUE(soon(ids_[1]));
+    EXPECT_EQ(request_restart(ids_[1]), ids_[0]) << "a new server knows";
+    ASSERT_TRUE(report_event(ids_[0], "Started"));
+    EXPECT_TRUE(eventually_granted(ids_[1]));
 }
 
-TEST_F(RestartTurnsTest, AsManyAtATimeAsTheUpdateBlockSays) {
+TEST_F(RollingRestartTest, HonorsMaxParallel) {
     run_healthy(3, 2);
-    ASSERT_TRUE(soon(ids_[0]));
-    ASSERT_TRUE(say(ids_[0], "Restart Signaled"));
-    ASSERT_TRUE(soon(ids_[1]));
-    ASSERT_TRUE(say(ids_[1], "Restart Signaled"));
-    EXPECT_NE(take(ids_[2]), "");
+    ASSERT_TRUE(eventually_granted(ids_[0]));
+    ASSERT_TRUE(report_event(ids_[0], "Restart Signaled"));
+    ASSERT_TRUE(eventually_granted(ids_[1]));
+    ASSERT_TRUE(report_event(ids_[1], "Restart Signaled"));
+    EXPECT_NE(request_restart(ids_[2]), "");
 }
 
-TEST_F(RestartTurnsTest, TheOthersHaveToBeHealthyForSomeTime) {
+TEST_F(RollingRestartTest, HonorsMinHealthyTime) {
     run_healthy(2, 1, kHour);
-    EXPECT_EQ(take(ids_[0]), ids_[1]);
+    EXPECT_EQ(request_restart(ids_[0]), ids_[1]);
 }
 
 // The change that broke the first allocation would break the others too.
-TEST_F(RestartTurnsTest, OneThatFailsKeepsTheOthersAsTheyAreUntilItsReplacementIsHealthy) {
+TEST_F(RollingRestartTest, AFailureBlocksRestartsUntilItsReplacementIsHealthy) {
     run_healthy(2, 1);
-    ASSERT_TRUE(soon(ids_[0]));
-    ASSERT_TRUE(say(ids_[0], "failed"));
-    EXPECT_EQ(take(ids_[1]), ids_[0]);
+    ASSERT_TRUE(eventually_granted(ids_[0]));
+    ASSERT_TRUE(report_event(ids_[0], "failed"));
+    EXPECT_EQ(request_restart(ids_[1]), ids_[0]);
     JobEvaluateRequest replace;  // skips the reschedule delay
     replace.set_job_id("web");
     replace.set_force_reschedule(true);
@@ -128,43 +128,43 @@ TEST_F(RestartTurnsTest, OneThatFailsKeepsTheOthersAsTheyAreUntilItsReplacementI
             if (alloc.id() != ids_[0] && alloc.id() != ids_[1]) replacement = alloc.id();
         return !replacement.empty();
     }));
-    EXPECT_EQ(take(ids_[1]), replacement);
-    ASSERT_TRUE(say(replacement, "Started"));
-    EXPECT_TRUE(soon(ids_[1]));
+    EXPECT_EQ(request_restart(ids_[1]), replacement);
+    ASSERT_TRUE(report_event(replacement, "Started"));
+    EXPECT_TRUE(eventually_granted(ids_[1]));
 }
 
-TEST_F(RestartTurnsTest, AllocationsWithFailingChecksNeedNoTurn) {
+TEST_F(RollingRestartTest, AllocationsWithFailingChecksNeedNoTurn) {
     run_healthy(3, 1);
     report_check(ids_[0], "critical");
     report_check(ids_[1], "critical");
     advance(3 * kSecond);
-    EXPECT_NE(take(ids_[2]), "") << "the last one that serves must wait";
-    EXPECT_EQ(take(ids_[0]), "");
-    EXPECT_EQ(take(ids_[1]), "");
+    EXPECT_NE(request_restart(ids_[2]), "") << "the last one that serves must wait";
+    EXPECT_EQ(request_restart(ids_[0]), "");
+    EXPECT_EQ(request_restart(ids_[1]), "");
 }
 
-TEST_F(RestartTurnsTest, FrequentTaskEventsDoNotBlockTheGroup) {
+TEST_F(RollingRestartTest, FrequentTaskEventsDoNotBlockTheGroup) {
     run_healthy(2, 1, 3 * kSecond);
     const auto signal_for = [&](int seconds) {
         for (int i = 0; i < seconds; ++i) {
             advance(kSecond);
-            for (const auto& id : ids_) ASSERT_TRUE(say(id, "Signaling"));
+            for (const auto& id : ids_) ASSERT_TRUE(report_event(id, "Signaling"));
         }
     };
     signal_for(5);
-    ASSERT_EQ(take(ids_[0]), "");
-    EXPECT_EQ(take(ids_[1]), ids_[0]) << "the restart is not reported yet";
+    ASSERT_EQ(request_restart(ids_[0]), "");
+    EXPECT_EQ(request_restart(ids_[1]), ids_[0]) << "the restart is not reported yet";
     begin();
-    EXPECT_EQ(take(ids_[1]), ids_[0]) << "also for a new leader";
+    EXPECT_EQ(request_restart(ids_[1]), ids_[0]) << "also for a new leader";
     signal_for(4);
-    ASSERT_TRUE(say(ids_[0], "Started"));
+    ASSERT_TRUE(report_event(ids_[0], "Started"));
     signal_for(2);
-    EXPECT_EQ(take(ids_[1]), ids_[0]);
+    EXPECT_EQ(request_restart(ids_[1]), ids_[0]);
     signal_for(2);
-    EXPECT_EQ(take(ids_[1]), "");
+    EXPECT_EQ(request_restart(ids_[1]), "");
 }
 
-TEST_F(RestartTurnsTest, AFailedAllocationThatNeedsNoReplacementDoesNotBlock) {
+TEST_F(RollingRestartTest, AFailedAllocationThatNeedsNoReplacementDoesNotBlock) {
     FakeClient other(server_->port());
     ASSERT_TRUE(other.register_node());
     auto logs = testing::job("logs", "system", 1);
@@ -173,21 +173,21 @@ TEST_F(RestartTurnsTest, AFailedAllocationThatNeedsNoReplacementDoesNotBlock) {
     ASSERT_TRUE(client_->report(client_->wait_for_allocs(1), "running"));
     ASSERT_TRUE(other.report(other.wait_for_allocs(1), "failed"));
     const auto id = client_->allocs().front().id();
-    EXPECT_EQ(take(id), other.allocs().front().id());
+    EXPECT_EQ(request_restart(id), other.allocs().front().id());
     NodeDeregisterRequest purge;
     purge.add_node_ids(other.node.id());
     ask<NodeUpdateResponse>(server_->port(), "Node.Deregister", purge);
-    EXPECT_EQ(take(id), "");
+    EXPECT_EQ(request_restart(id), "");
 }
 
-TEST_F(RestartTurnsTest, OnlyItsOwnNodeAsksForAnAllocation) {
+TEST_F(RollingRestartTest, RejectsRequestsFromOtherNodes) {
     run_healthy(1, 1);
     FakeClient other(server_->port());
     ASSERT_TRUE(other.register_node());
     node_ = other.node;
-    EXPECT_NE(take(ids_[0]).find("does not run on this node"), std::string::npos);
+    EXPECT_NE(request_restart(ids_[0]).find("does not run on this node"), std::string::npos);
     node_->set_secret_id("x");
-    EXPECT_NE(take(ids_[0]), "");
+    EXPECT_NE(request_restart(ids_[0]), "");
 }
 
 }  // namespace

@@ -15,11 +15,11 @@ std::string signing_key_aad(const std::string& id) {
 }
 
 void Signer::begin(const State& /*state*/) {
-    term_.post([this] { look(); });
+    term_.post([this] { reconcile(); });
 }
 
 void Signer::changed(const Effects& effects) {
-    if (effects.root_keys) term_.post([this] { look(); });
+    if (effects.root_keys) term_.post([this] { reconcile(); });
 }
 
 void Signer::active(Done then) {
@@ -27,7 +27,7 @@ void Signer::active(Done then) {
                        then = std::move(then)](const Result<std::string>& root_key) mutable {
         if (!root_key) return then(root_key.error());
         if (const auto stored = term_.core.store.snapshot()->signing_keys.get(*root_key))
-            return then(open(*stored));
+            return then(load(*stored));
         {
             const std::lock_guard lock(mutex_);
             waiting_.push_back(std::move(then));
@@ -44,14 +44,14 @@ void Signer::active(Done then) {
     });
 }
 
-Result<jwt::SigningKey> Signer::open(const cmd::SigningKey& stored) {
+Result<jwt::SigningKey> Signer::load(const cmd::SigningKey& stored) {
     const std::lock_guard lock(mutex_);
-    if (const auto known = open_.find(stored.key_id()); known != open_.end()) return known->second;
+    if (const auto known = loaded_.find(stored.key_id()); known != loaded_.end()) return known->second;
     const auto& id = stored.key_id();
     DROVER_TRY(auto secret, term_.core.keyring->decrypt(id, stored.secret(), signing_key_aad(id)));
     auto key = jwt::SigningKey::read(secret);
     wipe(secret);
-    if (key) open_.emplace(id, *key);
+    if (key) loaded_.emplace(id, *key);
     return key;
 }
 
@@ -59,14 +59,14 @@ void Signer::make(const std::string& root_key, std::function<void(Status)> done)
     const auto key = jwt::SigningKey::make(root_key);
     if (!key) return done(key.error());
     auto secret = key->secret();
-    auto sealed = term_.core.keyring->encrypt(root_key, secret, signing_key_aad(root_key));
+    auto ciphertext = term_.core.keyring->encrypt(root_key, secret, signing_key_aad(root_key));
     wipe(secret);
-    if (!sealed) return done(std::move(sealed).error());
+    if (!ciphertext) return done(std::move(ciphertext).error());
     cmd::Command command;
     auto& made = *command.mutable_signing_key_change()->mutable_key();
     made.set_key_id(root_key);
     made.set_public_key(key->public_key());
-    made.set_secret(std::move(*sealed));
+    made.set_secret(std::move(*ciphertext));
     term_.propose(std::move(command), [this, self = term_.shared_from_this(),
                                        done = std::move(done)](const Result<uint64_t>& index) {
         auto next = [self, done, status = index ? Status() : Status(index.error())] { done(status); };
@@ -74,12 +74,12 @@ void Signer::make(const std::string& root_key, std::function<void(Status)> done)
     });
 }
 
-void Signer::look() {
+void Signer::reconcile() {
     const auto state = term_.core.store.snapshot();
     {
         const std::lock_guard lock(mutex_);
         if (timer_ != 0) term_.cancel(timer_);
-        timer_ = term_.after(term_.core.config.root_key_gc_interval(), [this] { look(); });
+        timer_ = term_.after(term_.core.config.root_key_gc_interval(), [this] { reconcile(); });
     }
     if (state->signing_keys.size() == 0) return;  // workload identities are not in use
     state->root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
@@ -88,7 +88,7 @@ void Signer::look() {
         if (!signs || state->signing_keys.find(id) || !term_.core.keyring->has(id)) return;
         make(id, [id](const Status& made) {
             if (!made && made.error().code() != Code::Cancelled)
-                log::warn("server.keyring", "no key for identities could be made",
+                log::warn("server.keyring", "cannot create an identity signing key",
                           {{"key", id}, {"error", made.error().message()}});
         });
     });
@@ -105,7 +105,7 @@ void Signer::look() {
     for (const auto& key : ended)
         if (key->ended_index() < oldest) command.mutable_signing_key_change()->add_removed(key->key_id());
     if (command.has_signing_key_change())
-        term_.propose_quietly(std::move(command), "forget keys that signed identities");
+        term_.propose_quietly(std::move(command), "remove unused signing keys");
 }
 
 }  // namespace drover::server

@@ -29,14 +29,14 @@ class Signer final : public Duty {
     void active(Done then);
 
  private:
-    Result<jwt::SigningKey> open(const cmd::SigningKey& stored);
+    Result<jwt::SigningKey> load(const cmd::SigningKey& stored);
     void make(const std::string& root_key, std::function<void(Status)> done);
     // Creates signing keys ahead of their use, so that verifiers know them in time, and removes unused ones.
-    void look();
+    void reconcile();
 
     std::mutex mutex_;
     std::vector<Done> waiting_;                    // callers waiting for a key to be created
-    std::map<std::string, jwt::SigningKey> open_;  // decrypted keys by ID
+    std::map<std::string, jwt::SigningKey> loaded_;  // decrypted keys by ID
     uint64_t timer_ = 0;
 };
 

@@ -18,20 +18,20 @@ void Term::changed(const Changes& changes) {
 }
 
 void Term::end() {
-    over_ = true;
+    ended_ = true;
     for (auto* duty : duties_) duty->end();
 }
 
 // Checks the log too: leadership can be lost before end() is called.
-bool Term::over() const {
-    if (over_) return true;
+bool Term::has_ended() const {
+    if (ended_) return true;
     const auto standing = core.log->standing();
     return standing.role != raft::Role::Leader || standing.term != number_;
 }
 
 void Term::post(std::function<void()> work) {
     core.pool.post([self = shared_from_this(), work = std::move(work)] {
-        if (!self->over_) work();
+        if (!self->ended_) work();
     });
 }
 
@@ -47,7 +47,8 @@ void Term::propose(cmd::Command command, raft::Consensus::Done done) {
     core.propose(
         std::move(command),
         [self = shared_from_this(), done = std::move(done)](Result<uint64_t> index) {
-            if (!index && self->over()) index = Error(Code::Cancelled, "this server does not lead any more");
+            if (!index && self->has_ended())
+                index = Error(Code::Cancelled, "this server does not lead any more");
             done(std::move(index));
         },
         number_);

@@ -80,12 +80,12 @@ class Term final : public std::enable_shared_from_this<Term> {
     UpgradeWatcher upgrades{*this};
 
  private:
-    bool over() const;
+    bool has_ended() const;
 
     const uint64_t number_;
     // State::restored when the term began; fences off proposals after a snapshot restore
     uint64_t restored_ = 0;
-    std::atomic<bool> over_{false};
+    std::atomic<bool> ended_{false};
     const std::array<Duty*, 20> duties_{&founder,  &plans,    &evaluations, &workers,      &heartbeats,
                                         &locks,    &keys,     &signer,      &deployments,  &drainer,
                                         &restarts, &janitor,  &launcher,    &health,       &copy,

@@ -25,7 +25,7 @@ class TermTest : public CoreTest {
         EXPECT_NE(core_->term(), nullptr);
     }
     // Retries a proposal across leader changes, as a client would.
-    void insist(const cmd::Command& command) {
+    void propose_until_applied(const cmd::Command& command) {
         for (;;) {
             std::promise<Result<uint64_t>> promise;
             core_->propose(command, [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
@@ -45,7 +45,7 @@ class ThreadedTermTest : public TermTest {
     ThreadedTermTest() : TermTest(system_runtime()) {}
 };
 
-TEST_F(TermTest, TakesNothingWhileItDoesNotLead) {
+TEST_F(TermTest, RejectsProposalsAfterLosingLeadership) {
     start();
     put(register_node_command());
     const auto old = core_->term();
@@ -64,7 +64,7 @@ TEST_F(TermTest, TakesNothingWhileItDoesNotLead) {
     put(register_job_command());
 }
 
-TEST_F(TermTest, PlacesWhatWasAskedForInAnEarlierOne) {
+TEST_F(TermTest, ResumesPendingEvaluations) {
     start();
     put(register_node_command());
     put(register_job_command());
@@ -73,7 +73,7 @@ TEST_F(TermTest, PlacesWhatWasAskedForInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
 }
 
-TEST_F(TermTest, GivesRoomToWhatHasWaitedSinceAnEarlierOne) {
+TEST_F(TermTest, ResumesBlockedEvaluations) {
     start();
     put(register_job_command());
     evaluate();
@@ -83,7 +83,7 @@ TEST_F(TermTest, GivesRoomToWhatHasWaitedSinceAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
 }
 
-TEST_F(TermTest, EndsADrainThatBeganInAnEarlierOne) {
+TEST_F(TermTest, ResumesADrain) {
     start();
     put(register_job_command());
     put(register_node_command());
@@ -100,7 +100,7 @@ TEST_F(TermTest, EndsADrainThatBeganInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return !draining(); }));
 }
 
-TEST_F(TermTest, FailsADeploymentWhoseTimeEndedInAnEarlierOne) {
+TEST_F(TermTest, ResumesProgressDeadlines) {
     start();
     put(register_job_command());
     put(register_node_command());
@@ -113,13 +113,13 @@ TEST_F(TermTest, FailsADeploymentWhoseTimeEndedInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return deployment_status() == "failed"; }));
 }
 
-TEST_F(TermTest, PromotesCanariesThatBecameHealthyInAnEarlierOne) {
+TEST_F(TermTest, ResumesAutoPromotion) {
     start();
     put(register_job_command());
     put(register_node_command());
     auto command = rollout();
     auto& deployment = *command.mutable_plan()->mutable_deployment();
-    deployment.set_job_create_index(came_at());
+    deployment.set_job_create_index(job_create_index());
     auto& group = deployment.mutable_task_groups()->at("g");
     group.set_auto_promote(true);
     group.set_desired_canaries(1);
@@ -140,7 +140,7 @@ TEST_F(TermTest, PromotesCanariesThatBecameHealthyInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return deployment_status() == "successful"; }));
 }
 
-TEST_F(TermTest, MissesANodeThatWentSilentInAnEarlierOne) {
+TEST_F(TermTest, ResumesHeartbeatTimers) {
     start(testing::options(
         "", [](auto& config) { config.mutable_server()->set_failover_heartbeat_ttl(50 * kMillisecond); }));
     put(register_job_command());
@@ -151,7 +151,7 @@ TEST_F(TermTest, MissesANodeThatWentSilentInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return lost(); }));
 }
 
-TEST_F(TermTest, EndsALockThatWasTakenInAnEarlierOne) {
+TEST_F(TermTest, ResumesLockExpiry) {
     start();
     std::promise<std::string> key;
     core_->term()->keys.active([&](const Result<std::string>& id) { key.set_value(id ? *id : ""); });
@@ -176,7 +176,7 @@ TEST_F(TermTest, EndsALockThatWasTakenInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return !locked(); }));
 }
 
-TEST_F(TermTest, KnowsNothingOfATurnThatDidNotGetIntoTheLog) {
+TEST_F(TermTest, IgnoresAnUncommittedRestartGrant) {
     start();
     put(register_job_command());
     put(register_node_command());
@@ -195,7 +195,7 @@ TEST_F(TermTest, KnowsNothingOfATurnThatDidNotGetIntoTheLog) {
     EXPECT_EQ(taken->held_by(), "");
 }
 
-TEST_F(ThreadedTermTest, MakesAKeyThatTheNextOneUses) {
+TEST_F(ThreadedTermTest, KeepsARootKeyCreatedDuringALeaderChange) {
     start();
     for (int i = 0; i < 20; ++i) {
         std::promise<Result<std::string>> answer;
@@ -211,7 +211,7 @@ TEST_F(ThreadedTermTest, MakesAKeyThatTheNextOneUses) {
 }
 
 // A lagging server installs a snapshot and then becomes leader.
-TEST_F(TermTest, BeginsWithAStateThatWasInstalledWhileItFollowed) {
+TEST_F(TermTest, BeginsFromAnInstalledSnapshot) {
     start();
     put(register_node_command());
     put(register_job_command());
@@ -242,7 +242,7 @@ TEST_F(TermTest, BeginsWithAStateThatWasInstalledWhileItFollowed) {
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
 }
 
-TEST_F(ThreadedTermTest, LosesNothingWhileTermsComeAndGoUnderLoad) {
+TEST_F(ThreadedTermTest, LosesNoWorkAcrossLeaderChangesUnderLoad) {
     constexpr int kTerms = 300, kJobs = 80, kCount = 3;
     start();
     put(register_node_command());
@@ -263,12 +263,12 @@ TEST_F(ThreadedTermTest, LosesNothingWhileTermsComeAndGoUnderLoad) {
         *command.mutable_job_upsert()->mutable_job() = jobs.back();
         *command.mutable_job_upsert()->mutable_eval() =
             core_->new_eval(jobs.back(), model::kTriggerJobRegister);
-        insist(command);
+        propose_until_applied(command);
         if (i != kJobs / 2) continue;
         cmd::Command down;
         down.mutable_node_status()->set_node_id(leaving);
         down.mutable_node_status()->set_status("down");
-        insist(down);
+        propose_until_applied(down);
     }
     registered = true;
     terms.join();

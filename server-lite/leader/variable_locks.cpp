@@ -7,15 +7,15 @@ namespace drover::server {
 
 void VariableLocks::begin(const State& state) {
     state.variables.each([&](std::string_view key, const RowPtr<Variables>& variable) {
-        look(std::string(key), variable.get());
+        reconcile(std::string(key), variable.get());
     });
 }
 
 void VariableLocks::changed(const Effects& effects) {
-    for (const auto& [key, variable] : effects.variables) look(key, variable.get());
+    for (const auto& [key, variable] : effects.variables) reconcile(key, variable.get());
 }
 
-void VariableLocks::look(const std::string& key, const cmd::StoredVariable* variable) {
+void VariableLocks::reconcile(const std::string& key, const cmd::StoredVariable* variable) {
     std::lock_guard lock(mutex_);
     const auto found = timers_.find(key);
     if (!variable || !variable->meta().has_lock()) {
@@ -35,9 +35,10 @@ void VariableLocks::look(const std::string& key, const cmd::StoredVariable* vari
 
 void VariableLocks::start(const std::string& key, Timer& timer) {
     if (timer.id != 0) term_.cancel(timer.id);
-    timer.turn = ++turns_;
+    timer.generation = ++generations_;
     timer.awake = term_.core.awake.since();
-    timer.id = term_.after(timer.length, [this, key, turn = timer.turn] { over(key, turn); });
+    timer.id =
+        term_.after(timer.length, [this, key, generation = timer.generation] { on_timer(key, generation); });
 }
 
 bool VariableLocks::renew(const std::string& key, const std::string& lock_id) {
@@ -48,12 +49,12 @@ bool VariableLocks::renew(const std::string& key, const std::string& lock_id) {
     return true;
 }
 
-void VariableLocks::over(const std::string& key, uint64_t turn) {
+void VariableLocks::on_timer(const std::string& key, uint64_t generation) {
     std::string lock_id;
     {
         std::lock_guard lock(mutex_);
         const auto found = timers_.find(key);
-        if (found == timers_.end() || found->second.turn != turn)
+        if (found == timers_.end() || found->second.generation != generation)
             return;  // renewed after this timer had fired
         if (found->second.awake != term_.core.awake.since()) return start(key, found->second);
         found->second.id = 0;  // reject renewals from now on, even before the expiry is committed
@@ -71,7 +72,7 @@ void VariableLocks::expire(const std::string& key, const std::string& lock_id) {
     change.set_namespace_(variable->meta().namespace_());
     change.set_path(variable->meta().path());
     change.set_lock_id(lock_id);
-    term_.propose_with_retry(std::move(command), "end the lock of a variable",
+    term_.propose_with_retry(std::move(command), "expire a variable lock",
                              [this, key, lock_id] { expire(key, lock_id); });
 }
 

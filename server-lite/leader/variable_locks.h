@@ -21,20 +21,20 @@ class VariableLocks final : public Duty {
 
  private:
     // `variable` is null if it was deleted
-    void look(const std::string& key, const cmd::StoredVariable* variable);
+    void reconcile(const std::string& key, const cmd::StoredVariable* variable);
     struct Timer {
         std::string lock_id;  // empty during the lock delay
         int64_t length = 0;
-        uint64_t id = 0, turn = 0;
+        uint64_t id = 0, generation = 0;
         int64_t awake = 0;  // the server's last resume time when the timer started; detects a suspend
     };
     void start(const std::string& key, Timer& timer);
-    void over(const std::string& key, uint64_t turn);
+    void on_timer(const std::string& key, uint64_t generation);
     void expire(const std::string& key, const std::string& lock_id);
 
     std::mutex mutex_;
     std::unordered_map<std::string, Timer> timers_;  // by the variable's key
-    uint64_t turns_ = 0;
+    uint64_t generations_ = 0;
 };
 
 }  // namespace drover::server

@@ -26,7 +26,7 @@ void measure_delivery(ServerMetrics& measures, const model::Evaluation& eval, No
 
 }  // namespace
 
-Workers::Workers(Term& term) : Duty(term), turns_(term.core.runtime) {}
+Workers::Workers(Term& term) : Duty(term), throttle_(term.core.runtime) {}
 
 // Workers have their own threads, because they block on the broker and the log. A worker from an earlier term
 // exits at its next broker call.
@@ -61,10 +61,10 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
     const auto job = core.store.snapshot()->job(delivery.eval->namespace_(), delivery.eval->job_id());
     PlanThrottle::Turn turn;
     for (int attempt = 0; attempt < attempts; ++attempt) {
-        if (!turn && job && turns_.needed_for(*job)) {
+        if (!turn && job && throttle_.needed_for(*job)) {
             // time spent throttled must not trigger the nack timeout
             if (!broker.pause(id, delivery.token)) return;
-            turn = turns_.take();
+            turn = throttle_.take();
         }
         // timed out and redelivered to another worker
         if (!broker.extend(id, delivery.token, evaluations.now())) return;
@@ -104,15 +104,15 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
             return;
         }
         refused = refused || !result->full;
-        turns_.refused(result->refused);
+        throttle_.refused(result->refused);
         if (result->progress) attempt = -1;
     }
-    give_up(delivery);
+    fail_eval(delivery);
 }
 
 // Fails an evaluation whose plans were rejected too often. A blocked follow-up evaluation retries when
 // capacity is freed, or within a minute.
-void Workers::give_up(const EvalBroker::Delivery& delivery) {
+void Workers::fail_eval(const EvalBroker::Delivery& delivery) {
     const auto& eval = delivery.eval;
     cmd::Command command;
     auto failed = *eval;

@@ -16,9 +16,9 @@ class Workers final : public Duty {
  private:
     void run();
     void process(const EvalBroker::Delivery& delivery);
-    void give_up(const EvalBroker::Delivery& delivery);
+    void fail_eval(const EvalBroker::Delivery& delivery);
 
-    PlanThrottle turns_;
+    PlanThrottle throttle_;
 };
 
 }  // namespace drover::server

@@ -21,27 +21,28 @@ namespace {
 
 constexpr uint64_t kPeersFileBytesMax = 1u << 20;
 
-Error wrong(size_t at, std::string_view what) {
+Error entry_error(size_t at, std::string_view what) {
     return make_error(Code::InvalidArgument, "entry {}: {}", at, what);
 }
 
-Result<raft::Peer> known_at(const std::string& address, const raft::Members& known, size_t at) {
+Result<raft::Peer> peer_with_address(const std::string& address, const raft::Members& known, size_t at) {
     for (const auto& peer : known)
         if (peer.address == address) return raft::Peer{peer.id, address, true};
     std::vector<std::string> addresses;
     for (const auto& peer : known) addresses.push_back(peer.address);
-    return wrong(
+    return entry_error(
         at,
-        fmt::format("\"{}\" is no server of this cluster, which has {}: write {{\"id\": ..., \"address\": "
+        fmt::format("\"{}\" is not a server of this cluster, which has {}: write {{\"id\": ..., \"address\": "
                     "...}} for one that has moved",
                     address, join(addresses, ", ")));
 }
 
 Result<raft::Peer> read_peer(const model::Value& value, const raft::Members& known, size_t at) {
-    if (value.kind_case() == model::Value::kStringValue) return known_at(value.string_value(), known, at);
+    if (value.kind_case() == model::Value::kStringValue)
+        return peer_with_address(value.string_value(), known, at);
     if (value.kind_case() != model::Value::kMapValue)
-        return wrong(at, fmt::format("found {}, {{\"id\": ..., \"address\": ...}} is expected",
-                                     model::json::encode_value(value)));
+        return entry_error(at, fmt::format("found {}, {{\"id\": ..., \"address\": ...}} is expected",
+                                           model::json::encode_value(value)));
     raft::Peer peer{"", "", true};
     for (const auto& [name, field] : value.map_value().fields()) {
         if (name == "id" && field.kind_case() == model::Value::kStringValue)
@@ -51,28 +52,28 @@ Result<raft::Peer> read_peer(const model::Value& value, const raft::Members& kno
         else if (name == "non_voter" && field.kind_case() == model::Value::kBoolValue)
             peer.voter = !field.bool_value();
         else
-            return wrong(
-                at, fmt::format("found \"{}\": {}; id and address (texts) and non_voter (true or false) are "
-                                "expected",
-                                name, model::json::encode_value(field)));
+            return entry_error(
+                at,
+                fmt::format("found \"{}\": {}; id and address (strings) and non_voter (true or false) are "
+                            "expected",
+                            name, model::json::encode_value(field)));
     }
     if (!is_uuid(peer.id))
-        return wrong(at, fmt::format("id \"{}\": the UUID is expected that `operator raft list-peers` and "
-                                     "`operator raft info` show",
-                                     peer.id));
+        return entry_error(at, fmt::format("id \"{}\": expected the UUID that `operator raft list-peers` and "
+                                           "`operator raft info` show",
+                                           peer.id));
     const auto address = parse_host_port(peer.address);
     if (!address || address->port == 0)
-        return wrong(at,
-                     fmt::format("address \"{}\": host:port of the cluster RPC is expected", peer.address));
+        return entry_error(
+            at, fmt::format("address \"{}\": host:port of the cluster RPC is expected", peer.address));
     return peer;
 }
 
 // Replaces the membership stored in `dir` with the peers listed in the file at `path`.
-Status give_members(const std::string& dir, const std::string& path) {
+Status apply_peers_file(const std::string& dir, const std::string& path) {
     DROVER_TRY(const auto text, read_file(path, kPeersFileBytesMax));
     if (!path_exists(join_path(dir, "raft.db")))
-        return make_error(Code::FailedPrecondition,
-                          "{}: there is no log in {} that could go on with these servers", path, dir);
+        return make_error(Code::FailedPrecondition, "{}: there is no Raft log in {} to recover", path, dir);
     DROVER_TRY(const auto store, raft::RaftStore::open(dir, ""));
     auto stored = store->take_stored();
     auto known = stored.snapshot.members;
@@ -82,10 +83,10 @@ Status give_members(const std::string& dir, const std::string& path) {
     const bool has_own =
         std::any_of(members.begin(), members.end(), [&](const auto& peer) { return peer.id == store->id(); });
     if (!has_own)
-        return make_error(Code::InvalidArgument, "{}: this server is not in it: its id is {}", path,
+        return make_error(Code::InvalidArgument, "{}: this server is not listed: its id is {}", path,
                           store->id());
     DROVER_CHECK(store->replace_members(members, std::move(stored)));
-    log::warn("server.raft", "the log has the members of a file now",
+    log::warn("server.raft", "replaced the Raft configuration from a peers file",
               {{"file", path}, {"members", members.size()}});
     return {};
 }
@@ -101,12 +102,12 @@ Result<raft::Members> read_peers(const std::string& text, const raft::Members& k
     for (const auto& each : value.list_value().values()) {
         DROVER_TRY(auto peer, read_peer(each, known, members.size()));
         if (!ids.insert(peer.id).second || !addresses.insert(peer.address).second)
-            return wrong(members.size(),
-                         fmt::format("{} at {}: its id or address is there twice", peer.id, peer.address));
+            return entry_error(members.size(), fmt::format("{} at {}: its id or address is listed twice",
+                                                           peer.id, peer.address));
         members.push_back(std::move(peer));
     }
     if (std::none_of(members.begin(), members.end(), [](const auto& peer) { return peer.voter; }))
-        return make_error(Code::InvalidArgument, "none of these servers has a vote");
+        return make_error(Code::InvalidArgument, "none of these servers is a voter");
     std::sort(members.begin(), members.end(), [](const auto& a, const auto& b) { return a.id < b.id; });
     return members;
 }
@@ -117,7 +118,7 @@ Status use_peers_file(const std::string& dir) {
         return make_error(Code::InvalidArgument, "there are {} and {}: one is expected", own, nomads);
     const auto& path = path_exists(nomads) ? nomads : own;
     if (!path_exists(path)) return {};
-    DROVER_CHECK(give_members(dir, path));
+    DROVER_CHECK(apply_peers_file(dir, path));
     if (::rename(path.c_str(), (path + ".used").c_str()) != 0)
         return Error::from_errno(fmt::format("rename {}", path));
     const UniqueFd folder(

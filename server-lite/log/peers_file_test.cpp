@@ -61,7 +61,7 @@ class PeersFileTest : public ::testing::Test {
         {ids_[0], "10.0.0.1:4647", true}, {ids_[1], "10.0.0.2:4647", true}, {ids_[2], "10.0.0.3:4647", true}};
 };
 
-TEST_F(PeersFileTest, TheLogGoesOnWithWhoIsLeft) {
+TEST_F(PeersFileTest, ReplacesMembersAndKeepsTheLog) {
     write(fmt::format(R"([{{"id": "{}", "address": "10.0.0.9:4647", "non_voter": false}}])", ids_[0]));
     ASSERT_TRUE(use_peers_file(dir_));
     const raft::Members alone = {{ids_[0], "10.0.0.9:4647", true}};
@@ -72,7 +72,7 @@ TEST_F(PeersFileTest, TheLogGoesOnWithWhoIsLeft) {
     EXPECT_EQ(stored_members(3), alone);
 }
 
-TEST_F(PeersFileTest, AddressesAreEnoughWhereNomadHasTheFile) {
+TEST_F(PeersFileTest, AcceptsAnAddressListAtNomadsPath) {
     ASSERT_TRUE(make_dirs(join_path(dir_, "raft")));
     write(R"(["10.0.0.1:4647", "10.0.0.3:4647"])", "raft/peers.json");
     ASSERT_TRUE(use_peers_file(dir_));
@@ -81,22 +81,22 @@ TEST_F(PeersFileTest, AddressesAreEnoughWhereNomadHasTheFile) {
     EXPECT_EQ(stored_members(3), two);
 }
 
-TEST_F(PeersFileTest, WhatCannotBeMeantIsRefused) {
+TEST_F(PeersFileTest, RejectsInvalidFiles) {
     refused("", "peers.json");
     refused("{}", "a list of servers is expected");
     refused("[]", "a list of servers is expected");
     refused("[1]", "entry 0: found 1");
     refused(R"(["10.0.0.7:4647"])",
-            "\"10.0.0.7:4647\" is no server of this cluster, which has 10.0.0.1:4647");
-    refused(R"([{"id": "a", "address": "h:1"}])", "entry 0: id \"a\": the UUID is expected");
+            "\"10.0.0.7:4647\" is not a server of this cluster, which has 10.0.0.1:4647");
+    refused(R"([{"id": "a", "address": "h:1"}])", "entry 0: id \"a\": expected the UUID");
     refused(fmt::format(R"([{{"id": "{}", "address": "h"}}])", ids_[0]), "address \"h\": host:port");
     refused(fmt::format(R"([{{"id": "{}", "adress": "h:1"}}])", ids_[0]), "found \"adress\"");
-    refused(R"(["10.0.0.1:4647", "10.0.0.1:4647"])", "is there twice");
-    refused(R"(["10.0.0.2:4647"])", "this server is not in it: its id is " + ids_[0]);
-    refused(fmt::format(R"([{{"id": "{}", "address": "h:1", "non_voter": true}}])", ids_[0]), "has a vote");
+    refused(R"(["10.0.0.1:4647", "10.0.0.1:4647"])", "is listed twice");
+    refused(R"(["10.0.0.2:4647"])", "this server is not listed: its id is " + ids_[0]);
+    refused(fmt::format(R"([{{"id": "{}", "address": "h:1", "non_voter": true}}])", ids_[0]), "is a voter");
 }
 
-TEST_F(PeersFileTest, AServerWithoutALogHasNothingToGoOnWith) {
+TEST_F(PeersFileTest, FailsWithoutALog) {
     const auto empty = dir_ + "/empty";
     ASSERT_TRUE(make_dirs(empty));
     ASSERT_TRUE(write_file(empty + "/peers.json", "[]"));

@@ -12,12 +12,12 @@ bool is_healthy(const model::AutopilotConfiguration& config, const cluster::Serv
            server.last_index() + config.max_trailing_logs() >= leader.last_index();
 }
 
-bool may_let_go(const model::AutopilotConfiguration& config, int64_t voters, int64_t bootstrap_expect) {
+bool can_remove_voter(const model::AutopilotConfiguration& config, int64_t voters, int64_t bootstrap_expect) {
     const auto least = config.min_quorum() > 0 ? static_cast<int64_t>(config.min_quorum()) : bootstrap_expect;
     return config.cleanup_dead_servers() && voters > least;
 }
 
-int64_t must_be_stable(const model::AutopilotConfiguration& config, int64_t led_for_ns) {
+int64_t required_stable_time(const model::AutopilotConfiguration& config, int64_t led_for_ns) {
     const auto wanted = config.server_stabilization_time();
     return led_for_ns < wanted + wanted / 10 ? 0 : wanted;
 }

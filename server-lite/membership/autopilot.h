@@ -16,11 +16,11 @@ bool is_healthy(const model::AutopilotConfiguration& config, const cluster::Serv
 
 // Returns true if enough voters remain after removing a failed one. The minimum is min_quorum or, if that is
 // unset, bootstrap_expect.
-bool may_let_go(const model::AutopilotConfiguration& config, int64_t voters, int64_t bootstrap_expect);
+bool can_remove_voter(const model::AutopilotConfiguration& config, int64_t voters, int64_t bootstrap_expect);
 
 // Returns how long a server must be healthy before it becomes a voter. Returns 0 if the leader is too new to
 // have observed that period; the server then only has to catch up with the log.
-int64_t must_be_stable(const model::AutopilotConfiguration& config, int64_t led_for_ns);
+int64_t required_stable_time(const model::AutopilotConfiguration& config, int64_t led_for_ns);
 
 // Returns how many more voters can fail without losing quorum.
 int64_t failure_tolerance(int64_t voters, int64_t healthy_voters);

@@ -27,7 +27,7 @@ cluster::ServerHealth follower(int64_t contact_ms, uint64_t term, uint64_t index
     return server;
 }
 
-TEST(Autopilot, HealthyIsWhoFollowsCloselyEnough) {
+TEST(Autopilot, HealthRequiresRecentContactAndASmallLag) {
     const auto leader = follower(0, 3, 1000);
     EXPECT_TRUE(is_healthy(autopilot(), follower(200, 3, 750), leader));
     EXPECT_FALSE(is_healthy(autopilot(), follower(201, 3, 750), leader));
@@ -38,27 +38,27 @@ TEST(Autopilot, HealthyIsWhoFollowsCloselyEnough) {
     EXPECT_FALSE(is_healthy(autopilot(), failed, leader));
 }
 
-TEST(Autopilot, AFailedServerKeepsItsPlaceWhileItIsNeeded) {
+TEST(Autopilot, KeepsAFailedVoterAtTheMinimumQuorum) {
     auto config = autopilot();
-    EXPECT_FALSE(may_let_go(config, 3, 3));  // a replacement must join first
-    EXPECT_TRUE(may_let_go(config, 4, 3));
+    EXPECT_FALSE(can_remove_voter(config, 3, 3));  // a replacement must join first
+    EXPECT_TRUE(can_remove_voter(config, 4, 3));
     config.set_min_quorum(2);
-    EXPECT_TRUE(may_let_go(config, 3, 3));
-    EXPECT_FALSE(may_let_go(config, 2, 3));
+    EXPECT_TRUE(can_remove_voter(config, 3, 3));
+    EXPECT_FALSE(can_remove_voter(config, 2, 3));
     config.set_min_quorum(5);
-    EXPECT_FALSE(may_let_go(config, 5, 3));
-    EXPECT_TRUE(may_let_go(config, 6, 3));
+    EXPECT_FALSE(can_remove_voter(config, 5, 3));
+    EXPECT_TRUE(can_remove_voter(config, 6, 3));
     config.set_cleanup_dead_servers(false);
-    EXPECT_FALSE(may_let_go(config, 6, 3));
+    EXPECT_FALSE(can_remove_voter(config, 6, 3));
 }
 
-TEST(Autopilot, ANewServerProvesItselfToALeaderThatCouldHaveSeenIt) {
-    EXPECT_EQ(must_be_stable(autopilot(), 0), 0);
-    EXPECT_EQ(must_be_stable(autopilot(), 10 * kSecond), 0);
-    EXPECT_EQ(must_be_stable(autopilot(), 11 * kSecond), 10 * kSecond);
+TEST(Autopilot, ANewLeaderSkipsTheStabilizationTime) {
+    EXPECT_EQ(required_stable_time(autopilot(), 0), 0);
+    EXPECT_EQ(required_stable_time(autopilot(), 10 * kSecond), 0);
+    EXPECT_EQ(required_stable_time(autopilot(), 11 * kSecond), 10 * kSecond);
 }
 
-TEST(Autopilot, ToleranceIsWhatIsLeftAboveAMajority) {
+TEST(Autopilot, FailureToleranceCountsVotersAboveQuorum) {
     EXPECT_EQ(failure_tolerance(1, 1), 0);
     EXPECT_EQ(failure_tolerance(3, 3), 1);
     EXPECT_EQ(failure_tolerance(3, 2), 0);

@@ -47,8 +47,8 @@ Tags own_tags(const Core& core) {
     return tags;
 }
 
-model::AgentMember shown(const std::string& name, const HostPort& address, std::string_view status,
-                         Tags tags) {
+model::AgentMember agent_member(const std::string& name, const HostPort& address, std::string_view status,
+                                Tags tags) {
     model::AgentMember member;
     member.set_name(name);
     member.set_addr(address.host);
@@ -134,14 +134,14 @@ model::ServerMembers server_members(const Core& core) {
     const auto* gossip = core.gossip.load();
     auto& first = *out.add_members();
     if (!gossip) {
-        first = shown(own, parse_host_port(config.advertise().serf()).value_or(HostPort()), "alive",
-                      own_tags(core));
+        first = agent_member(own, parse_host_port(config.advertise().serf()).value_or(HostPort()), "alive",
+                             own_tags(core));
         return out;
     }
     for (const auto& member : gossip->members())
-        (member.name() == own ? first : *out.add_members()) =
-            shown(member.name(), {member.host(), static_cast<int>(member.port())}, serf_status(member),
-                  member.name() == own ? own_tags(core) : Tags(member.tags().begin(), member.tags().end()));
+        (member.name() == own ? first : *out.add_members()) = agent_member(
+            member.name(), {member.host(), static_cast<int>(member.port())}, serf_status(member),
+            member.name() == own ? own_tags(core) : Tags(member.tags().begin(), member.tags().end()));
     return out;
 }
 

@@ -33,14 +33,15 @@ class ClusterTlsTest : public ::testing::Test {
         config.mutable_tls()->set_cert_file(path);
         config.mutable_tls()->set_key_file(path + "-key");
     }
-    void start(const std::string& name, const std::function<void(agentconfig::AgentConfig&)>& say = nullptr) {
+    void start(const std::string& name,
+               const std::function<void(agentconfig::AgentConfig&)>& configure = nullptr) {
         auto options = testing::options(dir_.path + "/data", [&](auto& config) {
             config.mutable_addresses()->set_rpc("127.0.0.1");
             config.mutable_ports()->set_rpc(0);
             // Expecting peers enables the Raft transport.
             config.mutable_server()->set_bootstrap_expect(3);
             describe(config, name);
-            if (say) say(config);
+            if (configure) configure(config);
         });
         auto tls = ports::ClusterTls::create(*options.config);
         ASSERT_TRUE(tls) << tls.error().message();
@@ -89,7 +90,7 @@ class ClusterTlsTest : public ::testing::Test {
     std::unique_ptr<Server> server_;
 };
 
-TEST_F(ClusterTlsTest, RoleAndRegionAreInTheName) {
+TEST_F(ClusterTlsTest, ChecksTheCertificatesRoleAndRegion) {
     start("server.global.nomad");
     EXPECT_EQ(ask("client.global.nomad"), "");
     EXPECT_EQ(ask("server.global.nomad"), "");
@@ -101,7 +102,7 @@ TEST_F(ClusterTlsTest, RoleAndRegionAreInTheName) {
               "it refuses this agent: the certificate is for cli.global.nomad, localhost" + expected);
 }
 
-TEST_F(ClusterTlsTest, OnlyServersOfTheRegionKeepTheLog) {
+TEST_F(ClusterTlsTest, OnlyLocalServersMayUseRaft) {
     start("server.global.nomad");
     for (const auto& [name, names] : {std::pair{"client.global.nomad", "client.global.nomad, localhost"},
                                       std::pair{"server.eu.nomad", "localhost, server.eu.nomad"}}) {
@@ -113,7 +114,7 @@ TEST_F(ClusterTlsTest, OnlyServersOfTheRegionKeepTheLog) {
     EXPECT_NE(call_as("server.global.nomad", kRaft).error_code(), grpc::StatusCode::UNAUTHENTICATED);
 }
 
-TEST_F(ClusterTlsTest, OnlyServersLearnHowFarARolloutIs) {
+TEST_F(ClusterTlsTest, OnlyServersMayReadDeploymentProgress) {
     start("server.global.nomad");
     const std::string progress = "/drover.cluster.Rollouts/Progress";
     EXPECT_EQ(call_as("client.global.nomad", progress).error_message(),
@@ -121,7 +122,7 @@ TEST_F(ClusterTlsTest, OnlyServersLearnHowFarARolloutIs) {
     EXPECT_NE(call_as("server.eu.nomad", progress).error_code(), grpc::StatusCode::UNAUTHENTICATED);
 }
 
-TEST_F(ClusterTlsTest, CertificatesOfOthersAndOldOnesAreRefused) {
+TEST_F(ClusterTlsTest, RejectsUntrustedAndExpiredCertificates) {
     std::vector<std::string> lines;
     std::mutex mutex;
     const int tap = log::add_tap(log::Level::Warn, [&](std::string_view line) {
@@ -148,7 +149,7 @@ TEST_F(ClusterTlsTest, CertificatesOfOthersAndOldOnesAreRefused) {
     EXPECT_EQ(ask("client.global.nomad"), "");
 }
 
-TEST_F(ClusterTlsTest, APortSpeaksTlsOrNot) {
+TEST_F(ClusterTlsTest, ReportsATlsMismatch) {
     start("server.global.nomad");
     EXPECT_EQ(ask("client.global.nomad", false),
               "it refuses this agent: the call came without TLS, and this server takes no others (tls.rpc)");
@@ -160,7 +161,7 @@ TEST_F(ClusterTlsTest, APortSpeaksTlsOrNot) {
         << ask("client.global.nomad");
 }
 
-TEST_F(ClusterTlsTest, BothAreTakenWhileAClusterChangesOver) {
+TEST_F(ClusterTlsTest, UpgradeModeAcceptsTlsAndPlaintext) {
     start("server.global.nomad", [](auto& config) {
         config.mutable_tls()->set_rpc(false);
         config.mutable_tls()->set_rpc_upgrade_mode(true);
@@ -170,13 +171,13 @@ TEST_F(ClusterTlsTest, BothAreTakenWhileAClusterChangesOver) {
     EXPECT_EQ(call_as("client.global.nomad", kRaft).error_code(), grpc::StatusCode::UNAUTHENTICATED);
 }
 
-TEST_F(ClusterTlsTest, AClientIsNoServer) {
+TEST_F(ClusterTlsTest, RejectsAServerWithAClientCertificate) {
     start("client.global.nomad");
     EXPECT_EQ(ask("client.global.nomad"),
               "the certificate is for client.global.nomad, localhost; expected server.global.nomad");
 }
 
-TEST_F(ClusterTlsTest, AnOpenPortIsSaidAtEachStart) {
+TEST_F(ClusterTlsTest, WarnsOfAnExposedPlaintextPort) {
     std::vector<std::string> lines;
     std::mutex mutex;
     const int tap = log::add_tap(log::Level::Warn, [&](std::string_view line) {
@@ -198,7 +199,7 @@ TEST_F(ClusterTlsTest, AnOpenPortIsSaidAtEachStart) {
 }
 
 // The listener must also serve services that are declared outside cluster.proto.
-TEST_F(ClusterTlsTest, AllServicesOfTheClusterAreAnswered) {
+TEST_F(ClusterTlsTest, ServesAllClusterServices) {
     start("server.global.nomad");
     EXPECT_NE(call_as("client.global.nomad", "/drover.cluster.Restarts/TakeTurn").error_code(),
               grpc::StatusCode::UNIMPLEMENTED);

@@ -13,7 +13,7 @@ namespace drover::server {
 namespace {
 
 constexpr size_t kCallersMax = 10'000;  // all counts are reset at this many addresses
-constexpr int64_t kAskAgainNs = 100 * kMillisecond;
+constexpr int64_t kRecountNs = 100 * kMillisecond;
 constexpr uint64_t kTableBytesMax = 64u << 20;
 
 struct Peer {
@@ -51,17 +51,17 @@ int64_t count_connections(const std::string& table, uint16_t port, const std::st
 }
 
 int64_t ConnectionLimiter::too_many(int connection) {
-    if (most_ == 0) return 0;
+    if (limit_ == 0) return 0;
     const auto peer = peer_of(connection);
     if (peer.address.empty()) return 0;
     if (callers_.size() >= kCallersMax) callers_.clear();
     auto& caller = callers_[peer.address];
-    if (++caller.made <= most_) return 0;
-    if (const int64_t now = runtime_.mono_now(); now - caller.counted_ns >= kAskAgainNs) {
+    if (++caller.connections <= limit_) return 0;
+    if (const int64_t now = runtime_.mono_now(); now - caller.counted_ns >= kRecountNs) {
         const auto table = read_file(peer.v6 ? "/proc/net/tcp6" : "/proc/net/tcp", kTableBytesMax);
         caller = {table ? count_connections(*table, port_, peer.address) : 0, now};
     }
-    return caller.made > most_ ? caller.made : 0;
+    return caller.connections > limit_ ? caller.connections : 0;
 }
 
 }  // namespace drover::server

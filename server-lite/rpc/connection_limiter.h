@@ -13,21 +13,21 @@ class Runtime;
 class ConnectionLimiter {
  public:
     // `limit` applies per address; 0 means unlimited.
-    ConnectionLimiter(Runtime& runtime, uint16_t port, int64_t most)
-        : runtime_(runtime), port_(port), most_(most) {}
+    ConnectionLimiter(Runtime& runtime, uint16_t port, int64_t limit)
+        : runtime_(runtime), port_(port), limit_(limit) {}
 
     // Returns 0 if the newly accepted connection is allowed, otherwise its address's connection count.
     int64_t too_many(int connection);
 
  private:
-    struct Caller {
-        int64_t made = 0;        // the kernel's last count, plus connections accepted since
+    struct Count {
+        int64_t connections = 0;  // the kernel's last count, plus connections accepted since
         int64_t counted_ns = 0;  // time of the kernel's last count
     };
     Runtime& runtime_;
     const uint16_t port_;
-    const int64_t most_;
-    std::map<std::string, Caller> callers_;
+    const int64_t limit_;
+    std::map<std::string, Count> callers_;
 };
 
 // Counts the established connections from `address` to the local `port`. `table` and `address` are in the

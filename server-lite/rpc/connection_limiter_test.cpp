@@ -13,7 +13,7 @@ namespace drover::server {
 namespace {
 
 // Opens and closes real connections, and counts them in /proc/net/tcp.
-TEST(ConnectionLimiter, CountsWhatIsOpen) {
+TEST(ConnectionLimiter, CountsEstablishedConnections) {
     const UniqueFd listener(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
     sockaddr_in address{};
     address.sin_family = AF_INET;

@@ -75,8 +75,8 @@ std::string peer_host(int connection) {
 // One call. Lives until gRPC says done and the port has answered, whichever is last.
 class Call final : public grpc::ServerGenericBidiReactor {
  public:
-    Call(const grpc::GenericCallbackServerContext& context, RpcRouter& door, const ports::ClusterTls& tls)
-        : door_(door), method_(method_of(context.method())), hops_(hops_of(context)) {
+    Call(const grpc::GenericCallbackServerContext& context, RpcRouter& router, const ports::ClusterTls& tls)
+        : router_(router), method_(method_of(context.method())), hops_(hops_of(context)) {
         if (const auto admitted = tls.admit(context, callers_of(method_)); !admitted.ok()) {
             Finish(admitted);
             return;
@@ -100,7 +100,7 @@ class Call final : public grpc::ServerGenericBidiReactor {
                 grpc::Status(grpc::StatusCode::INVALID_ARGUMENT,
                              fmt::format("the request is no {}", method_->input_type()->full_name())));
         hold();
-        door_.call(
+        router_.call(
             *method_, std::move(request), hops_,
             [this](Result<std::unique_ptr<Message>> result) {
                 answer(std::move(result));
@@ -126,7 +126,7 @@ class Call final : public grpc::ServerGenericBidiReactor {
         if (--owners_ == 0) delete this;
     }
 
-    RpcRouter& door_;
+    RpcRouter& router_;
     const MethodDescriptor* method_;
     const int hops_;
     grpc::ByteBuffer request_bytes_, response_bytes_;
@@ -136,13 +136,13 @@ class Call final : public grpc::ServerGenericBidiReactor {
 
 class Service final : public grpc::CallbackGenericService {
  public:
-    Service(RpcRouter& door, const ports::ClusterTls& tls) : door_(door), tls_(tls) {}
+    Service(RpcRouter& router, const ports::ClusterTls& tls) : router_(router), tls_(tls) {}
     grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* context) override {
-        return new Call(*context, door_, tls_);
+        return new Call(*context, router_, tls_);
     }
 
  private:
-    RpcRouter& door_;
+    RpcRouter& router_;
     const ports::ClusterTls& tls_;
 };
 
@@ -150,8 +150,8 @@ class Service final : public grpc::CallbackGenericService {
 
 struct GrpcListener::Impl {
     using Acceptor = std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor>;
-    Impl(RpcRouter& door, std::shared_ptr<const ports::ClusterTls> t, ConnectionLimiter c)
-        : tls(std::move(t)), service(door, *tls), callers(std::move(c)) {}
+    Impl(RpcRouter& router, std::shared_ptr<const ports::ClusterTls> t, ConnectionLimiter c)
+        : tls(std::move(t)), service(router, *tls), callers(std::move(c)) {}
     void take(int listener, UniqueFd connection, char first);
 
     const std::shared_ptr<const ports::ClusterTls> tls;
@@ -185,12 +185,13 @@ void GrpcListener::Impl::take(int socket, UniqueFd connection, char first) {
 
 GrpcListener::GrpcListener(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 
-Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpListener> port, RpcRouter& door,
+Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpListener> port,
+                                                          RpcRouter& router,
                                                           std::shared_ptr<const ports::ClusterTls> tls,
                                                           grpc::Service* more, Runtime& runtime,
                                                           CallerLimits limits) {
     ports::log_grpc();
-    auto impl = std::make_unique<Impl>(door, std::move(tls),
+    auto impl = std::make_unique<Impl>(router, std::move(tls),
                                        ConnectionLimiter(runtime, port->port(), limits.connections));
     impl->listener = std::move(port);
     grpc::ServerBuilder builder;

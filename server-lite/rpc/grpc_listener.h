@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // GrpcListener: the cluster RPC on the network. Knows no method: a call to "/drover.cluster.Job/Register" is
-// found in the schema and handed to the same door that in-process callers use.
+// found in the schema and handed to the same router that in-process callers use.
 #pragma once
 #include <cstdint>
 #include <memory>
@@ -29,8 +29,8 @@ struct CallerLimits {
 
 class GrpcListener {
  public:
-    // `more`: what is answered besides the door's methods; may be null, and outlives the listener.
-    static Result<std::unique_ptr<GrpcListener>> start(std::unique_ptr<TcpListener> port, RpcRouter& door,
+    // `more`: what is answered besides the router's methods; may be null, and outlives the listener.
+    static Result<std::unique_ptr<GrpcListener>> start(std::unique_ptr<TcpListener> port, RpcRouter& router,
                                                        std::shared_ptr<const ports::ClusterTls> tls,
                                                        grpc::Service* more, Runtime& runtime,
                                                        CallerLimits limits);

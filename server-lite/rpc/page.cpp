@@ -12,7 +12,7 @@ Result<Page> Page::of(const cluster::QueryOptions& query, std::span<const Filter
                 meta);
 }
 
-bool Page::takes(const Filter::Messages& item, const std::function<std::string()>& token) {
+bool Page::accepts(const Filter::Messages& item, const std::function<std::string()>& token) {
     if (full_ || !filter_.matches(item)) return false;
     if (left_ == 0) {
         meta_->set_next_token(token());
@@ -23,17 +23,17 @@ bool Page::takes(const Filter::Messages& item, const std::function<std::string()
     return true;
 }
 
-std::string Age::token() const {
+std::string CreationKey::token() const {
     return fmt::format("{:020}.{}", created, id);
 }
 
-Result<Age> Age::parse(std::string_view token) {
+Result<CreationKey> CreationKey::parse(std::string_view token) {
     const size_t dot = token.find('.');
     const auto created = parse_uint(token.substr(0, dot));
     if (!created || dot == std::string_view::npos)
         return make_error(Code::InvalidArgument,
                           "next_token \"{}\": the X-Nomad-NextToken of the page before is expected", token);
-    return Age{*created, token.substr(dot + 1)};
+    return CreationKey{*created, token.substr(dot + 1)};
 }
 
 }  // namespace drover::server

@@ -24,7 +24,7 @@ class Page {
                            cluster::QueryMeta& meta);
 
     // Counts the next item, and returns true if it matches the filter and fits on the page.
-    bool takes(const Filter::Messages& item, const std::function<std::string()>& token);
+    bool accepts(const Filter::Messages& item, const std::function<std::string()>& token);
     bool full() const { return full_ || !status(); }
     // Check this after the last item: if the filter exceeded its evaluation budget, the list is incomplete.
     const Status& status() const { return filter_.status(); }
@@ -57,30 +57,31 @@ void each_by_key(const Table<V>& table, const std::string& prefix, const std::st
 }
 
 // An item's position in creation order. Its page token is "<zero-padded create index>.<id>".
-struct Age {
+struct CreationKey {
     uint64_t created = 0;
     std::string_view id;
-    auto operator<=>(const Age&) const = default;
+    auto operator<=>(const CreationKey&) const = default;
     std::string token() const;
-    static Result<Age> parse(std::string_view token);
+    static Result<CreationKey> parse(std::string_view token);
 };
 
 // Like each_by_key(), but in creation order, for tables keyed by ID. `created(value)` returns the create
 // index.
 template <class V, class Created, class Fn>
-Status each_by_age(const Table<V>& table, const cluster::QueryOptions& query, Created&& created, Fn&& fn) {
+Status each_by_creation(const Table<V>& table, const cluster::QueryOptions& query, Created&& created,
+                        Fn&& fn) {
     struct Item {
-        Age age;
+        CreationKey age;
         const V* value;
     };
-    Age next;
+    CreationKey next;
     if (!query.next_token().empty()) {
-        DROVER_TRY(next, Age::parse(query.next_token()));
+        DROVER_TRY(next, CreationKey::parse(query.next_token()));
     }
     const bool reverse = query.reverse();
     std::vector<Item> items;
     table.scan_prefix(query.prefix(), [&](std::string_view id, const V& value) {
-        const Age age{created(value), id};
+        const CreationKey age{created(value), id};
         if (next.id.empty() || (reverse ? age <= next : age >= next)) items.push_back({age, &value});
     });
     auto later = [&](const Item& a, const Item& b) { return reverse ? a.age < b.age : a.age > b.age; };

@@ -27,7 +27,7 @@ Keys by_key(const std::string& prefix, const std::string& next, bool reverse, si
     return seen;
 }
 
-TEST(Page, WalksFromWhereItBeginsToWhereItIsFull) {
+TEST(Page, IteratesFromTheTokenUntilFull) {
     EXPECT_EQ(by_key("n", "", false, 2), (Keys{"n000", "n001"}));
     EXPECT_EQ(by_key("n", "n500", false, 2), (Keys{"n500", "n501"}));
     EXPECT_EQ(by_key("n99", "", false, 100).size(), 10u);
@@ -37,12 +37,12 @@ TEST(Page, WalksFromWhereItBeginsToWhereItIsFull) {
     EXPECT_EQ(by_key("x", "", false, 100), Keys{});
 }
 
-TEST(Page, ListsByAgeAsAsked) {
+TEST(Page, ListsInCreationOrder) {
     auto ids = [](const cluster::QueryOptions& query, size_t most) {
         Keys seen;
-        auto status = each_by_age(
+        auto status = each_by_creation(
             numbers(), query, [](int i) { return static_cast<uint64_t>(1000 - i); },
-            [&](const Age& age, int) {
+            [&](const CreationKey& age, int) {
                 seen.emplace_back(age.id);
                 return seen.size() < most;
             });
@@ -51,7 +51,7 @@ TEST(Page, ListsByAgeAsAsked) {
     };
     cluster::QueryOptions query;
     EXPECT_EQ(ids(query, 2), (Keys{"n999", "n998"}));
-    query.set_next_token(Age{500, "n500"}.token());
+    query.set_next_token(CreationKey{500, "n500"}.token());
     EXPECT_EQ(ids(query, 2), (Keys{"n500", "n499"}));
     query.set_reverse(true);
     EXPECT_EQ(ids(query, 2), (Keys{"n500", "n501"}));
@@ -61,11 +61,11 @@ TEST(Page, ListsByAgeAsAsked) {
     query.set_prefix("n00");
     EXPECT_EQ(ids(query, 100).size(), 10u);
     query.set_next_token("nonsense");
-    EXPECT_FALSE(each_by_age(
-        numbers(), query, [](int) { return uint64_t{1}; }, [](const Age&, int) { return true; }));
+    EXPECT_FALSE(each_by_creation(
+        numbers(), query, [](int) { return uint64_t{1}; }, [](const CreationKey&, int) { return true; }));
 }
 
-TEST(Page, EndsWithTheTokenOfTheNext) {
+TEST(Page, ReturnsTheNextPageToken) {
     cluster::QueryOptions query;
     query.set_per_page(2);
     cluster::QueryMeta meta;
@@ -73,7 +73,7 @@ TEST(Page, EndsWithTheTokenOfTheNext) {
     ASSERT_TRUE(page);
     Keys taken;
     for (const char* id : {"a", "b", "c", "d"})
-        if (page->takes(nullptr, [&] { return std::string(id); })) taken.emplace_back(id);
+        if (page->accepts(nullptr, [&] { return std::string(id); })) taken.emplace_back(id);
     EXPECT_EQ(taken, (Keys{"a", "b"}));
     EXPECT_TRUE(page->full());
     EXPECT_EQ(meta.next_token(), "c");

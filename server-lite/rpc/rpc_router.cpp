@@ -16,9 +16,9 @@ namespace {
 
 // how long a call waits for a leader or an unreachable region
 constexpr int64_t kLeaderlessNs = 5 * kSecond;
-constexpr int64_t kRegionNs = 10 * kSecond;          // timeout for a call forwarded to another region
-constexpr int64_t kLookNs = 50 * kMillisecond;       // how often pending calls are checked
-constexpr int64_t kPauseMaxNs = 500 * kMillisecond;
+constexpr int64_t kRegionTimeoutNs = 10 * kSecond;  // timeout for a call forwarded to another region
+constexpr int64_t kPollNs = 50 * kMillisecond;      // how often pending calls are checked
+constexpr int64_t kRetryMaxNs = 500 * kMillisecond;
 constexpr size_t kLeaderlessMax = 100'000;
 constexpr int64_t kCheckBlockedNs = kSecond;
 // longer than an election, so that elections do not make clients switch servers
@@ -39,7 +39,7 @@ std::string region_of(const google::protobuf::Message& request) {
 }
 
 // Client agents' RPCs are idempotent, and are never forwarded to another region.
-bool is_clients(const cluster::Policy& policy) {
+bool is_client_rpc(const cluster::Policy& policy) {
     return policy.right() == "client";
 }
 
@@ -60,8 +60,8 @@ Error shutting_down() {
 }  // namespace
 
 // A call in progress. It has one owner at a time: an endpoint, a forwarded RPC or the retry queue.
-struct RpcRouter::Visit {
-    Visit(const google::protobuf::MethodDescriptor& m, std::shared_ptr<const Message> r, int h, Done d)
+struct RpcRouter::PendingCall {
+    PendingCall(const google::protobuf::MethodDescriptor& m, std::shared_ptr<const Message> r, int h, Done d)
         : method(m),
           policy(m.options().GetExtension(cluster::policy)),
           request(std::move(r)),
@@ -85,8 +85,8 @@ struct RpcRouter::Visit {
     bool any_server = false;  // a follower may serve it
     std::string sent_to;      // address of the last server that it was forwarded to
     int64_t sent_at = 0;
-    int64_t wait_until = 0, try_at = 0, pause = kLookNs;
-    std::optional<Error> why;  // returned if the call times out in the retry queue
+    int64_t wait_until = 0, try_at = 0, pause = kPollNs;
+    std::optional<Error> error;  // returned if the call times out in the retry queue
 
     // Guards the cancellation state, since the caller can cancel from any thread.
     std::mutex mutex;
@@ -121,12 +121,12 @@ struct RpcRouter::Visit {
     }
 };
 
-RpcRouter::RpcRouter(Core& core, Region region)
+RpcRouter::RpcRouter(Core& core, RegionLookup region)
     : core_(core),
       endpoints_(std::make_unique<Endpoints>(core, *this)),
-      region_(std::move(region)),
+      region_lookup_(std::move(region)),
       choice_(core.runtime.random()) {
-    for (const auto* method : endpoints_->methods()) judges_.emplace(method, *method);
+    for (const auto* method : endpoints_->methods()) authorizers_.emplace(method, *method);
 }
 
 RpcRouter::~RpcRouter() {
@@ -136,101 +136,100 @@ RpcRouter::~RpcRouter() {
 void RpcRouter::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
                      int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel) {
     const auto& policy = method.options().GetExtension(cluster::policy);
-    const bool write = policy.answers() == cluster::LEADER && !is_clients(policy);
+    const bool write = policy.answers() == cluster::LEADER && !is_client_rpc(policy);
     if (write) request = ports::with_request_id(std::move(request), [&] { return core_.runtime.new_uuid(); });
-    auto visit = std::make_shared<Visit>(method, std::move(request), hops, std::move(done));
-    auto region = region_of(*visit->request);
+    auto rpc = std::make_shared<PendingCall>(method, std::move(request), hops, std::move(done));
+    auto region = region_of(*rpc->request);
     // Without authoritative_region, each region is its own authority. A forwarded request is then served
     // here, whichever region it names.
-    const bool has_home = hops > 0 || !core_.config.authoritative_region().empty();
-    if (has_home && method.options().HasExtension(cluster::home) &&
-        is_for_authoritative(method, *visit->request, *core_.store.snapshot()))
+    const bool has_authority = hops > 0 || !core_.config.authoritative_region().empty();
+    if (has_authority && method.options().HasExtension(cluster::home) &&
+        is_for_authoritative(method, *rpc->request, *core_.store.snapshot()))
         region = core_.authoritative_region;
-    if (region != core_.region && !is_clients(policy)) visit->region = std::move(region);
+    if (region != core_.region && !is_client_rpc(policy)) rpc->region = std::move(region);
     if (write)
-        if (const auto* options = options_of<cluster::WriteOptions>(*visit->request, "write"))
-            visit->request_id = options->request_id();
+        if (const auto* options = options_of<cluster::WriteOptions>(*rpc->request, "write"))
+            rpc->request_id = options->request_id();
     if (cancel)
-        cancel->on_cancel([weak = std::weak_ptr(visit)] {
+        cancel->on_cancel([weak = std::weak_ptr(rpc)] {
             if (const auto open = weak.lock()) open->cancel();
         });
-    enter(visit);
+    route(rpc);
 }
 
-void RpcRouter::enter(const VisitPtr& visit) {
-    if (visit->is_cancelled()) return visit->done(Error(Code::Cancelled, "cancelled"));
-    if (visit->policy.answers() == cluster::ITSELF) return answer(visit);
-    if (!visit->region.empty()) {
-        const auto servers = region_(visit->region);
-        if (!servers) return visit->done(servers.error());
-        if (visit->hops > 0)
-            return visit->done(make_error(Code::Unknown,
-                                          "this server is of region \"{}\", asked was for \"{}\"",
-                                          core_.region, visit->region));
+void RpcRouter::route(const CallPtr& rpc) {
+    if (rpc->is_cancelled()) return rpc->done(Error(Code::Cancelled, "cancelled"));
+    if (rpc->policy.answers() == cluster::ITSELF) return serve(rpc);
+    if (!rpc->region.empty()) {
+        const auto servers = region_lookup_(rpc->region);
+        if (!servers) return rpc->done(servers.error());
+        if (rpc->hops > 0)
+            return rpc->done(make_error(Code::Unknown,
+                                        "this server is in region \"{}\", but the request is for \"{}\"",
+                                        core_.region, rpc->region));
         // Stick to one server until it fails, so that repeated reads do not go back in time.
-        const auto choice = visit->sent_to.empty() ? choice_ : core_.runtime.random();
-        return pass_on(visit, (*servers)[choice % servers->size()]);
+        const auto choice = rpc->sent_to.empty() ? choice_ : core_.runtime.random();
+        return forward(rpc, (*servers)[choice % servers->size()]);
     }
     const auto standing = core_.log->standing();
     // An outdated state could revive a deleted token, so only status requests are answered locally.
-    const bool is_status = visit->policy.answers() == cluster::ANY && visit->policy.right() == "open";
+    const bool is_status = rpc->policy.answers() == cluster::ANY && rpc->policy.right() == "open";
     // With ACLs off there are no tokens, and the agent's own routes must work without a leader.
     const bool is_trivial_authorization =
-        !standing.leader && !core_.callers.enabled() && visit->method.service()->name() == "Access";
-    if (visit->any_server && (!standing.outdated || is_status || is_trivial_authorization))
-        return answer(visit);
+        !standing.leader && !core_.resolver.enabled() && rpc->method.service()->name() == "Access";
+    if (rpc->any_server && (!standing.outdated || is_status || is_trivial_authorization)) return serve(rpc);
     if (standing.role == raft::Role::Leader) {
-        const auto* query = options_of<cluster::QueryOptions>(*visit->request, "query");
-        if (!query || !query->consistent()) return answer(visit);
-        return core_.log->barrier([this, visit](const Result<uint64_t>& index) {
-            index ? answer(visit) : answered(visit, index.error());
+        const auto* query = options_of<cluster::QueryOptions>(*rpc->request, "query");
+        if (!query || !query->consistent()) return serve(rpc);
+        return core_.log->barrier([this, rpc](const Result<uint64_t>& index) {
+            index ? serve(rpc) : on_local_result(rpc, index.error());
         });
     }
     // The known leader may be this server, elected but not yet ready.
     const bool elsewhere =
         standing.leader && standing.leader->id != standing.id && !standing.leader->address.empty();
-    if (elsewhere && visit->hops < kHopsMax) return pass_on(visit, standing.leader->address);
-    try_again_later(visit, Error(Code::Unavailable, std::string(ports::kNoLeader)));
+    if (elsewhere && rpc->hops < kHopsMax) return forward(rpc, standing.leader->address);
+    retry_later(rpc, Error(Code::Unavailable, std::string(ports::kNoLeader)));
 }
 
-bool RpcRouter::answer_again(const VisitPtr& visit) {
-    const auto index = core_.store.snapshot()->done_at(visit->request_id);
+bool RpcRouter::replay_response(const CallPtr& rpc) {
+    const auto index = core_.store.snapshot()->done_at(rpc->request_id);
     if (!index) return false;
-    auto response = endpoints_->again(visit->method, *visit->request, *index);
+    auto response = endpoints_->again(rpc->method, *rpc->request, *index);
     if (!response) return false;
-    visit->done(std::move(response));
+    rpc->done(std::move(response));
     return true;
 }
 
 // Authorizes the call against this server's state.
-Status RpcRouter::judge(const Visit& visit) const {
-    if (!core_.callers.enabled()) return {};
-    const auto judge = judges_.find(&visit.method);
-    if (judge == judges_.end() || judge->second.open()) return {};
+Status RpcRouter::authorize(const PendingCall& rpc) const {
+    if (!core_.resolver.enabled()) return {};
+    const auto authorizer = authorizers_.find(&rpc.method);
+    if (authorizer == authorizers_.end() || authorizer->second.open()) return {};
     const auto state = core_.store.snapshot();
-    DROVER_TRY(const auto caller, core_.callers.of(*state, judge->second.secret(*visit.request)));
-    return judge->second.may(*caller, *state, *visit.request);
+    DROVER_TRY(const auto caller, core_.resolver.resolve(*state, authorizer->second.secret(*rpc.request)));
+    return authorizer->second.authorize(*caller, *state, *rpc.request);
 }
 
-void RpcRouter::answer(const VisitPtr& visit) {
-    if (auto allowed = judge(*visit); !allowed) return visit->done(std::move(allowed).error());
-    if (answer_again(visit)) return;
-    const auto attempt = visit->new_attempt();
-    const uint64_t id = visit->blocks ? add_blocked(visit, attempt) : 0;
+void RpcRouter::serve(const CallPtr& rpc) {
+    if (auto allowed = authorize(*rpc); !allowed) return rpc->done(std::move(allowed).error());
+    if (replay_response(rpc)) return;
+    const auto attempt = rpc->new_attempt();
+    const uint64_t id = rpc->blocks ? add_blocked(rpc, attempt) : 0;
     endpoints_->call(
-        visit->method, visit->request,
-        [this, visit, id](Result<std::unique_ptr<Message>> result) {
+        rpc->method, rpc->request,
+        [this, rpc, id](Result<std::unique_ptr<Message>> result) {
             if (id != 0 && !remove_blocked(id) && !result && result.error().code() == Code::Cancelled)
-                return interrupted(visit);
-            answered(visit, std::move(result));
+                return interrupted(rpc);
+            on_local_result(rpc, std::move(result));
         },
         attempt);
 }
 
-uint64_t RpcRouter::add_blocked(const VisitPtr& visit, std::shared_ptr<ports::CancelToken> attempt) {
+uint64_t RpcRouter::add_blocked(const CallPtr& rpc, std::shared_ptr<ports::CancelToken> attempt) {
     const auto now = core_.runtime.mono_now();
     const std::lock_guard lock(mutex_);
-    blocked_[++last_blocked_] = {std::move(attempt), !visit->any_server, now};
+    blocked_[++last_blocked_] = {std::move(attempt), !rpc->any_server, now};
     if (!stopped_ && !std::exchange(checking_blocked_, true))
         core_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
     return last_blocked_;
@@ -267,158 +266,158 @@ void RpcRouter::check_blocked() {
 
 // A query for the leader continues at the next one. A client's stale query fails, which moves the client to
 // another server. Other callers get the current state, as if their wait had timed out.
-void RpcRouter::interrupted(const VisitPtr& visit) {
-    visit->wait_until = 0;
-    if (!visit->any_server && core_.log->standing().role != raft::Role::Leader) return enter(visit);
-    if (visit->any_server && is_clients(visit->policy))
-        if (auto health = server_health(core_); !health) return visit->done(std::move(health).error());
-    visit->request = without_wait(*visit->request);
-    visit->blocks = false;
-    enter(visit);
+void RpcRouter::interrupted(const CallPtr& rpc) {
+    rpc->wait_until = 0;
+    if (!rpc->any_server && core_.log->standing().role != raft::Role::Leader) return route(rpc);
+    if (rpc->any_server && is_client_rpc(rpc->policy))
+        if (auto health = server_health(core_); !health) return rpc->done(std::move(health).error());
+    rpc->request = without_wait(*rpc->request);
+    rpc->blocks = false;
+    route(rpc);
 }
 
-void RpcRouter::answered(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
-    if (result && visit->blocks && !visit->any_server && core_.log->standing().role != raft::Role::Leader) {
+void RpcRouter::on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result) {
+    if (result && rpc->blocks && !rpc->any_server && core_.log->standing().role != raft::Role::Leader) {
         // Leadership was lost while the query blocked, so the result may be stale.
-        visit->request = without_wait(*visit->request);
-        visit->blocks = false;
-        return enter(visit);
+        rpc->request = without_wait(*rpc->request);
+        rpc->blocks = false;
+        return route(rpc);
     }
-    if (result && visit->blocks)  // the token's capabilities may have changed while the query blocked
-        if (auto allowed = judge(*visit); !allowed) return visit->done(std::move(allowed).error());
-    if (result || visit->is_cancelled()) return visit->done(std::move(result));
-    if (answer_again(visit)) return;  // a concurrent duplicate of this write was applied first
+    if (result && rpc->blocks)  // the token's capabilities may have changed while the query blocked
+        if (auto allowed = authorize(*rpc); !allowed) return rpc->done(std::move(allowed).error());
+    if (result || rpc->is_cancelled()) return rpc->done(std::move(result));
+    if (replay_response(rpc)) return;  // a concurrent duplicate of this write was applied first
     const auto code = result.error().code();
     // The call failed because this server is no longer, or not yet, the leader. Retrying is safe: the next
     // leader deduplicates writes.
     if (((code == Code::Unavailable || code == Code::Cancelled) &&
          core_.log->standing().role != raft::Role::Leader) ||
         (code == Code::Unavailable && result.error().message() == ports::kNoLeader))
-        return try_again_later(visit, Error(Code::Unavailable, std::string(ports::kNoLeader)));
-    visit->done(std::move(result));
+        return retry_later(rpc, Error(Code::Unavailable, std::string(ports::kNoLeader)));
+    rpc->done(std::move(result));
 }
 
-void RpcRouter::pass_on(const VisitPtr& visit, const std::string& address) {
+void RpcRouter::forward(const CallPtr& rpc, const std::string& address) {
     std::shared_ptr<ports::ServerChannel> channel;
-    const auto cancel = visit->new_attempt();
+    const auto cancel = rpc->new_attempt();
     {
         std::lock_guard lock(mutex_);
         if (!stopped_) {
             auto& known = channels_[address];
-            const auto& region = visit->region.empty() ? core_.region : visit->region;
+            const auto& region = rpc->region.empty() ? core_.region : rpc->region;
             if (!known) known = std::make_shared<ports::ServerChannel>(address, core_.tls, region);
             channel = known;
-            visit->sent_to = address;
-            visit->sent_at = core_.runtime.mono_now();
-            away_.emplace(cancel, visit);
-            look_later();
+            rpc->sent_to = address;
+            rpc->sent_at = core_.runtime.mono_now();
+            forwarded_.emplace(cancel, rpc);
+            schedule_poll();
         }
     }
-    if (!channel) return visit->done(shutting_down());
+    if (!channel) return rpc->done(shutting_down());
     channel->call(
-        visit->method, visit->request, visit->hops + 1,
-        [this, visit, cancel](Result<std::unique_ptr<Message>> result) {
-            came_back(visit, std::move(result));
+        rpc->method, rpc->request, rpc->hops + 1,
+        [this, rpc, cancel](Result<std::unique_ptr<Message>> result) {
+            on_forward_result(rpc, std::move(result));
             // This must come last: once stop() is notified, this object may be destroyed.
             std::lock_guard lock(mutex_);
-            away_.erase(cancel);
-            if (away_.empty()) none_away_.notify_all();
+            forwarded_.erase(cancel);
+            if (forwarded_.empty()) none_forwarded_.notify_all();
         },
         cancel);
 }
 
-void RpcRouter::came_back(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
-    if (result || visit->is_cancelled()) return visit->done(std::move(result));
+void RpcRouter::on_forward_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result) {
+    if (result || rpc->is_cancelled()) return rpc->done(std::move(result));
     const bool recalled = result.error().code() == Code::Cancelled;  // canceled by poll_pending()
-    if (result.error().code() != Code::Unavailable && !recalled) return visit->done(std::move(result));
+    if (result.error().code() != Code::Unavailable && !recalled) return rpc->done(std::move(result));
     // A long-running call that has only now lost its server gets a new retry deadline.
-    const auto took = core_.runtime.mono_now() - visit->sent_at;
-    if (took > kLeaderlessNs && (visit->region.empty() || visit->blocks)) visit->wait_until = 0;
+    const auto took = core_.runtime.mono_now() - rpc->sent_at;
+    if (took > kLeaderlessNs && (rpc->region.empty() || rpc->blocks)) rpc->wait_until = 0;
     const auto& text = result.error().message();
-    if (!visit->region.empty())  // not Unavailable, since retrying on another local server would not help
-        return try_again_later(
-            visit, make_error(Code::Unknown, "region \"{}\" does not answer: {}: {}", visit->region,
-                              visit->sent_to, took > kRegionNs ? "it takes too long" : text));
+    if (!rpc->region.empty())  // not Unavailable, since retrying on another local server would not help
+        return retry_later(
+            rpc, make_error(Code::Unknown, "region \"{}\" does not answer: {}: {}", rpc->region, rpc->sent_to,
+                            took > kRegionTimeoutNs ? "it takes too long" : text));
     if (recalled || text == ports::kNoLeader)
-        return try_again_later(visit, Error(Code::Unavailable, std::string(ports::kNoLeader)));
-    try_again_later(visit, make_error(Code::Unavailable, "leader {}: {}", visit->sent_to, text));
+        return retry_later(rpc, Error(Code::Unavailable, std::string(ports::kNoLeader)));
+    retry_later(rpc, make_error(Code::Unavailable, "leader {}: {}", rpc->sent_to, text));
 }
 
-void RpcRouter::try_again_later(const VisitPtr& visit, Error why) {
+void RpcRouter::retry_later(const CallPtr& rpc, Error error) {
     const auto now = core_.runtime.mono_now();
-    if (visit->wait_until == 0) visit->wait_until = now + kLeaderlessNs;
-    visit->try_at = now + visit->pause;
-    visit->pause = std::min(2 * visit->pause, kPauseMaxNs);
+    if (rpc->wait_until == 0) rpc->wait_until = now + kLeaderlessNs;
+    rpc->try_at = now + rpc->pause;
+    rpc->pause = std::min(2 * rpc->pause, kRetryMaxNs);
     // A forwarded call is retried by the server that first received it.
-    if (visit->hops > 0 || now >= visit->wait_until) return visit->done(std::move(why));
+    if (rpc->hops > 0 || now >= rpc->wait_until) return rpc->done(std::move(error));
     {
         std::lock_guard lock(mutex_);
         if (!stopped_ && waiting_.size() < kLeaderlessMax) {
-            visit->why = std::move(why);
-            waiting_.push_back(visit);
-            return look_later();
+            rpc->error = std::move(error);
+            waiting_.push_back(rpc);
+            return schedule_poll();
         }
-        if (stopped_) why = shutting_down();
+        if (stopped_) error = shutting_down();
     }
-    visit->done(std::move(why));
+    rpc->done(std::move(error));
 }
 
 // Requires mutex_.
-void RpcRouter::look_later() {
-    if (std::exchange(looking_, true)) return;
-    core_.timers.schedule(core_.runtime.mono_now() + kLookNs, [this] { look(); });
+void RpcRouter::schedule_poll() {
+    if (std::exchange(poll_scheduled_, true)) return;
+    core_.timers.schedule(core_.runtime.mono_now() + kPollNs, [this] { poll_pending(); });
 }
 
 // Retries or times out waiting calls. Also cancels and retries forwarded calls whose leader has changed, or
 // whose remote region has not responded in time.
-void RpcRouter::look() {
+void RpcRouter::poll_pending() {
     const auto standing = core_.log->standing();
     const std::string leader = standing.leader ? standing.leader->address : "";
     const auto now = core_.runtime.mono_now();
-    std::vector<VisitPtr> go_on, give_up, recall;
+    std::vector<CallPtr> ready, timed_out, recall;
     {
         std::lock_guard lock(mutex_);
-        looking_ = false;
+        poll_scheduled_ = false;
         if (stopped_) return;
-        for (const auto& visit : std::exchange(waiting_, {})) {
-            const bool elsewhere = !visit->region.empty();
-            const bool is_new = !elsewhere && standing.leader && leader != visit->sent_to;
-            if (visit->is_cancelled() || is_new || ((elsewhere || standing.leader) && now >= visit->try_at))
-                go_on.push_back(visit);
-            else if (now >= visit->wait_until)
-                give_up.push_back(visit);
+        for (const auto& rpc : std::exchange(waiting_, {})) {
+            const bool elsewhere = !rpc->region.empty();
+            const bool is_new = !elsewhere && standing.leader && leader != rpc->sent_to;
+            if (rpc->is_cancelled() || is_new || ((elsewhere || standing.leader) && now >= rpc->try_at))
+                ready.push_back(rpc);
+            else if (now >= rpc->wait_until)
+                timed_out.push_back(rpc);
             else
-                waiting_.push_back(visit);
+                waiting_.push_back(rpc);
         }
-        for (const auto& [cancel, visit] : away_) {
+        for (const auto& [cancel, rpc] : forwarded_) {
             // Without a leader, a user's write still waits for its result: it may have been applied.
             const bool leader_gone =
-                standing.leader ? leader != visit->sent_to : visit->blocks || is_clients(visit->policy);
-            if (visit->region.empty() ? leader_gone : !visit->blocks && now - visit->sent_at > kRegionNs)
-                recall.push_back(visit);
+                standing.leader ? leader != rpc->sent_to : rpc->blocks || is_client_rpc(rpc->policy);
+            if (rpc->region.empty() ? leader_gone : !rpc->blocks && now - rpc->sent_at > kRegionTimeoutNs)
+                recall.push_back(rpc);
         }
-        if (!waiting_.empty() || !away_.empty()) look_later();
+        if (!waiting_.empty() || !forwarded_.empty()) schedule_poll();
     }
-    for (const auto& visit : recall) visit->end_attempt();
-    for (const auto& visit : give_up) visit->done(std::move(*visit->why));
-    for (const auto& visit : go_on)
-        if (!core_.pool.post([this, visit] { enter(visit); })) visit->done(shutting_down());
+    for (const auto& rpc : recall) rpc->end_attempt();
+    for (const auto& rpc : timed_out) rpc->done(std::move(*rpc->error));
+    for (const auto& rpc : ready)
+        if (!core_.pool.post([this, rpc] { route(rpc); })) rpc->done(shutting_down());
 }
 
 void RpcRouter::stop() {
-    std::vector<VisitPtr> waiting;
-    std::vector<VisitPtr> away;
+    std::vector<CallPtr> waiting;
+    std::vector<CallPtr> forwarded;
     {
         std::lock_guard lock(mutex_);
         stopped_ = true;
         waiting.swap(waiting_);
-        for (const auto& [cancel, visit] : away_) away.push_back(visit);
+        for (const auto& [cancel, rpc] : forwarded_) forwarded.push_back(rpc);
     }
     endpoints_->stop();
-    for (const auto& visit : waiting) visit->done(shutting_down());
-    for (const auto& visit : away) visit->cancel();
+    for (const auto& rpc : waiting) rpc->done(shutting_down());
+    for (const auto& rpc : forwarded) rpc->cancel();
     std::unique_lock lock(mutex_);
-    none_away_.wait(lock, [this] { return away_.empty(); });
+    none_forwarded_.wait(lock, [this] { return forwarded_.empty(); });
 }
 
 }  // namespace drover::server

@@ -35,11 +35,11 @@ class Endpoints;
 class RpcRouter final : public ports::ClusterPort {
  public:
     // Returns at least one server address (host:port) in another region, or an error.
-    using Region = std::function<Result<std::vector<std::string>>(const std::string& region)>;
+    using RegionLookup = std::function<Result<std::vector<std::string>>(const std::string& region)>;
 
     static constexpr int kHopsMax = 2;  // one hop to another region, and one to its leader
 
-    RpcRouter(Core& core, Region region);
+    RpcRouter(Core& core, RegionLookup region);
     ~RpcRouter() override;
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> cancel) override {
@@ -52,8 +52,8 @@ class RpcRouter final : public ports::ClusterPort {
     void stop();
 
  private:
-    struct Visit;
-    using VisitPtr = std::shared_ptr<Visit>;
+    struct PendingCall;
+    using CallPtr = std::shared_ptr<PendingCall>;
     // A blocking query that waits on this server's state.
     struct Blocked {
         std::shared_ptr<ports::CancelToken> attempt;
@@ -61,32 +61,32 @@ class RpcRouter final : public ports::ClusterPort {
         int64_t since = 0;
     };
 
-    void enter(const VisitPtr& visit);
-    Status judge(const Visit& visit) const;
-    void answer(const VisitPtr& visit);
-    bool answer_again(const VisitPtr& visit);
-    void answered(const VisitPtr& visit, Result<std::unique_ptr<Message>> result);
-    void pass_on(const VisitPtr& visit, const std::string& address);
-    void came_back(const VisitPtr& visit, Result<std::unique_ptr<Message>> result);
-    void try_again_later(const VisitPtr& visit, Error why);
-    void look();
-    void look_later();
-    uint64_t add_blocked(const VisitPtr& visit, std::shared_ptr<ports::CancelToken> attempt);
+    void route(const CallPtr& rpc);
+    Status authorize(const PendingCall& rpc) const;
+    void serve(const CallPtr& rpc);
+    bool replay_response(const CallPtr& rpc);
+    void on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result);
+    void forward(const CallPtr& rpc, const std::string& address);
+    void on_forward_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result);
+    void retry_later(const CallPtr& rpc, Error error);
+    void poll_pending();
+    void schedule_poll();
+    uint64_t add_blocked(const CallPtr& rpc, std::shared_ptr<ports::CancelToken> attempt);
     bool remove_blocked(uint64_t id);
     void check_blocked();
-    void interrupted(const VisitPtr& visit);
+    void interrupted(const CallPtr& rpc);
 
     Core& core_;
     const std::unique_ptr<Endpoints> endpoints_;
-    std::unordered_map<const google::protobuf::MethodDescriptor*, Authorizer> judges_;
-    const Region region_;
+    std::unordered_map<const google::protobuf::MethodDescriptor*, Authorizer> authorizers_;
+    const RegionLookup region_lookup_;
     const uint64_t choice_;  // selects the preferred server in other regions
     std::mutex mutex_;
-    std::condition_variable none_away_;
-    bool stopped_ = false, looking_ = false;
-    std::vector<VisitPtr> waiting_;  // calls waiting for a leader or for a retry
+    std::condition_variable none_forwarded_;
+    bool stopped_ = false, poll_scheduled_ = false;
+    std::vector<CallPtr> waiting_;  // calls waiting for a leader or for a retry
     // Calls in flight at other servers, keyed by their cancel token.
-    std::map<std::shared_ptr<ports::CancelToken>, VisitPtr> away_;
+    std::map<std::shared_ptr<ports::CancelToken>, CallPtr> forwarded_;
     std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;
     std::map<uint64_t, Blocked> blocked_;
     uint64_t last_blocked_ = 0;

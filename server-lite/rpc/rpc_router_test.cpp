@@ -21,14 +21,14 @@ using namespace cluster;
 using testing::ask;
 
 // A fake log that reports a configurable leader.
-class Follower final : public raft::Consensus {
+class FakeFollowerLog final : public raft::Consensus {
  public:
     void follow(std::string address) {  // an empty address means no leader
         std::lock_guard lock(mutex_);
         leader_ = std::move(address);
     }
     // Claims leadership until a barrier reveals that the server at `address` is the leader.
-    void believe_to_lead(std::string address) {
+    void claim_stale_leadership(std::string address) {
         std::lock_guard lock(mutex_);
         leader_ = std::move(address);
         leads_ = true;
@@ -74,22 +74,22 @@ class Follower final : public raft::Consensus {
     bool leads_ = false, outdated_ = false;
 };
 
-class DoorTest : public ::testing::Test {
+class RpcRouterTest : public ::testing::Test {
  protected:
     void SetUp() override {
         leader_ = start_listening();
-        auto log = std::make_unique<Follower>();
+        auto log = std::make_unique<FakeFollowerLog>();
         log_ = log.get();
         log_->follow(leader_->rpc_address());
         ASSERT_TRUE(core_.start(std::move(log)));
-        door_ = std::make_unique<RpcRouter>(
+        router_ = std::make_unique<RpcRouter>(
             core_, [this](const auto& region) -> Result<std::vector<std::string>> {
                 if (region != "far") return make_error(Code::Unknown, "No path to region \"{}\"", region);
                 return std::vector<std::string>{far_address_};
             });
     }
     void TearDown() override {
-        door_->stop();
+        router_->stop();
         core_.stop();
     }
     static std::unique_ptr<Server> start_listening(const std::string& region = "global") {
@@ -107,9 +107,9 @@ class DoorTest : public ::testing::Test {
     }
     // Calls the router as if another server had forwarded the request.
     template <class Response, class Request>
-    Result<Response> passed_on(std::string_view method, const Request& request, int hops) {
+    Result<Response> forwarded_call(std::string_view method, const Request& request, int hops) {
         std::promise<Result<Response>> answer;
-        door_->call(
+        router_->call(
             ports::cluster_method(method), std::make_shared<const Request>(request), hops,
             [&](Result<std::unique_ptr<google::protobuf::Message>> result) {
                 if (!result) return answer.set_value(result.error());
@@ -128,8 +128,8 @@ class DoorTest : public ::testing::Test {
     std::unique_ptr<Server> leader_, far_;
     std::string far_address_;
     Core core_{testing::options()};
-    Follower* log_ = nullptr;
-    std::unique_ptr<RpcRouter> door_;
+    FakeFollowerLog* log_ = nullptr;
+    std::unique_ptr<RpcRouter> router_;
 };
 
 TEST(Policy, IsStatedByEveryMethod) {
@@ -153,57 +153,57 @@ TEST(Policy, IsStatedByEveryMethod) {
     EXPECT_GT(methods.size(), 50u);
 }
 
-TEST_F(DoorTest, AFollowerPassesWritesAndReadsOnToTheLeader) {
-    const auto response = ask<JobRegisterResponse>(*door_, "Job.Register", registration("web"));
+TEST_F(RpcRouterTest, AFollowerForwardsToTheLeader) {
+    const auto response = ask<JobRegisterResponse>(*router_, "Job.Register", registration("web"));
     EXPECT_FALSE(response.eval_id().empty());
     EXPECT_EQ(jobs_at(leader_->port()), 1u);
-    EXPECT_EQ(jobs_at(*door_), 1u);
-    EXPECT_EQ(jobs_at(*door_, "", true), 0u) << "a stale answer is this server's own";
+    EXPECT_EQ(jobs_at(*router_), 1u);
+    EXPECT_EQ(jobs_at(*router_, "", true), 0u) << "a stale answer is this server's own";
 }
 
-TEST_F(DoorTest, OutdatedServerForwardsStaleReads) {
+TEST_F(RpcRouterTest, OutdatedServerForwardsStaleReads) {
     ask<JobRegisterResponse>(leader_->port(), "Job.Register", registration("web"));
     log_->set_outdated();
-    EXPECT_EQ(jobs_at(*door_, "", true), 1u);
+    EXPECT_EQ(jobs_at(*router_, "", true), 1u);
 }
 
-TEST_F(DoorTest, OutdatedServerWithoutAclsAuthorizesAgentRoutesWithoutALeader) {
+TEST_F(RpcRouterTest, OutdatedServerWithoutAclsAuthorizesAgentRoutesWithoutALeader) {
     log_->set_outdated();
     log_->follow("");
     cluster::JudgeRequest request;
     request.set_right("agent:read");
     request.mutable_query()->set_allow_stale(true);
-    EXPECT_TRUE(ask<cluster::JudgeResponse>(*door_, "Access.Judge", request).everything());
+    EXPECT_TRUE(ask<cluster::JudgeResponse>(*router_, "Access.Judge", request).everything());
 }
 
-TEST_F(DoorTest, AnswersSayHowOldTheyMayBe) {
+TEST_F(RpcRouterTest, ResponsesReportStaleness) {
     ListRequest request;
-    EXPECT_EQ(ask<JobListResponse>(*door_, "Job.List", request).meta().last_contact_ns(), 0);
+    EXPECT_EQ(ask<JobListResponse>(*router_, "Job.List", request).meta().last_contact_ns(), 0);
     request.mutable_query()->set_allow_stale(true);
-    auto meta = ask<JobListResponse>(*door_, "Job.List", request).meta();
+    auto meta = ask<JobListResponse>(*router_, "Job.List", request).meta();
     EXPECT_TRUE(meta.known_leader());
     EXPECT_EQ(meta.last_contact_ns(), 7 * kMillisecond);
     log_->follow("");
-    EXPECT_FALSE(ask<JobListResponse>(*door_, "Job.List", request).meta().known_leader());
+    EXPECT_FALSE(ask<JobListResponse>(*router_, "Job.List", request).meta().known_leader());
 }
 
-TEST_F(DoorTest, AConsistentAnswerIsOfWhoStillLeads) {
+TEST_F(RpcRouterTest, AConsistentReadVerifiesLeadership) {
     ask<JobRegisterResponse>(leader_->port(), "Job.Register", registration("web"));
-    log_->believe_to_lead(leader_->rpc_address());
-    EXPECT_EQ(jobs_at(*door_), 0u);
+    log_->claim_stale_leadership(leader_->rpc_address());
+    EXPECT_EQ(jobs_at(*router_), 0u);
     ListRequest request;
     request.mutable_query()->set_consistent(true);
-    EXPECT_EQ(ask<JobListResponse>(*door_, "Job.List", request).jobs_size(), 1);
+    EXPECT_EQ(ask<JobListResponse>(*router_, "Job.List", request).jobs_size(), 1);
 }
 
-TEST_F(DoorTest, WhoHasWaitedAtAServerThatLeadsNoMoreIsAnsweredByTheNextLeader) {
+TEST_F(RpcRouterTest, ALocalBlockingQueryMovesToTheNewLeader) {
     ask<JobRegisterResponse>(leader_->port(), "Job.Register", registration("web"));
-    log_->believe_to_lead(leader_->rpc_address());
+    log_->claim_stale_leadership(leader_->rpc_address());
     ListRequest request;
     request.mutable_query()->set_min_index(1);
     request.mutable_query()->set_max_wait_ns(500 * kMillisecond);
     std::promise<Result<JobListResponse>> answer;
-    ports::call<JobListResponse>(*door_, "Job.List", request,
+    ports::call<JobListResponse>(*router_, "Job.List", request,
                                  [&](auto result) { answer.set_value(std::move(result)); });
     log_->barrier([](const auto&) {});  // reveals the real leader
     const auto jobs = answer.get_future().get();
@@ -211,12 +211,12 @@ TEST_F(DoorTest, WhoHasWaitedAtAServerThatLeadsNoMoreIsAnsweredByTheNextLeader) 
     EXPECT_EQ(jobs->jobs_size(), 1);
 }
 
-TEST_F(DoorTest, EndsBlockingQueriesWhenTheLeaderIsLost) {
+TEST_F(RpcRouterTest, EndsBlockingQueriesWhenTheLeaderIsLost) {
     ListRequest request;
     request.mutable_query()->set_min_index(1000);
-    auto forwarded = testing::send_request<JobListResponse>(*door_, "Job.List", request);
+    auto forwarded = testing::send_request<JobListResponse>(*router_, "Job.List", request);
     request.mutable_query()->set_allow_stale(true);
-    auto stale = testing::send_request<JobListResponse>(*door_, "Job.List", request);
+    auto stale = testing::send_request<JobListResponse>(*router_, "Job.List", request);
     log_->follow("");
     for (const auto* response : {&forwarded, &stale})
         ASSERT_TRUE(testing::eventually(
@@ -229,15 +229,15 @@ TEST_F(DoorTest, EndsBlockingQueriesWhenTheLeaderIsLost) {
     EXPECT_FALSE(current->meta().known_leader());
 }
 
-TEST_F(DoorTest, WaitsWhileThereIsNoLeader) {
+TEST_F(RpcRouterTest, WaitsWhileThereIsNoLeader) {
     log_->follow("");
-    const auto refused = passed_on<JobRegisterResponse>("Job.Register", registration("web"), 1);
+    const auto refused = forwarded_call<JobRegisterResponse>("Job.Register", registration("web"), 1);
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().message(), "No cluster leader");
     EXPECT_EQ(refused.error().code(), Code::Unavailable);
 
     std::promise<Result<JobRegisterResponse>> answer;
-    ports::call<JobRegisterResponse>(*door_, "Job.Register", registration("web"),
+    ports::call<JobRegisterResponse>(*router_, "Job.Register", registration("web"),
                                      [&](auto result) { answer.set_value(std::move(result)); });
     log_->follow(leader_->rpc_address());
     const auto result = answer.get_future().get();
@@ -245,70 +245,70 @@ TEST_F(DoorTest, WaitsWhileThereIsNoLeader) {
     EXPECT_EQ(jobs_at(leader_->port()), 1u);
 }
 
-TEST_F(DoorTest, GoesToTheNextLeaderWithWhatTheLastOneLeft) {
+TEST_F(RpcRouterTest, RetriesForwardedCallsAtTheNewLeader) {
     auto next = start_listening();
     ListRequest request;  // a blocking query that spans the leader change
     request.mutable_query()->set_min_index(1);
     request.mutable_query()->set_max_wait_ns(kMinute);
     std::promise<Result<JobListResponse>> answer;
-    ports::call<JobListResponse>(*door_, "Job.List", request,
+    ports::call<JobListResponse>(*router_, "Job.List", request,
                                  [&](auto result) { answer.set_value(std::move(result)); });
     log_->follow(next->rpc_address());
     leader_.reset();
-    EXPECT_FALSE(ask<JobRegisterResponse>(*door_, "Job.Register", registration("web")).eval_id().empty());
+    EXPECT_FALSE(ask<JobRegisterResponse>(*router_, "Job.Register", registration("web")).eval_id().empty());
     const auto jobs = answer.get_future().get();
     ASSERT_TRUE(jobs) << jobs.error().message();
     EXPECT_EQ(jobs->jobs_size(), 1);
-    door_->stop();  // must stop before `next` does
+    router_->stop();  // must stop before `next` does
 }
 
-TEST_F(DoorTest, DoesOnceWhatIsAskedTwice) {
+TEST_F(RpcRouterTest, DeduplicatesWritesByRequestId) {
     auto request = registration("web", new_uuid());
     request.set_enforce_index(true);  // fails if the job already exists
-    const auto first = ask<JobRegisterResponse>(*door_, "Job.Register", request);
+    const auto first = ask<JobRegisterResponse>(*router_, "Job.Register", request);
     ASSERT_FALSE(first.eval_id().empty());
-    const auto again = ask<JobRegisterResponse>(*door_, "Job.Register", request);
+    const auto again = ask<JobRegisterResponse>(*router_, "Job.Register", request);
     EXPECT_EQ(again.eval_id(), first.eval_id());
     EXPECT_EQ(again.meta().index(), first.meta().index());
     EXPECT_EQ(again.job_modify_index(), first.job_modify_index());
     request.mutable_write()->clear_request_id();
-    EXPECT_FALSE(ports::call_sync<JobRegisterResponse>(*door_, "Job.Register", request));
+    EXPECT_FALSE(ports::call_sync<JobRegisterResponse>(*router_, "Job.Register", request));
 
     VariableWriteRequest lock;
     lock.set_action(VariableWriteRequest::LOCK);
     lock.mutable_write()->set_request_id(new_uuid());
     lock.mutable_variable()->set_path("a");
-    const auto held = ask<VariableWriteResponse>(*door_, "Variable.Write", lock);
+    const auto held = ask<VariableWriteResponse>(*router_, "Variable.Write", lock);
     EXPECT_FALSE(held.variable().lock().id().empty());
-    const auto same = ask<VariableWriteResponse>(*door_, "Variable.Write", lock);
+    const auto same = ask<VariableWriteResponse>(*router_, "Variable.Write", lock);
     EXPECT_FALSE(same.conflict());
     EXPECT_EQ(same.variable().lock().id(), held.variable().lock().id());
 }
 
-TEST_F(DoorTest, NothingGoesInCircles) {
-    const auto refused = passed_on<JobListResponse>("Job.List", ListRequest(), 2);
+TEST_F(RpcRouterTest, LimitsForwardingHops) {
+    const auto refused = forwarded_call<JobListResponse>("Job.List", ListRequest(), 2);
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().message(), "No cluster leader");
 }
 
-TEST_F(DoorTest, AsksServersOfTheRegionThatIsNamed) {
+TEST_F(RpcRouterTest, ForwardsToTheRequestedRegion) {
     far_ = start_listening("far");
     far_address_ = far_->rpc_address();
     auto request = registration("web");
     request.mutable_write()->set_region("far");
-    EXPECT_FALSE(ask<JobRegisterResponse>(*door_, "Job.Register", request).eval_id().empty());
-    EXPECT_EQ(jobs_at(*door_, "far"), 1u);
-    EXPECT_EQ(jobs_at(*door_, "global"), 0u);
+    EXPECT_FALSE(ask<JobRegisterResponse>(*router_, "Job.Register", request).eval_id().empty());
+    EXPECT_EQ(jobs_at(*router_, "far"), 1u);
+    EXPECT_EQ(jobs_at(*router_, "global"), 0u);
     request.mutable_write()->set_region("nowhere");
-    const auto refused = ports::call_sync<JobRegisterResponse>(*door_, "Job.Register", request);
+    const auto refused = ports::call_sync<JobRegisterResponse>(*router_, "Job.Register", request);
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().message(), "No path to region \"nowhere\"");
     log_->follow("");
-    EXPECT_EQ(jobs_at(*door_, "far"), 1u) << "it needs no leader of this region";
+    EXPECT_EQ(jobs_at(*router_, "far"), 1u) << "it needs no leader of this region";
     far_.reset();
     ListRequest list;
     list.mutable_query()->set_region("far");
-    const auto lost = ports::call_sync<JobListResponse>(*door_, "Job.List", list);
+    const auto lost = ports::call_sync<JobListResponse>(*router_, "Job.List", list);
     ASSERT_FALSE(lost);
     EXPECT_EQ(lost.error().code(), Code::Unknown);
     EXPECT_NE(lost.error().message().find("region \"far\" does not answer: " + far_address_),

@@ -14,10 +14,10 @@
 namespace drover::server {
 namespace {
 
-constexpr int kRestMs = 100;  // delay after running out of file descriptors or memory
-constexpr int kSilentS = 5;   // how long to wait for a connection's first byte
+constexpr int kAcceptRetryMs = 100;    // delay after running out of file descriptors or memory
+constexpr int kFirstByteTimeoutS = 5;  // how long to wait for a connection's first byte
 
-void turn_on(int fd, int level, int option, int value) {
+void set_socket_option(int fd, int level, int option, int value) {
     (void)::setsockopt(fd, level, option, &value, sizeof value);
 }
 
@@ -46,11 +46,11 @@ Result<std::unique_ptr<TcpListener>> TcpListener::open(const std::string& host, 
     int error = 0;
     for (const auto* one = found; one != nullptr; one = one->ai_next) {
         UniqueFd fd(::socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-        turn_on(fd.get(), SOL_SOCKET, SO_REUSEADDR, 1);
-        turn_on(fd.get(), IPPROTO_TCP, TCP_NODELAY, 1);  // inherited by accepted sockets
-        turn_on(fd.get(), IPPROTO_TCP, TCP_DEFER_ACCEPT,
-                kSilentS);  // accept only once data has arrived
-        if (one->ai_family == AF_INET6) turn_on(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, 0);
+        set_socket_option(fd.get(), SOL_SOCKET, SO_REUSEADDR, 1);
+        set_socket_option(fd.get(), IPPROTO_TCP, TCP_NODELAY, 1);  // inherited by accepted sockets
+        set_socket_option(fd.get(), IPPROTO_TCP, TCP_DEFER_ACCEPT,
+                          kFirstByteTimeoutS);  // accept only once data has arrived
+        if (one->ai_family == AF_INET6) set_socket_option(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, 0);
         reinterpret_cast<sockaddr_in6*>(one->ai_addr)->sin6_port = htons(listener->port_);
         if (!fd || ::bind(fd.get(), one->ai_addr, one->ai_addrlen) != 0 ||
             ::listen(fd.get(), SOMAXCONN) != 0) {
@@ -73,7 +73,7 @@ TcpListener::~TcpListener() {
     thread_.join();
 }
 
-bool TcpListener::beyond_this_machine() const {
+bool TcpListener::is_remotely_reachable() const {
     return std::any_of(sockets_.begin(), sockets_.end(), [](const UniqueFd& socket) {
         sockaddr_in6 address{};
         socklen_t length = sizeof address;
@@ -84,11 +84,11 @@ bool TcpListener::beyond_this_machine() const {
     });
 }
 
-void TcpListener::start(Take take) {
-    thread_ = std::thread([this, take = std::move(take)] { run(take); });
+void TcpListener::start(OnAccept on_accept) {
+    thread_ = std::thread([this, on_accept = std::move(on_accept)] { run(on_accept); });
 }
 
-void TcpListener::run(const Take& take) {
+void TcpListener::run(const OnAccept& on_accept) {
     std::vector<pollfd> all{{stop_.get(), POLLIN, 0}};
     for (const auto& socket : sockets_) all.push_back({socket.get(), POLLIN, 0});
     for (;;) {
@@ -101,10 +101,10 @@ void TcpListener::run(const Take& take) {
                 char first = 0;
                 // Ignore connections that are already closed, such as TCP health checks.
                 if (::recv(connection.get(), &first, 1, MSG_PEEK) != 0)
-                    take(all[i].fd, std::move(connection), first);
+                    on_accept(all[i].fd, std::move(connection), first);
             } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
                 log::warn("server", "failed to accept a connection", {{"error", ::strerror(errno)}});
-                ::poll(all.data(), 1, kRestMs);
+                ::poll(all.data(), 1, kAcceptRetryMs);
             }
         }
     }

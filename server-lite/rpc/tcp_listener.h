@@ -22,16 +22,16 @@ class TcpListener {
     static Result<std::unique_ptr<TcpListener>> open(const std::string& host, uint16_t port);
     ~TcpListener();  // joins the accept thread
     uint16_t port() const { return port_; }
-    bool beyond_this_machine() const;  // true if bound to a non-loopback address
+    bool is_remotely_reachable() const;  // true if bound to a non-loopback address
 
     // Runs on the accept thread and must not block. `first` is the connection's first byte, still unread, or
     // 0 if none arrived within a few seconds.
-    using Take = std::function<void(int listener, UniqueFd connection, char first)>;
-    void start(Take take);
+    using OnAccept = std::function<void(int listener, UniqueFd connection, char first)>;
+    void start(OnAccept on_accept);
 
  private:
     TcpListener() = default;
-    void run(const Take& take);
+    void run(const OnAccept& on_accept);
 
     std::vector<UniqueFd> sockets_;
     uint16_t port_ = 0;

@@ -9,7 +9,7 @@ namespace drover::server::sim {
 namespace {
 
 constexpr int64_t kMachineRetry = 5 * kSecond;
-constexpr int64_t kMachineReportsTogether = 200 * kMillisecond;
+constexpr int64_t kMachineReportBatchNs = 200 * kMillisecond;
 
 bool has_ended(const Machine::Task& task) {
     return task.finished_at != 0;
@@ -83,12 +83,12 @@ void add_simulated_driver(model::Node& node, const std::string& name) {
 }
 
 void Machine::power_on() {
-    if (!std::exchange(on_, true)) join();
+    if (!std::exchange(on_, true)) register_node();
 }
 
 void Machine::power_off() {
     on_ = polls_ = reports_ = false;
-    ++life_;
+    ++generation_;
     polled_ = 0;
     std::erase_if(tasks_, [](const auto& one) { return !has_ended(*one.second); });
     for (const auto& [id, task] : tasks_) task->fetched = 0;
@@ -96,9 +96,10 @@ void Machine::power_off() {
 
 template <class Work>
 void Machine::after(int64_t delay, Work work) {
-    site_.timers.schedule(site_.runtime.mono_now() + delay, [this, life = life_, work = std::move(work)] {
-        if (life == life_) work();
-    });
+    env_.timers.schedule(env_.runtime.mono_now() + delay,
+                         [this, generation = generation_, work = std::move(work)] {
+                             if (generation == generation_) work();
+                         });
 }
 
 template <class Work>
@@ -109,41 +110,45 @@ void Machine::after(int64_t delay, const TaskPtr& task, Work work) {
 }
 
 template <class Response, class Request>
-void Machine::ask(std::string_view method, Request request, std::function<void(Response)> then,
-                  void (Machine::*again)()) {
+void Machine::call(std::string_view method, Request request, std::function<void(Response)> then,
+                   void (Machine::*again)()) {
     const auto retry = [this, again] { after(kMachineRetry, [this, again] { (this->*again)(); }); };
-    if (cut_) return retry();
-    const auto answered = [this, life = life_, then = std::move(then), retry](Result<Response>& answer) {
-        if (life != life_) return;
-        answer && !cut_ ? then(std::move(*answer)) : retry();
+    if (partitioned_) return retry();
+    const auto on_response = [this, generation = generation_, then = std::move(then),
+                              retry](Result<Response>& response) {
+        if (generation != generation_) return;
+        response && !partitioned_ ? then(std::move(*response)) : retry();
     };
     ports::call<Response>(
-        site_.cluster, method, std::move(request), [&site = site_, answered](Result<Response> answer) {
-            site.timers.schedule(0, [answered, answer = std::move(answer)]() mutable { answered(answer); });
+        env_.cluster, method, std::move(request), [&env = env_, on_response](Result<Response> response) {
+            env.timers.schedule(
+                0, [on_response, response = std::move(response)]() mutable { on_response(response); });
         });
 }
 
-void Machine::join() {
+void Machine::register_node() {
     cluster::NodeRegisterRequest request;
     *request.mutable_node() = node_;
-    const auto joined = [this](const cluster::NodeHeartbeatResponse& answer) {
-        after(answer.heartbeat_ttl_ns(), [this] { beat(); });
+    const auto joined = [this](const cluster::NodeHeartbeatResponse& response) {
+        after(response.heartbeat_ttl_ns(), [this] { heartbeat(); });
         if (!std::exchange(polls_, true)) poll();
         if (!std::exchange(reports_, true)) send_reports();
     };
-    ask<cluster::NodeHeartbeatResponse>("Node.Register", std::move(request), joined, &Machine::join);
+    call<cluster::NodeHeartbeatResponse>("Node.Register", std::move(request), joined,
+                                         &Machine::register_node);
 }
 
 // Registers again after a failure, because the servers may have garbage-collected the node.
-void Machine::beat() {
+void Machine::heartbeat() {
     cluster::NodeUpdateStatusRequest request;
     request.set_node_id(node_.id());
     request.set_secret_id(node_.secret_id());
     request.set_status(std::string(model::kNodeStatusReady));
-    const auto heard = [this](const cluster::NodeHeartbeatResponse& answer) {
-        after(answer.heartbeat_ttl_ns(), [this] { beat(); });
+    const auto on_heartbeat = [this](const cluster::NodeHeartbeatResponse& response) {
+        after(response.heartbeat_ttl_ns(), [this] { heartbeat(); });
     };
-    ask<cluster::NodeHeartbeatResponse>("Node.UpdateStatus", std::move(request), heard, &Machine::join);
+    call<cluster::NodeHeartbeatResponse>("Node.UpdateStatus", std::move(request), on_heartbeat,
+                                         &Machine::register_node);
 }
 
 void Machine::poll() {
@@ -152,7 +157,7 @@ void Machine::poll() {
     request.set_secret_id(node_.secret_id());
     request.mutable_query()->set_min_index(polled_);
     request.set_changes_will_do(polled_ > 0);
-    ask<cluster::NodeClientAllocsResponse>(
+    call<cluster::NodeClientAllocsResponse>(
         "Node.GetClientAllocs", std::move(request), [this](const auto& list) { fetch(list); },
         &Machine::poll);
 }
@@ -164,23 +169,23 @@ void Machine::fetch(const cluster::NodeClientAllocsResponse& list) {
     if (!list.only_changes())
         std::erase_if(tasks_, [&](const auto& one) { return !list.allocs().contains(one.second->id); });
     for (const auto& id : list.removed()) tasks_.erase(id);
-    for (const auto& bytes : list.changed()) take(bytes);
+    for (const auto& bytes : list.changed()) update_task(bytes);
     cluster::AllocGetManyRequest request;
     for (const auto& [id, changed] : list.allocs())
         if (const auto known = tasks_.find(id); known == tasks_.end() || known->second->fetched < changed)
             request.add_alloc_ids(id);
     std::sort(request.mutable_alloc_ids()->begin(), request.mutable_alloc_ids()->end());
     const auto got = [this, index,
-                      wanted = request.alloc_ids_size()](const cluster::AllocGetManyResponse& answer) {
-        for (const auto& alloc : answer.allocs()) take(alloc.SerializeAsString());
-        if (answer.allocs_size() == wanted) polled_ = index;
+                      wanted = request.alloc_ids_size()](const cluster::AllocGetManyResponse& response) {
+        for (const auto& alloc : response.allocs()) update_task(alloc.SerializeAsString());
+        if (response.allocs_size() == wanted) polled_ = index;
         poll();
     };
     if (request.alloc_ids().empty()) return got({});
-    ask<cluster::AllocGetManyResponse>("Alloc.GetMany", std::move(request), got, &Machine::poll);
+    call<cluster::AllocGetManyResponse>("Alloc.GetMany", std::move(request), got, &Machine::poll);
 }
 
-void Machine::take(std::string_view alloc_bytes) {
+void Machine::update_task(std::string_view alloc_bytes) {
     const AllocBrief alloc(alloc_bytes);
     const auto& job = job_of(alloc_bytes);
     const auto known = tasks_.find(alloc.id);
@@ -194,8 +199,8 @@ void Machine::take(std::string_view alloc_bytes) {
         task->is_batch = model::runs_to_completion(job.type());
         tasks_.emplace(task->id, task);
         // The allocation ended before this machine ran it, so there is nothing to report.
-        if (alloc.client_terminal) task->finished_at = site_.runtime.unix_now();
-        after(site_.start_time, task, [this](const TaskPtr& it) { start(it); });
+        if (alloc.client_terminal) task->finished_at = env_.runtime.unix_now();
+        after(env_.start_time, task, [this](const TaskPtr& it) { start(it); });
     }
     if (alloc.client_status == model::kAllocClientUnknown) report(task);
     if (alloc.terminal()) return end(task, model::kAllocClientComplete);
@@ -204,22 +209,22 @@ void Machine::take(std::string_view alloc_bytes) {
     task->healthy_at.reset();
     const auto* group =
         model::find_group(job, model::wire_text(alloc_bytes, model::Allocation::kTaskGroupFieldNumber));
-    const int64_t needed = site_.start_time + (group ? group->update().min_healthy_time() : 0);
+    const int64_t needed = env_.start_time + (group ? group->update().min_healthy_time() : 0);
     after(needed, task, [this, deployment = task->deployment_id](const TaskPtr& it) {
         if (it->deployment_id != deployment) return;
-        it->healthy_at = site_.runtime.unix_now();
+        it->healthy_at = env_.runtime.unix_now();
         report(it);
     });
 }
 
 void Machine::start(const TaskPtr& task) {
     task->status = model::kAllocClientRunning;
-    task->started_at = site_.runtime.unix_now();
+    task->started_at = env_.runtime.unix_now();
     report(task);
-    if (site_.started) site_.started(task->name);
+    if (env_.started) env_.started(task->name);
     if (!task->is_batch) return;
-    after(site_.batch_time, task, [this](const TaskPtr& it) {
-        if (site_.finished) site_.finished(it->name);
+    after(env_.batch_time, task, [this](const TaskPtr& it) {
+        if (env_.finished) env_.finished(it->name);
         end(it, model::kAllocClientComplete);
     });
 }
@@ -227,13 +232,13 @@ void Machine::start(const TaskPtr& task) {
 void Machine::end(const TaskPtr& task, std::string_view status) {
     if (has_ended(*task)) return;
     task->status = status;
-    task->finished_at = site_.runtime.unix_now();
+    task->finished_at = env_.runtime.unix_now();
     report(task);
 }
 
 void Machine::report(const TaskPtr& task) {
     if (std::exchange(task->unreported, ++changes_) == 0) unreported_.push_back(task);
-    if (!std::exchange(reports_, true)) after(kMachineReportsTogether, [this] { send_reports(); });
+    if (!std::exchange(reports_, true)) after(kMachineReportBatchNs, [this] { send_reports(); });
 }
 
 void Machine::send_reports() {
@@ -264,10 +269,10 @@ void Machine::send_reports() {
                 unreported_.push_back(task);
             else if (task)
                 task->unreported = 0;
-        after(kMachineReportsTogether, [this] { send_reports(); });
+        after(kMachineReportBatchNs, [this] { send_reports(); });
     };
-    ask<cluster::NodeUpdateAllocsResponse>("Node.UpdateAllocs", std::move(request), stored,
-                                           &Machine::send_reports);
+    call<cluster::NodeUpdateAllocsResponse>("Node.UpdateAllocs", std::move(request), stored,
+                                            &Machine::send_reports);
 }
 
 }  // namespace drover::server::sim

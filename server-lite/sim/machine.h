@@ -45,11 +45,11 @@ class Machine {
     using Tasks = std::unordered_map<std::string_view, TaskPtr>;  // by ID
 
     // The Machine must outlive the timers that it schedules.
-    Machine(const Environment& site, model::Node node) : site_(site), node_(std::move(node)) {}
+    Machine(const Environment& env, model::Node node) : env_(env), node_(std::move(node)) {}
 
     void power_on();
     void power_off();  // kills all tasks; those still desired restart after power_on()
-    void set_partitioned(bool cut) { cut_ = cut; }  // tasks keep running
+    void set_partitioned(bool partitioned) { partitioned_ = partitioned; }  // tasks keep running
     void fail(const std::string& alloc_id) { end(tasks_.at(alloc_id), "failed"); }
 
     const model::Node& node() const { return node_; }
@@ -64,22 +64,22 @@ class Machine {
     void after(int64_t delay, const TaskPtr& task, Work work);
     // Calls `again` some seconds after a failure.
     template <class Response, class Request>
-    void ask(std::string_view method, Request request, std::function<void(Response)> then,
-             void (Machine::*again)());
-    void join();
-    void beat();
+    void call(std::string_view method, Request request, std::function<void(Response)> then,
+              void (Machine::*again)());
+    void register_node();
+    void heartbeat();
     void poll();
     void fetch(const cluster::NodeClientAllocsResponse& list);
-    void take(std::string_view alloc_bytes);
+    void update_task(std::string_view alloc_bytes);
     void start(const TaskPtr& task);
     void end(const TaskPtr& task, std::string_view status);
     void report(const TaskPtr& task);
     void send_reports();
 
-    const Environment& site_;
+    const Environment& env_;
     const model::Node node_;
-    bool on_ = false, cut_ = false, polls_ = false, reports_ = false;
-    uint64_t life_ = 0;  // incremented at power-off to invalidate pending callbacks
+    bool on_ = false, partitioned_ = false, polls_ = false, reports_ = false;
+    uint64_t generation_ = 0;  // incremented at power-off to invalidate pending callbacks
     uint64_t polled_ = 0;
     Tasks tasks_;
     std::vector<std::weak_ptr<Task>> unreported_;

@@ -39,9 +39,9 @@ class ObservedStateMachine final : public raft::StateMachine {
 }  // namespace
 
 // A Raft transport that reorders and drops messages.
-class Servers::Wire final : public raft::Network {
+class Servers::Transport final : public raft::Network {
  public:
-    explicit Wire(Servers& all) : all_(all) {}
+    explicit Transport(Servers& all) : all_(all) {}
     void start(std::string own_address, Receive receive) override {
         address_ = std::move(own_address);
         receive_ = std::move(receive);
@@ -49,7 +49,7 @@ class Servers::Wire final : public raft::Network {
     void send(const std::string& address, raft::Message message) override;
     void stop() override { receive_ = nullptr; }
 
-    bool cut = false;
+    bool partitioned = false;
 
  private:
     Servers& all_;
@@ -57,24 +57,24 @@ class Servers::Wire final : public raft::Network {
     Receive receive_;
 };
 
-struct Servers::One {
-    explicit One(Servers& all) : wire(all) {}
+struct Servers::Instance {
+    explicit Instance(Servers& all) : transport(all) {}
     bool leads() const { return core && core->leader(); }
 
-    Wire wire;
+    Transport transport;
     Disk disk = Disk::Healthy;
-    bool dies = false;
+    bool killed = false;
     std::unique_ptr<raft::StateMachine> machine;
     std::unique_ptr<Core> core;  // null while the server is down
-    std::unique_ptr<RpcRouter> door;
+    std::unique_ptr<RpcRouter> router;
 };
 
-void Servers::Wire::send(const std::string& address, raft::Message message) {
-    if (cut || !receive_ || all_.world_.random() % kOneMessageLostOf == 0) return;
+void Servers::Transport::send(const std::string& address, raft::Message message) {
+    if (partitioned || !receive_ || all_.world_.random() % kOneMessageLostOf == 0) return;
     for (const auto& one : all_.servers_)
-        if (one->wire.address_ == address)
-            all_.world_.after(all_.latency(), [&to = one->wire, from = address_, message]() mutable {
-                if (!to.cut && to.receive_) to.receive_(std::move(from), std::move(message));
+        if (one->transport.address_ == address)
+            all_.world_.after(all_.latency(), [&to = one->transport, from = address_, message]() mutable {
+                if (!to.partitioned && to.receive_) to.receive_(std::move(from), std::move(message));
             });
 }
 
@@ -90,14 +90,14 @@ Result<std::unique_ptr<Servers>> Servers::start(SimulatedRuntime& world, ServerO
     options.runtime = &world;
     std::unique_ptr<Servers> all(new Servers(world, std::move(options)));
     all->on_apply_ = std::move(on_apply);
-    for (size_t i = 0; i < count; ++i) all->servers_.push_back(std::make_unique<One>(*all));
-    std::vector<raft::Peer> founders;
+    for (size_t i = 0; i < count; ++i) all->servers_.push_back(std::make_unique<Instance>(*all));
+    std::vector<raft::Peer> peers;
     for (size_t i = 0; i < count; ++i) {
         DROVER_CHECK(all->revive(i));
-        founders.push_back({all->servers_[i]->core->log->standing().id, simulated_address(i), true});
+        peers.push_back({all->servers_[i]->core->log->standing().id, simulated_address(i), true});
     }
     if (count > 1)
-        for (const auto& one : all->servers_) one->core->log->bootstrap(founders, [](const auto&) {});
+        for (const auto& one : all->servers_) one->core->log->bootstrap(peers, [](const auto&) {});
     for (int i = 0; i < 600 && !all->state(); ++i) world.run_for(kSecond);
     if (!all->state()) return Error(Code::Unavailable, "the simulated servers have elected no leader");
     return all;
@@ -108,23 +108,24 @@ Status Servers::revive(size_t which) {
     if (one.core) return {};
     auto options = options_;
     if (!options.data_dir.empty()) options.data_dir = join_path(options.data_dir, std::to_string(which));
-    raft::RaftLogOptions of_log{.dir = options.data_dir.empty() ? "" : join_path(options.data_dir, "server"),
-                                .snapshot_threshold = options.snapshot_threshold,
-                                .trailing_entries = options.snapshot_threshold / 4,
-                                .bootstraps = size() == 1,
-                                .tick_ns = kSimulatedRaftTick};
-    if (size() > 1) of_log.before_write = [this, &one] { return pass_disk(one); };
-    one.dies = false;
+    raft::RaftLogOptions log_options{
+        .dir = options.data_dir.empty() ? "" : join_path(options.data_dir, "server"),
+        .snapshot_threshold = options.snapshot_threshold,
+        .trailing_entries = options.snapshot_threshold / 4,
+        .bootstraps = size() == 1,
+        .tick_ns = kSimulatedRaftTick};
+    if (size() > 1) log_options.before_write = [this, &one] { return simulate_write(one); };
+    one.killed = false;
     auto core = std::make_unique<Core>(std::move(options));
     core->set_bound_address(simulated_address(which));
     one.machine = std::make_unique<ObservedStateMachine>(core->fsm, which, on_apply_);
-    DROVER_TRY(auto log, raft::RaftLog::open(of_log, world_, &one.wire, *one.machine));
+    DROVER_TRY(auto log, raft::RaftLog::open(log_options, world_, &one.transport, *one.machine));
     DROVER_CHECK(core->start(std::move(log)));
-    one.door =
+    one.router =
         std::make_unique<RpcRouter>(*core, [](const std::string& region) -> Result<std::vector<std::string>> {
             return make_error(Code::NotFound, "region {:?} is not simulated", region);
         });
-    core->cluster = one.door.get();
+    core->cluster = one.router.get();
     one.core = std::move(core);
     return {};
 }
@@ -133,16 +134,16 @@ Status Servers::revive(size_t which) {
 void Servers::kill(size_t which) {
     auto& one = *servers_[which];
     if (!one.core) return;
-    one.dies = true;
-    one.wire.stop();
-    one.door->stop();
+    one.killed = true;
+    one.transport.stop();
+    one.router->stop();
     one.core->stop();
-    one.door.reset();
+    one.router.reset();
     one.core.reset();
 }
 
-void Servers::set_partitioned(size_t which, bool cut) {
-    servers_[which]->wire.cut = cut;
+void Servers::set_partitioned(size_t which, bool partitioned) {
+    servers_[which]->transport.partitioned = partitioned;
 }
 
 void Servers::set_disk(size_t which, Disk disk) {
@@ -151,15 +152,15 @@ void Servers::set_disk(size_t which, Disk disk) {
 
 // Simulates the latency and faults of a disk write. Runs on the server's log thread, while the rest of the
 // simulation is paused.
-Status Servers::pass_disk(One& one) {
+Status Servers::simulate_write(Instance& one) {
     std::mutex mutex;
     std::condition_variable never;
     std::unique_lock lock(mutex);
     world_.wait(
-        never, lock, [&] { return one.dies; }, latency());
+        never, lock, [&] { return one.killed; }, latency());
     world_.wait(
-        never, lock, [&] { return one.dies || one.disk != Disk::Hanging; }, Runtime::kNoLimit);
-    if (one.dies) return Error(Code::Cancelled, "the server was killed while it wrote");
+        never, lock, [&] { return one.killed || one.disk != Disk::Hanging; }, Runtime::kNoLimit);
+    if (one.killed) return Error(Code::Cancelled, "the server was killed while it wrote");
     return one.disk == Disk::Full ? Error(Code::ResourceExhausted, "the simulated disk is full") : Status();
 }
 
@@ -185,17 +186,18 @@ int64_t Servers::latency() {
 void Servers::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
                    Done done, std::shared_ptr<ports::CancelToken> cancel) {
     // The jitter lets responses overtake one another.
-    const int64_t way_back = latency() + static_cast<int64_t>(world_.random() % kMillisecond);
-    const Done back = [this, way_back, done = std::move(done)](Result<std::unique_ptr<Message>> result) {
+    const int64_t return_latency = latency() + static_cast<int64_t>(world_.random() % kMillisecond);
+    const Done back = [this, return_latency,
+                       done = std::move(done)](Result<std::unique_ptr<Message>> result) {
         const auto kept = std::make_shared<decltype(result)>(std::move(result));
-        world_.after(way_back, [done, kept] { done(std::move(*kept)); });
+        world_.after(return_latency, [done, kept] { done(std::move(*kept)); });
     };
     world_.after(latency(), [this, &method, request = std::move(request), back, cancel = std::move(cancel)] {
         const size_t first = world_.random() % size();
         for (size_t i = 0; i < size(); ++i)
             if (const auto& one = *servers_[(first + i) % size()]; one.leads())
-                return one.door->call(method, request, RpcRouter::kHopsMax, back,
-                                      cancel);  // kHopsMax prevents forwarding
+                return one.router->call(method, request, RpcRouter::kHopsMax, back,
+                                        cancel);  // kHopsMax prevents forwarding
         back(Core::not_leading());
     });
 }

@@ -29,7 +29,7 @@ class Servers final : public ports::ClusterPort {
     size_t size() const { return servers_.size(); }
     void kill(size_t which);
     Status revive(size_t which);
-    void set_partitioned(size_t which, bool cut);  // isolates it from the other servers
+    void set_partitioned(size_t which, bool partitioned);  // isolates it from the other servers
     // Hanging blocks log writes, and Full rejects them. Killing a server loses its blocked writes.
     enum class Disk { Healthy, Hanging, Full };
     void set_disk(size_t which, Disk disk);
@@ -43,24 +43,24 @@ class Servers final : public ports::ClusterPort {
     // Advances simulated time until the response arrives.
     template <class Response, class Request>
     Result<Response> call_sync(std::string_view method, Request request) {
-        std::optional<Result<Response>> answer;
+        std::optional<Result<Response>> response;
         ports::call<Response>(*this, method, std::move(request),
-                              [&answer](Result<Response> result) { answer = std::move(result); });
-        while (!answer) world_.run_for(10 * kMillisecond);
-        return std::move(*answer);
+                              [&response](Result<Response> result) { response = std::move(result); });
+        while (!response) world_.run_for(10 * kMillisecond);
+        return std::move(*response);
     }
 
  private:
-    class Wire;
-    struct One;
+    class Transport;
+    struct Instance;
     Servers(SimulatedRuntime& world, ServerOptions options);
     int64_t latency();
-    Status pass_disk(One& one);
+    Status simulate_write(Instance& one);
 
     SimulatedRuntime& world_;
     const ServerOptions options_;
     OnApply on_apply_;
-    std::vector<std::unique_ptr<One>> servers_;
+    std::vector<std::unique_ptr<Instance>> servers_;
 };
 
 }  // namespace drover::server::sim

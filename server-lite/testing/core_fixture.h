@@ -65,7 +65,7 @@ class CoreTest : public ::testing::Test {
         return core_->term()->evaluations.blocked.size() == 1 &&
                !core_->term()->evaluations.blocked.has_room() && stats.ready + stats.unacked == 0;
     }
-    uint64_t came_at() const {
+    uint64_t job_create_index() const {
         return core_->store.snapshot()->job(job_.namespace_(), job_.id())->create_index();
     }
     size_t placed() const { return core_->store.snapshot()->job_allocs(job_.namespace_(), job_.id()).size(); }

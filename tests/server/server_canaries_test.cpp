@@ -102,7 +102,7 @@ TEST_F(Canaries, WaitForAPromotion) {
     EXPECT_EQ(late.error().message(), "can't promote terminal deployment");
 }
 
-TEST_F(Canaries, AreTheFirstStepWhereTheyPromoteThemselves) {
+TEST_F(Canaries, AreAutoPromotedWhenHealthy) {
     rules().set_auto_promote(true);
     begin();
     const auto canary = update();
@@ -139,7 +139,7 @@ TEST_F(Canaries, AreSkippedByAnAutomaticRevert) {
 }
 
 // The job reverts once, and the previous version's allocations never stop.
-TEST_F(Canaries, ThatFailLeaveTheJobAsItWas) {
+TEST_F(Canaries, RevertTheJobOnceWhenTheyFail) {
     rules().set_auto_revert(true);
     rules().set_progress_deadline(0);
     begin();
@@ -164,7 +164,7 @@ TEST_F(Canaries, ThatFailLeaveTheJobAsItWas) {
     EXPECT_EQ(get_job(*server_, "web").version(), 2u);
 }
 
-TEST_F(Canaries, ComeToNothingWhenSomebodyFailsTheDeployment) {
+TEST_F(Canaries, StopWhenAnOperatorFailsTheDeployment) {
     begin();
     const auto canary = update();
     const auto failed = decide("Rollouts.Fail", DeploymentFailRequest());

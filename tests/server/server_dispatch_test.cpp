@@ -73,7 +73,7 @@ TEST_F(Dispatch, MakesAJobWithItsParameters) {
     EXPECT_EQ(children("convert").running() + children("convert").pending(), 0);
 }
 
-TEST_F(Dispatch, SaysWhatIsWrongWithTheParameters) {
+TEST_F(Dispatch, ReportsInvalidParameters) {
     request_.set_payload(std::string((16 << 10) + 1, 'x'));
     EXPECT_EQ(refusal(), "the payload has 16385 bytes, at most 16384 are allowed");
     request_.set_payload("");
@@ -93,7 +93,7 @@ TEST_F(Dispatch, SaysWhatIsWrongWithTheParameters) {
     EXPECT_EQ(refusal(), "job \"convert\" is stopped: run it first");
 }
 
-TEST_F(Dispatch, OneTokenMakesOneJob) {
+TEST_F(Dispatch, AnIdempotencyTokenCreatesOneJob) {
     request_.set_idempotency_token("order 7");
     request_.set_id_prefix_template("order");
     const auto first = dispatch();
@@ -130,7 +130,7 @@ TEST_F(Dispatch, APeriodicJobIsForced) {
     EXPECT_FALSE(call_rpc<PeriodicForceResponse>(server_->port(), "Dispatch.ForcePeriodic", force));
 }
 
-TEST_F(Dispatch, WhatWouldNeverBeLaunchedIsRefused) {
+TEST_F(Dispatch, RejectsAScheduleThatNeverFires) {
     JobValidateRequest validate;
     auto& job = *validate.mutable_job();
     job = batch_job("nightly", 1);
@@ -157,9 +157,9 @@ class Periodic : public CoreTest {
         job_.mutable_periodic()->add_specs(cron);
         job_.mutable_periodic()->set_prohibit_overlap(prohibit_overlap);
         model::canonicalize(job_, {});
-        put(periodic_comes());
+        put(register_periodic_command());
     }
-    cmd::Command periodic_comes() const {
+    cmd::Command register_periodic_command() const {
         auto command = register_job_command();
         command.mutable_job_upsert()->set_is_launched(true);
         return command;
@@ -168,7 +168,7 @@ class Periodic : public CoreTest {
         return core_->store.snapshot()->job_children(job_.namespace_(), job_.id());
     }
     // Returns a launch dated `ago` ns in the past, as if there had been no leader since.
-    cmd::Command last_led(int64_t ago) const {
+    cmd::Command past_launch(int64_t ago) const {
         const auto state = core_->store.snapshot();
         const auto job = state->job(job_.namespace_(), job_.id());
         cmd::Command command;
@@ -195,10 +195,10 @@ TEST_F(Periodic, IsLaunchedWhenItIsDue) {
     EXPECT_EQ(launched().size(), count);
 }
 
-TEST_F(Periodic, IsLaunchedOnceForAllThatWasMissed) {
+TEST_F(Periodic, CollapsesMissedLaunches) {
     start_with("0 0 1 1 *");
     for (size_t i = 1; i <= 20; ++i) {
-        put(last_led(kYears + static_cast<int64_t>(i) * kSecond));
+        put(past_launch(kYears + static_cast<int64_t>(i) * kSecond));
         log_->lose();
         log_->regain();
         ASSERT_TRUE(eventually([&] { return launched().size() >= 2 * i; })) << i;
@@ -208,7 +208,7 @@ TEST_F(Periodic, IsLaunchedOnceForAllThatWasMissed) {
         EXPECT_EQ(launched().size(), 2 * i);
     }
     // A duplicate launch command has no effect.
-    const auto twice = last_led(kSecond);
+    const auto twice = past_launch(kSecond);
     put(twice);
     const size_t count = launched().size();
     put(twice);
@@ -216,7 +216,7 @@ TEST_F(Periodic, IsLaunchedOnceForAllThatWasMissed) {
 }
 
 // A job stored by a release without periodic launches does not catch up on missed ones.
-TEST_F(Periodic, OfAnOlderReleaseIsDueFromNowOn) {
+TEST_F(Periodic, DoesNotCatchUpAfterAnUpgrade) {
     start();
     job_ = batch_job("nightly", 1);
     job_.mutable_periodic()->add_specs("0 0 1 1 *");
@@ -229,9 +229,9 @@ TEST_F(Periodic, OfAnOlderReleaseIsDueFromNowOn) {
     EXPECT_TRUE(launched().empty());
 }
 
-TEST_F(Periodic, WaitsForTheOneBeforeWhereItShall) {
+TEST_F(Periodic, HonorsProhibitOverlap) {
     start_with("0 0 1 1 *", true);
-    put(last_led(kYears));
+    put(past_launch(kYears));
     ASSERT_TRUE(eventually([&] {
         const auto last = core_->store.snapshot()->periodic_launches.get(Jobs::key(job_));
         return last->at() > runtime().unix_now() - kMinute;
@@ -239,12 +239,12 @@ TEST_F(Periodic, WaitsForTheOneBeforeWhereItShall) {
     EXPECT_EQ(launched().size(), 1u) << "that of before still waits for a node";
 }
 
-TEST_F(Periodic, IsDueFromNowOnWhenItsTimesChange) {
+TEST_F(Periodic, DoesNotCatchUpAfterAScheduleChange) {
     start_with("0 0 1 1 * 2099");
-    put(last_led(kYears));
+    put(past_launch(kYears));
     job_.mutable_periodic()->set_specs(0, "0 0 1 1 *");
     const int64_t before = runtime().unix_now();
-    put(periodic_comes());
+    put(register_periodic_command());
     EXPECT_GE(core_->store.snapshot()->periodic_launches.get(Jobs::key(job_))->at(), before);
     advance(kMinute);
     EXPECT_EQ(launched().size(), 1u);

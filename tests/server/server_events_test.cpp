@@ -14,12 +14,12 @@ class EventsTest : public ::testing::Test {
  protected:
     void SetUp() override {
         ASSERT_TRUE(core_.start());
-        door_ = std::make_unique<RpcRouter>(core_, nullptr);
+        router_ = std::make_unique<RpcRouter>(core_, nullptr);
         // Wait for the new cluster's initial log entries.
         ASSERT_TRUE(eventually([&] { return core_.store.snapshot()->index >= 2; }));
     }
     void TearDown() override {
-        door_->stop();
+        router_->stop();
         core_.stop();
     }
     static EventListRequest request(const std::vector<std::string>& topics, uint64_t after,
@@ -32,7 +32,7 @@ class EventsTest : public ::testing::Test {
         return request;
     }
     Result<EventListResponse> list(const EventListRequest& request) {
-        return testing::call_rpc<EventListResponse>(*door_, "Event.List", request);
+        return testing::call_rpc<EventListResponse>(*router_, "Event.List", request);
     }
     // Reads at least `count` events, each formatted as "Type Topic key".
     std::vector<std::string> follow(const std::vector<std::string>& topics, uint64_t after, size_t count) {
@@ -66,32 +66,32 @@ class EventsTest : public ::testing::Test {
     }
 
     Core core_{testing::simulated(testing::options())};
-    std::unique_ptr<RpcRouter> door_;
+    std::unique_ptr<RpcRouter> router_;
 };
 
-TEST_F(EventsTest, TellWhatWasDoneToAJobInOrder) {
-    testing::FakeClient client(*door_);
+TEST_F(EventsTest, ReportJobChangesInOrder) {
+    testing::FakeClient client(*router_);
     ASSERT_TRUE(client.register_node());
     const uint64_t before = core_.store.snapshot()->index;
     JobRegisterRequest job;
     *job.mutable_job() = testing::service_job("web", 1);
-    const auto registered = testing::ask<JobRegisterResponse>(*door_, "Job.Register", job);
+    const auto registered = testing::ask<JobRegisterResponse>(*router_, "Job.Register", job);
     const auto alloc = client.wait_for_allocs(1)[0];
     client.report({alloc}, "running");
     const std::vector<std::string> expected = {"JobRegistered Evaluation " + registered.eval_id(),
                                                "PlanResult Allocation " + alloc.id(),
                                                "AllocationUpdated Allocation " + alloc.id()};
-    std::vector<std::string> told = follow({"Evaluation:web", "Allocation:" + alloc.id()}, before, 4);
+    std::vector<std::string> received = follow({"Evaluation:web", "Allocation:" + alloc.id()}, before, 4);
     // The plan also completes the evaluation; that event's position is unspecified.
-    std::erase(told, "PlanResult Evaluation " + registered.eval_id());
-    EXPECT_EQ(told, expected);
+    std::erase(received, "PlanResult Evaluation " + registered.eval_id());
+    EXPECT_EQ(received, expected);
     EXPECT_EQ(follow({"Job"}, before, 2),
               (std::vector<std::string>{"JobRegistered Job web", "PlanResult Job web"}))
         << "pending, then running";
 }
 
-TEST_F(EventsTest, ObjectsComeWithoutSecrets) {
-    testing::FakeClient client(*door_);
+TEST_F(EventsTest, PayloadsOmitSecrets) {
+    testing::FakeClient client(*router_);
     ASSERT_TRUE(client.register_node());
     const auto response = list(request({"Node"}, 1));
     ASSERT_TRUE(response) << response.error().message();
@@ -100,10 +100,10 @@ TEST_F(EventsTest, ObjectsComeWithoutSecrets) {
     EXPECT_EQ(event.payload().node().secret_id(), "");
 }
 
-TEST_F(EventsTest, AFollowerWaitsForWhatItAsksFor) {
+TEST_F(EventsTest, ASubscriberBlocksUntilAMatchingEvent) {
     const uint64_t now = core_.store.snapshot()->index;
     std::promise<Result<EventListResponse>> promise;
-    ports::call<EventListResponse>(*door_, "Event.List", request({"*:mine-0"}, now),
+    ports::call<EventListResponse>(*router_, "Event.List", request({"*:mine-0"}, now),
                                    [&](auto r) { promise.set_value(std::move(r)); });
     write_evals(3);
     const auto mine = write_evals(1, "mine");
@@ -113,7 +113,7 @@ TEST_F(EventsTest, AFollowerWaitsForWhatItAsksFor) {
     EXPECT_EQ(response->entries(0).index(), mine);
 }
 
-TEST_F(EventsTest, WhoFellTooFarBehindIsToldSo) {
+TEST_F(EventsTest, ALaggingSubscriptionIsClosed) {
     const auto first = write_evals(1);
     write_evals(static_cast<int>(History::kChangesMax));
     const auto last = write_evals(1);
@@ -135,7 +135,7 @@ TEST_F(EventsTest, AnUnknownTopicIsRefused) {
     EXPECT_TRUE(list(request({"ACLToken"}, 0))) << "where nothing ever happens";
 }
 
-TEST(Events, OfBeforeARestartAreKept) {
+TEST(Events, SurviveARestart) {
     testing::TempDir dir;
     auto server = testing::start(dir.path);
     testing::run(*server, testing::batch_job("web", 1));

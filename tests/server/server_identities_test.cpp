@@ -70,7 +70,7 @@ class IdentitiesTest : public ::testing::Test {
         return alloc;
     }
 
-    SignIdentityRequest asking(const std::string& alloc, const std::string& identity = "default") {
+    SignIdentityRequest sign_request(const std::string& alloc, const std::string& identity = "default") {
         SignIdentityRequest request;
         request.set_node_id(node_.id());
         request.set_secret_id(node_.secret_id());
@@ -80,7 +80,8 @@ class IdentitiesTest : public ::testing::Test {
         return request;
     }
     std::string sign(const std::string& alloc, const std::string& identity = "default") {
-        return testing::ask<SignIdentityResponse>(server_->port(), "Identities.Sign", asking(alloc, identity))
+        return testing::ask<SignIdentityResponse>(server_->port(), "Identities.Sign",
+                                                  sign_request(alloc, identity))
             .token();
     }
     std::string refuse_to_sign(const SignIdentityRequest& request) {
@@ -113,7 +114,7 @@ class IdentitiesTest : public ::testing::Test {
     std::string management_;
 };
 
-TEST_F(IdentitiesTest, OthersCanCheckWhoATaskIs) {
+TEST_F(IdentitiesTest, ThirdPartiesCanVerifyAnIdentity) {
     const auto web = run("web");
     jwt::Expected expected;
     expected.issuer = "https://drover.example";
@@ -128,16 +129,16 @@ TEST_F(IdentitiesTest, OthersCanCheckWhoATaskIs) {
     EXPECT_FALSE(jwt::verify(keys(), sign(web), expected, runtime().unix_now()))
         << "that one is for the cluster";
 
-    auto request = asking(web);
+    auto request = sign_request(web);
     request.set_secret_id(runtime().new_uuid());
     EXPECT_NE(refuse_to_sign(request), "");
-    request = asking(runtime().new_uuid());
+    request = sign_request(runtime().new_uuid());
     EXPECT_NE(refuse_to_sign(request).find("does not run on this node"), std::string::npos);
-    EXPECT_EQ(refuse_to_sign(asking(web, "other")), "job \"web\" has no identity \"other\" for \"t\"");
-    EXPECT_NE(refuse_to_sign(asking(web, "vault_default")), "") << "it has no vault block";
+    EXPECT_EQ(refuse_to_sign(sign_request(web, "other")), "job \"web\" has no identity \"other\" for \"t\"");
+    EXPECT_NE(refuse_to_sign(sign_request(web, "vault_default")), "") << "it has no vault block";
 }
 
-TEST_F(IdentitiesTest, ATaskMayReadWhatIsItsOwnAndWhatAPolicyOfItsJobSays) {
+TEST_F(IdentitiesTest, GrantOwnVariablesAndAttachedPolicies) {
     const auto web = sign(run("web")), api = sign(run("api")), other = sign(run("other"));
     for (const char* path : {"nomad/jobs", "nomad/jobs/web", "nomad/jobs/web/g", "nomad/jobs/web/g/t"})
         EXPECT_EQ(read_variable(path, web), "") << path;
@@ -173,7 +174,7 @@ TEST_F(IdentitiesTest, ATaskMayReadWhatIsItsOwnAndWhatAPolicyOfItsJobSays) {
     EXPECT_EQ(seen->policies_size(), 1);
 }
 
-TEST_F(IdentitiesTest, ANodeReadsVariablesWithTheRightsOfItsTask) {
+TEST_F(IdentitiesTest, ANodeReadsVariablesWithItsTasksPermissions) {
     for (const auto* path : {"nomad/jobs", "nomad/jobs/web", "listed", "other"}) {
         VariableWriteRequest write;
         write.mutable_variable()->set_path(path);
@@ -220,7 +221,7 @@ TEST_F(IdentitiesTest, ANodeReadsVariablesWithTheRightsOfItsTask) {
     EXPECT_EQ(refusal<VariableGetResponse>("Variable.Get", direct, node_.secret_id()), kRefused);
 }
 
-TEST_F(IdentitiesTest, WhatIsNotSignedForARunningTaskIsRefusedAlike) {
+TEST_F(IdentitiesTest, AllInvalidTokensGetTheSameError) {
     const auto alloc = run("web"), token = sign(alloc), bank = sign(alloc, "bank");
     const std::string path = "nomad/jobs/web";
     ASSERT_EQ(read_variable(path, token), "");

@@ -46,7 +46,7 @@ TEST(ServerJobs, RevertsAPeriodicJobWithoutLaunchingIt) {
     EXPECT_EQ(reverted.eval_id(), "");
 }
 
-TEST(ServerJobs, AJobThatRunsDoesNotBecomeOneToBeDispatched) {
+TEST(ServerJobs, ARunningJobCannotBecomeParameterized) {
     auto server = start();
     auto job = testing::batch_job("tool", 1);
     run(*server, job);
@@ -81,7 +81,7 @@ TEST(ServerJobs, KeepTheirTypeAlsoWhileStopped) {
 }
 
 // Nomad API client libraries dereference these fields without a null check.
-TEST(ServerJobs, HaveTheObjectsThatClientsLookInto) {
+TEST(ServerJobs, IncludeFieldsThatApiClientsDereference) {
     auto server = start();
     run(*server, testing::batch_job("tool", 1));
     EXPECT_TRUE(get_job(*server, "tool").has_update());
@@ -90,7 +90,7 @@ TEST(ServerJobs, HaveTheObjectsThatClientsLookInto) {
     EXPECT_TRUE(listed.jobs(0).job_summary().has_children());
 }
 
-TEST(ServerJobs, AreToldWhatNoNodeHasAndWhatIsSwitchedOff) {
+TEST(ServerJobs, WarnOfUnmetRequirementsAndDisabledFeatures) {
     auto server = start();
     FakeClient client(server->port());
     ASSERT_TRUE(client.register_node());
@@ -108,7 +108,7 @@ TEST(ServerJobs, AreToldWhatNoNodeHasAndWhatIsSwitchedOff) {
     }
 }
 
-TEST(ServerJobs, GetDevicesInWhateverOrderTheyAsk) {
+TEST(ServerJobs, GetDevicesRegardlessOfRequestOrder) {
     auto server = start();
     FakeClient client(server->port());
     for (const char* name : {"a", "b"}) {

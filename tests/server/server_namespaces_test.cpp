@@ -31,11 +31,11 @@ class ServerNamespaces : public ::testing::Test {
         request.set_name(name);
         return refusal<WriteMeta>("Namespaces.Delete", request);
     }
-    std::string put_quota(const std::function<void(model::QuotaSpec&)>& say) {
+    std::string put_quota(const std::function<void(model::QuotaSpec&)>& configure) {
         PutQuotaRequest request;
         request.mutable_quota()->set_name("small");
         request.mutable_quota()->add_limits()->set_region("global");
-        say(*request.mutable_quota());
+        configure(*request.mutable_quota());
         return refusal<WriteMeta>("Quotas.Put", request);
     }
     std::string allow(int64_t allocations) {
@@ -68,7 +68,7 @@ class ServerNamespaces : public ::testing::Test {
     FakeClient client_{server_->port()};
 };
 
-TEST_F(ServerNamespaces, SayWhatTheirJobsMayHave) {
+TEST_F(ServerNamespaces, RestrictDriversAndNetworkModes) {
     EXPECT_EQ(submit(job_in("team", "web")), "job \"web\" is in nonexistent namespace \"team\"");
     model::Namespace team;
     team.set_name("team");
@@ -154,7 +154,7 @@ TEST_F(ServerNamespaces, AreDeletedWhenNothingIsLeftInThem) {
     EXPECT_EQ(refusal<VariableWriteResponse>("Variable.Write", write), "nonexistent namespace \"team\"");
 }
 
-TEST_F(ServerNamespaces, HaveJobsThatWaitForTheirQuota) {
+TEST_F(ServerNamespaces, BlockJobsThatExceedTheQuota) {
     model::Namespace team;
     team.set_name("team");
     team.set_quota("small");
@@ -185,7 +185,7 @@ TEST_F(ServerNamespaces, HaveJobsThatWaitForTheirQuota) {
     EXPECT_EQ(client_.wait_for_allocs(4).size(), 4u);
 }
 
-TEST_F(ServerNamespaces, KeepTheirQuotaWhoeverSchedulesAtOnce) {
+TEST_F(ServerNamespaces, EnforceASharedQuotaAcrossManyJobs) {
     constexpr int kJobs = 40, kAllowed = 7;
     ASSERT_EQ(allow(kAllowed), "");
     for (const char* name : {"east", "west"}) {  // both namespaces share the quota
@@ -208,7 +208,7 @@ TEST_F(ServerNamespaces, KeepTheirQuotaWhoeverSchedulesAtOnce) {
     EXPECT_TRUE(settled(kAllowed + 1)) << "another takes its place";
 }
 
-TEST_F(ServerNamespaces, RefuseQuotasThatCannotBeKept) {
+TEST_F(ServerNamespaces, RejectInvalidQuotas) {
     EXPECT_EQ(put_quota([](auto& quota) { quota.mutable_limits(0)->clear_region(); }),
               "quota \"small\": a limit has no region");
     EXPECT_EQ(put_quota([](auto& quota) {

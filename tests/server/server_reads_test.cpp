@@ -16,38 +16,38 @@ using testing::run;
 using testing::start;
 
 // Uses real threads, because it blocks a thread pool.
-TEST(Reads, WritesAndNodesDoNotWaitForThem) {
+TEST(Reads, DoNotDelayWritesOrClients) {
     Core core{testing::options()};
     ASSERT_TRUE(core.start());
-    RpcRouter door(core, nullptr);
+    RpcRouter router(core, nullptr);
     // Block every thread of the read pool.
     std::promise<void> go_on;
     const auto held = go_on.get_future().share();
     for (unsigned i = 0; i < 2 * std::max(2u, std::thread::hardware_concurrency()); ++i)
         ASSERT_TRUE(core.reads.post([held] { held.wait(); }));
     std::promise<Result<SearchResponse>> search;
-    ports::call<SearchResponse>(door, "Cluster.Search", SearchRequest(),
+    ports::call<SearchResponse>(router, "Cluster.Search", SearchRequest(),
                                 [&](auto r) { search.set_value(std::move(r)); });
     JobRegisterRequest request;
     *request.mutable_job() = testing::batch_job("j", 1);
-    EXPECT_FALSE(ask<JobRegisterResponse>(door, "Job.Register", request).eval_id().empty());
-    testing::FakeClient client(door);
+    EXPECT_FALSE(ask<JobRegisterResponse>(router, "Job.Register", request).eval_id().empty());
+    testing::FakeClient client(router);
     ASSERT_TRUE(client.register_node());
     EXPECT_EQ(client.wait_for_allocs(1).size(), 1u);
     // Single-row reads and short lists bypass the read pool too.
     JobGetRequest one;
     one.set_job_id("j");
-    EXPECT_TRUE(ask<JobGetResponse>(door, "Job.Get", one).has_job());
-    EXPECT_EQ(ask<JobListResponse>(door, "Job.List", ListRequest()).jobs_size(), 1);
+    EXPECT_TRUE(ask<JobGetResponse>(router, "Job.Get", one).has_job());
+    EXPECT_EQ(ask<JobListResponse>(router, "Job.List", ListRequest()).jobs_size(), 1);
     auto answer = search.get_future();
     EXPECT_EQ(answer.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
     go_on.set_value();
     EXPECT_EQ(answer.get()->contexts().at("jobs").ids_size(), 1);
-    door.stop();
+    router.stop();
     core.stop();
 }
 
-TEST(Reads, NamesAreFoundByAnyPartOfThemTheClosestFirst) {
+TEST(Reads, FuzzySearchRanksSubstringMatches) {
     auto server = start(testing::options("", [](auto& config) {
         auto& search = *config.mutable_server()->mutable_search();
         search.set_fuzzy_enabled(true);
@@ -107,7 +107,7 @@ TEST(Reads, ListsComeInPages) {
     }
 }
 
-TEST(Reads, FiltersSeeMoreThanListsShow) {
+TEST(Reads, FiltersCanUseFieldsOutsideTheStub) {
     auto server = start();
     testing::FakeClient client(server->port());
     ASSERT_TRUE(client.register_node());
@@ -136,7 +136,7 @@ TEST(Reads, FiltersSeeMoreThanListsShow) {
 }
 
 // An invalid blocking query fails without waiting for a change.
-TEST(Reads, ABadQuestionIsRefusedAtOnce) {
+TEST(Reads, AnInvalidQueryFailsImmediately) {
     auto server = start();
     ListRequest request;
     request.mutable_query()->set_min_index(1'000'000);
@@ -146,7 +146,7 @@ TEST(Reads, ABadQuestionIsRefusedAtOnce) {
     EXPECT_EQ(answer.error().code(), Code::InvalidArgument);
 }
 
-TEST(Reads, AJobDescribesSoMuchAndNotMore) {
+TEST(Reads, JobSizeAndErrorCountAreLimited) {
     auto server = start();
     JobRegisterRequest request;
     for (int i = 0; i < 10'000; ++i) request.mutable_job()->add_task_groups();

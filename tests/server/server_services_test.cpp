@@ -67,7 +67,7 @@ class ServicesTest : public ::testing::Test {
     void SetUp() override { ASSERT_TRUE(client_.register_node()); }
 };
 
-TEST_F(ServicesTest, AreListedWithWhatTheirAllocationsSay) {
+TEST_F(ServicesTest, AreListedWithTheirAllocationsDetails) {
     run_job("shop", 2);
     const auto allocs = allocs_of_job("shop");
     auto first = service(allocs[0]);
@@ -103,7 +103,7 @@ TEST_F(ServicesTest, AreListedWithWhatTheirAllocationsSay) {
     for (const auto& s : passing.services()) EXPECT_EQ(s.status(), "passing");
 }
 
-TEST_F(ServicesTest, GoWithTheirAllocationsAndNodes) {
+TEST_F(ServicesTest, AreRemovedWithTheirAllocationsAndNodes) {
     run_job("shop", 3);
     const auto allocs = allocs_of_job("shop");
     update({service(allocs[0]), service(allocs[1]), service(allocs[2])});
@@ -123,7 +123,7 @@ TEST_F(ServicesTest, GoWithTheirAllocationsAndNodes) {
               0);
 }
 
-TEST_F(ServicesTest, ANodeThatWasAwayReplacesAllOfItsServices) {
+TEST_F(ServicesTest, AFullSyncReplacesANodesServices) {
     run_job("shop", 2);
     const auto allocs = allocs_of_job("shop");
     update({service(allocs[0]), service(allocs[0], "admin"), service(allocs[1])});
@@ -135,7 +135,7 @@ TEST_F(ServicesTest, ANodeThatWasAwayReplacesAllOfItsServices) {
     EXPECT_EQ(instances([](auto& r) { r.clear_service_name(); }).services_size(), 1);
 }
 
-TEST_F(ServicesTest, WhatCannotBeRegisteredIsNamedAndTheRestIs) {
+TEST_F(ServicesTest, AnInvalidRegistrationDoesNotBlockOthers) {
     run_job("shop", 1);
     const auto alloc = allocs_of_job("shop")[0];
     auto bad = service(alloc, "bad");

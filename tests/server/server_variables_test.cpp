@@ -59,7 +59,7 @@ Status remove_key(Server& server, const std::string& id, bool force = false) {
     return removed ? Status() : Status(std::move(removed).error());
 }
 
-TEST(Variables, AWriteWithAnOldIndexIsAnsweredWithWhatIsThere) {
+TEST(Variables, ACheckAndSetConflictReturnsTheCurrentValue) {
     auto server = start();
     auto request = writing("app/db", "one");
     request.set_check_index(0);
@@ -86,7 +86,7 @@ TEST(Variables, AWriteWithAnOldIndexIsAnsweredWithWhatIsThere) {
     EXPECT_FALSE(get(*server, "app/db").has_variable());
 }
 
-TEST(Variables, WhatCannotBeAVariableIsRefused) {
+TEST(Variables, InvalidVariablesAreRejected) {
     auto server = start();
     const auto refusal = [&](const VariableWriteRequest& request) {
         auto response = testing::call_rpc<VariableWriteResponse>(server->port(), "Variable.Write", request);
@@ -111,7 +111,7 @@ TEST(Variables, WhatCannotBeAVariableIsRefused) {
     EXPECT_NE(refusal(request).find("TTL is 1 seconds"), std::string::npos);
 }
 
-TEST(Variables, AWaitingReaderHearsOfAChange) {
+TEST(Variables, ABlockingQueryReturnsOnChange) {
     auto server = start();
     const auto index = write(*server, writing("a", "one")).meta().index();
     auto promise = std::make_shared<std::promise<std::string>>();
@@ -145,7 +145,7 @@ TEST(Variables, ListsShowNoItemsAndComeInPages) {
               1);
 }
 
-TEST(Variables, TheEventStreamTellsThatOneWasWrittenNotWhat) {
+TEST(Variables, EventsOmitItemsAndLockIds) {
     auto server = start();
     auto request = writing("app", "secret");
     request.set_action(VariableWriteRequest::LOCK);
@@ -197,7 +197,7 @@ TEST(Variables, OnlyTheHolderOfALockWrites) {
 }
 
 // Proposes commands directly, because the API rejects lock TTLs under ten seconds.
-TEST(Variables, ALockThatIsNotRenewedEndsAfterItsTimeAndDelay) {
+TEST(Variables, ALockExpiresAfterItsTtlAndDelay) {
     Core core(testing::simulated(testing::options()));
     ASSERT_TRUE(core.start());
     cmd::Command key, lock;
@@ -233,7 +233,7 @@ TEST(Variables, ALockThatIsNotRenewedEndsAfterItsTimeAndDelay) {
     EXPECT_GT(stored()->meta().modify_index(), written);
 }
 
-TEST(Variables, AFullRotationLeavesOldKeysWithoutUse) {
+TEST(Variables, AFullRotationReencryptsAllVariables) {
     TempDir dir;
     auto server = start(dir.path);
     EXPECT_TRUE(key_states(*server).empty()) << "the first key is made when it is needed";
@@ -267,7 +267,7 @@ TEST(Variables, AFullRotationLeavesOldKeysWithoutUse) {
         EXPECT_EQ(value_of(get(*server, fmt::format("v/{}", i)).variable()), std::to_string(i));
 }
 
-TEST(Variables, AKeyMadeInAdvanceIsUsedWhenItIsDue) {
+TEST(Variables, APrepublishedKeyBecomesActiveWhenDue) {
     auto server = start();
     write(*server, writing("a", "x"));
     const auto first = key_states(*server).begin()->first;
@@ -299,7 +299,7 @@ TEST(Variables, OldKeysAreReplacedAndRemovedWhenNothingNeedsThem) {
     EXPECT_EQ(value_of(get(*server, "a").variable()), "y");
 }
 
-TEST(Variables, WithoutItsKeyAVariableIsLostButTheServerIsNot) {
+TEST(Variables, ALostRootKeyAffectsOnlyItsVariables) {
     log::configure({.level = log::Level::Off});
     TempDir dir;
     auto server = start(dir.path);
@@ -349,11 +349,11 @@ TEST(Variables, ATaskReadsItsOwnAndNoOthers) {
     EXPECT_TRUE(refused([](auto& r) { r.set_secret_id("x"); }));
     EXPECT_TRUE(refused([](auto& r) { r.set_task("other"); }));
     EXPECT_TRUE(refused([](auto& r) { r.set_alloc_id(testing::runtime().new_uuid()); }));
-    testing::FakeClient neighbour(server->port());
-    ASSERT_TRUE(neighbour.register_node());
+    testing::FakeClient other_node(server->port());
+    ASSERT_TRUE(other_node.register_node());
     EXPECT_TRUE(refused([&](auto& r) {
-        r.set_node_id(neighbour.node.id());
-        r.set_secret_id(neighbour.node.secret_id());
+        r.set_node_id(other_node.node.id());
+        r.set_secret_id(other_node.node.secret_id());
     }));
     EXPECT_TRUE(client.report({alloc}, "failed"));
     EXPECT_TRUE(eventually([&] { return refused([](auto&) {}); }));

@@ -15,21 +15,21 @@ inline Error invalid(std::string text) {
 }
 
 inline Status enabled(const Core& core) {
-    if (core.callers.enabled()) return {};
+    if (core.resolver.enabled()) return {};
     return invalid("ACL support disabled");
 }
 
 template <class Response>
-using Then = std::function<void(Result<Response>)>;
+using Reply = std::function<void(Result<Response>)>;
 
-inline void put_into(cmd::Command& command, cmd::AccessChange made) {
-    *command.mutable_access_change() = std::move(made);
+inline void put_into(cmd::Command& command, cmd::AccessChange change) {
+    *command.mutable_access_change() = std::move(change);
 }
-inline void put_into(cmd::Command& command, cmd::LoginChange made) {
-    *command.mutable_login_change() = std::move(made);
+inline void put_into(cmd::Command& command, cmd::LoginChange change) {
+    *command.mutable_login_change() = std::move(change);
 }
-inline void put_into(cmd::Command& command, cmd::NamespaceChange made) {
-    *command.mutable_namespace_change() = std::move(made);
+inline void put_into(cmd::Command& command, cmd::NamespaceChange change) {
+    *command.mutable_namespace_change() = std::move(change);
 }
 inline cluster::WriteMeta written_meta(uint64_t index) {
     cluster::WriteMeta meta;
@@ -38,21 +38,22 @@ inline cluster::WriteMeta written_meta(uint64_t index) {
 }
 
 // Proposes the change, and responds with `then(index)` once it is applied.
-template <class Response, class Made>
-void change(Core& core, const cluster::WriteOptions& write, Made made, Then<Response> done,
-            std::function<Response(uint64_t index)> then) {
+template <class Response, class Change>
+void propose_change(Core& core, const cluster::WriteOptions& write, Change change, Reply<Response> done,
+                    std::function<Response(uint64_t index)> then) {
     cmd::Command command;
     command.set_request_id(write.request_id());
-    put_into(command, std::move(made));
+    put_into(command, std::move(change));
     core.propose(std::move(command),
                  [done = std::move(done), then = std::move(then)](Result<uint64_t> index) {
                      if (!index) return done(std::move(index).error());
                      done(then(*index));
                  });
 }
-template <class Made>
-void change(Core& core, const cluster::WriteOptions& write, Made made, Then<cluster::WriteMeta> done) {
-    change<cluster::WriteMeta>(core, write, std::move(made), std::move(done), written_meta);
+template <class Change>
+void propose_change(Core& core, const cluster::WriteOptions& write, Change change,
+                    Reply<cluster::WriteMeta> done) {
+    propose_change<cluster::WriteMeta>(core, write, std::move(change), std::move(done), written_meta);
 }
 
 // Returns a response with the row that the log entry at `index` wrote.

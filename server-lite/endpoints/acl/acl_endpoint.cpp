@@ -29,12 +29,12 @@ cluster::RoleResponse role_at(const State& state, uint64_t index) {
 
 // ---- tokens
 
-void bootstrap(Core& core, const cluster::AccessBootstrapRequest& r, Then<cluster::TokenResponse> done) {
+void bootstrap(Core& core, const cluster::AccessBootstrapRequest& r, Reply<cluster::TokenResponse> done) {
     if (auto on = enabled(core); !on) return done(std::move(on).error());
     if (!r.bootstrap_secret().empty() && !is_uuid(r.bootstrap_secret()))
-        return done(invalid("invalid acl token: BootstrapSecret is no UUID"));
-    cmd::AccessChange made;
-    made.set_bootstrap(true);
+        return done(invalid("invalid acl token: BootstrapSecret is not a UUID"));
+    cmd::AccessChange change;
+    change.set_bootstrap(true);
     const auto reset = core.options.data_dir.empty()
                            ? std::string()
                            : join_path(join_path(core.options.data_dir, "server"), kResetFile);
@@ -42,26 +42,26 @@ void bootstrap(Core& core, const cluster::AccessBootstrapRequest& r, Then<cluste
         text && !text->empty()) {
         const auto index = parse_uint(trim(*text));
         if (!index) return done(invalid(fmt::format("{}: a number is expected", reset)));
-        made.set_reset_index(*index);
+        change.set_reset_index(*index);
     }
-    auto& token = *made.add_tokens();
+    auto& token = *change.add_tokens();
     token.set_accessor_id(core.runtime.new_uuid());
     token.set_secret_id(r.bootstrap_secret().empty() ? core.runtime.new_uuid() : r.bootstrap_secret());
     token.set_name("Bootstrap Token");
     token.set_type("management");
     token.set_global(true);
     token.set_create_time(core.runtime.unix_now());
-    if (auto status = check_token_change(*core.store.snapshot(), made); !status)
+    if (auto status = check_token_change(*core.store.snapshot(), change); !status)
         return done(std::move(status).error());
-    change<cluster::TokenResponse>(core, r.write(), std::move(made), std::move(done),
-                                   [&core, reset](uint64_t index) {
-                                       if (!reset.empty()) static_cast<void>(remove_tree(reset));
-                                       return token_at(*core.store.snapshot(), index);
-                                   });
+    propose_change<cluster::TokenResponse>(core, r.write(), std::move(change), std::move(done),
+                                           [&core, reset](uint64_t index) {
+                                               if (!reset.empty()) static_cast<void>(remove_tree(reset));
+                                               return token_at(*core.store.snapshot(), index);
+                                           });
 }
 
 // Validates a token and fills in the fields that servers generate.
-Status complete(const Core& core, const State& state, ACLToken& token) {
+Status complete_token(const Core& core, const State& state, ACLToken& token) {
     const auto before = state.access_tokens.get(token.accessor_id());
     const bool is_new = token.accessor_id().empty() || (!before && !token.secret_id().empty());
     if (!is_new && !before) return invalid("cannot find token " + token.accessor_id());
@@ -72,8 +72,7 @@ Status complete(const Core& core, const State& state, ACLToken& token) {
     if (!management && token.type() != "client")
         return invalid(fmt::format("token type \"{}\": client or management is expected", token.type()));
     const bool limited = token.policies_size() + token.roles_size() > 0;
-    if (management && limited)
-        return invalid("a management token may do everything: it has no policies or roles");
+    if (management && limited) return invalid("a management token cannot have policies or roles");
     if (!management && !limited) return invalid("a client token needs a policy or a role");
     for (auto& link : *token.mutable_roles()) {
         auto role = state.access_roles.get(link.id());
@@ -87,7 +86,7 @@ Status complete(const Core& core, const State& state, ACLToken& token) {
     if (token.expiration_time() != 0) token.clear_expiration_ttl();
     if (!is_new) {
         if (token.global() != before->global())
-            return invalid("a token stays global, or local, as it was made");
+            return invalid("a token cannot be changed between global and local");
         if (token.secret_id().empty()) token.set_secret_id(before->secret_id());
         if (token.expiration_ttl() != 0 ||
             (token.expiration_time() != 0 && token.expiration_time() != before->expiration_time()))
@@ -104,7 +103,7 @@ Status complete(const Core& core, const State& state, ACLToken& token) {
         token.set_accessor_id(core.runtime.new_uuid());
         token.set_secret_id(core.runtime.new_uuid());
     } else if (!is_uuid(token.accessor_id()) || !is_uuid(token.secret_id())) {
-        return invalid("AccessorID and SecretID are UUIDs");
+        return invalid("AccessorID and SecretID must be UUIDs");
     }
     if (token.expiration_ttl() != 0) token.set_expiration_time(now + token.expiration_ttl());
     token.clear_expiration_ttl();
@@ -117,17 +116,17 @@ Status complete(const Core& core, const State& state, ACLToken& token) {
     return {};
 }
 
-void put_token(Core& core, const cluster::PutTokenRequest& r, Then<cluster::TokenResponse> done) {
+void put_token(Core& core, const cluster::PutTokenRequest& r, Reply<cluster::TokenResponse> done) {
     if (auto on = enabled(core); !on) return done(std::move(on).error());
     auto token = r.token();
-    if (auto status = complete(core, *core.store.snapshot(), token); !status)
+    if (auto status = complete_token(core, *core.store.snapshot(), token); !status)
         return done(std::move(status).error());
-    cmd::AccessChange made;
-    *made.add_tokens() = token;
-    if (auto status = check_token_change(*core.store.snapshot(), made); !status)
+    cmd::AccessChange change;
+    *change.add_tokens() = token;
+    if (auto status = check_token_change(*core.store.snapshot(), change); !status)
         return done(std::move(status).error());
-    change<cluster::TokenResponse>(
-        core, r.write(), std::move(made), std::move(done),
+    propose_change<cluster::TokenResponse>(
+        core, r.write(), std::move(change), std::move(done),
         [&core](uint64_t index) { return token_at(*core.store.snapshot(), index); });
 }
 
@@ -137,10 +136,10 @@ Status check_attached(const model::JobACL& job) {
     if (!job.namespace_().empty() && (!job.job_id().empty() || job.group().empty()) &&
         (!job.group().empty() || job.task().empty()))
         return {};
-    return invalid("JobACL: a namespace is needed, for a group its job too, for a task its group");
+    return invalid("JobACL: a namespace is needed; a group also needs a job, and a task needs a group");
 }
 
-void put_policy(Core& core, const cluster::PutPolicyRequest& r, Then<cluster::WriteMeta> done) {
+void put_policy(Core& core, const cluster::PutPolicyRequest& r, Reply<cluster::WriteMeta> done) {
     auto policy = r.policy();
     auto status = enabled(core);
     if (status) status = check_name("policy", policy.name());
@@ -155,12 +154,12 @@ void put_policy(Core& core, const cluster::PutPolicyRequest& r, Then<cluster::Wr
     auto rules = acl::parse_policy(policy.rules(), policy.name());
     if (!rules) return done(std::move(rules).error());
     *policy.mutable_rules_json() = std::move(*rules);
-    cmd::AccessChange made;
-    *made.add_policies() = std::move(policy);
-    change(core, r.write(), std::move(made), std::move(done));
+    cmd::AccessChange change;
+    *change.add_policies() = std::move(policy);
+    propose_change(core, r.write(), std::move(change), std::move(done));
 }
 
-void put_role(Core& core, const cluster::PutRoleRequest& r, Then<cluster::RoleResponse> done) {
+void put_role(Core& core, const cluster::PutRoleRequest& r, Reply<cluster::RoleResponse> done) {
     auto role = r.role();
     const auto state = core.store.snapshot();
     auto status = enabled(core);
@@ -175,10 +174,11 @@ void put_role(Core& core, const cluster::PutRoleRequest& r, Then<cluster::RoleRe
         status = Error(Code::NotFound, "ACL role not found");
     if (!status) return done(std::move(status).error());
     if (role.id().empty()) role.set_id(core.runtime.new_uuid());
-    cmd::AccessChange made;
-    *made.add_roles() = role;
-    change<cluster::RoleResponse>(core, r.write(), std::move(made), std::move(done),
-                                  [&core](uint64_t index) { return role_at(*core.store.snapshot(), index); });
+    cmd::AccessChange change;
+    *change.add_roles() = role;
+    propose_change<cluster::RoleResponse>(
+        core, r.write(), std::move(change), std::move(done),
+        [&core](uint64_t index) { return role_at(*core.store.snapshot(), index); });
 }
 
 // ---- visibility
@@ -207,7 +207,7 @@ bool has_role(const Caller& caller, std::string_view id) {
 }
 
 // Returns true if the task runs without isolation (raw_exec). An empty `name` matches any task.
-bool is_on_the_node(const AllocRecord& record, const std::string& name) {
+bool runs_unisolated(const AllocRecord& record, const std::string& name) {
     const auto* group = model::find_group(*record.job, record.alloc->task_group());
     if (!group) return true;
     return std::any_of(group->tasks().begin(), group->tasks().end(), [&](const model::Task& task) {
@@ -230,9 +230,9 @@ void register_access_endpoints(Endpoints& e) {
     auto& core = e.core();
     const auto caller = [&core](const auto& r, const State& s) -> Result<CallerPtr> {
         DROVER_CHECK(enabled(core));
-        return core.callers.of(s, r.query().auth_token());
+        return core.resolver.resolve(s, r.query().auth_token());
     };
-    const auto on_the_node = acl::RequiredCapability::parse("alloc-node-exec").value();
+    const auto node_exec = acl::RequiredCapability::parse("alloc-node-exec").value();
     const auto tokens = [](const auto&) { return Keys{watch::table(TableId::AccessTokens)}; };
     const auto policies = [](const auto&) { return Keys{watch::table(TableId::AccessPolicies)}; };
     const auto roles = [](const auto&) { return Keys{watch::table(TableId::AccessRoles)}; };
@@ -259,18 +259,18 @@ void register_access_endpoints(Endpoints& e) {
         });
     e.read<JudgeRequest, JudgeResponse>(
         "Access.Judge", [](const auto&) { return Keys{}; },
-        [&core, on_the_node](const JudgeRequest& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&core, node_exec](const JudgeRequest& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto need = acl::RequiredCapability::parse(r.right());
-            if (!need) return invalid(fmt::format("right \"{}\" is none", r.right()));
-            DROVER_TRY(const auto who, core.callers.of(s, r.query().auth_token()));
+            if (!need) return invalid(fmt::format("unknown capability \"{}\"", r.right()));
+            DROVER_TRY(const auto who, core.resolver.resolve(s, r.query().auth_token()));
             auto alloc = s.alloc(r.alloc_id());
             // An allocation in an unreadable namespace must look the same as one that does not exist.
             if (alloc && !who->rights.may(*need, alloc->alloc->namespace_())) alloc = nullptr;
             if (alloc && need->any_of == acl::capability(acl::Scope::Namespace, "alloc-exec") &&
-                is_on_the_node(*alloc, r.task()) && !who->rights.may(on_the_node, alloc->alloc->namespace_()))
+                runs_unisolated(*alloc, r.task()) && !who->rights.may(node_exec, alloc->alloc->namespace_()))
                 return permission_denied();
             out.set_allowed(alloc || who->rights.may(*need, namespace_of(r.query())));
-            out.set_everything(!core.callers.enabled());
+            out.set_everything(!core.resolver.enabled());
             const auto report_namespace = [&](const auto& object) {
                 if (object && !need->open && need->scope == acl::Scope::Namespace &&
                     who->rights.may(*need, object->namespace_()))
@@ -312,9 +312,9 @@ void register_access_endpoints(Endpoints& e) {
     e.write<PutPolicyRequest, WriteMeta>(
         "Access.PutPolicy", [&core](auto r, auto done) { put_policy(core, *r, std::move(done)); });
     e.write<DeleteByNameRequest, WriteMeta>("Access.DeletePolicy", [&core](auto r, auto done) {
-        cmd::AccessChange made;
-        made.add_removed_policies(r->name());
-        change(core, r->write(), std::move(made), std::move(done));
+        cmd::AccessChange change;
+        change.add_removed_policies(r->name());
+        propose_change(core, r->write(), std::move(change), std::move(done));
     });
 
     e.read<ListRequest, TokenListResponse>(
@@ -348,9 +348,9 @@ void register_access_endpoints(Endpoints& e) {
     e.write<DeleteByNameRequest, WriteMeta>("Access.DeleteToken", [&core](auto r, auto done) {
         if (!core.store.snapshot()->access_tokens.get(r->name()))
             return done(invalid("token does not exist: " + r->name()));
-        cmd::AccessChange made;
-        made.add_removed_tokens(r->name());
-        change(core, r->write(), std::move(made), std::move(done));
+        cmd::AccessChange change;
+        change.add_removed_tokens(r->name());
+        propose_change(core, r->write(), std::move(change), std::move(done));
     });
 
     e.read<ListRequest, RoleListResponse>(
@@ -377,9 +377,9 @@ void register_access_endpoints(Endpoints& e) {
     e.write<DeleteByNameRequest, WriteMeta>("Access.DeleteRole", [&core](auto r, auto done) {
         if (!core.store.snapshot()->access_roles.get(r->name()))
             return done(Error(Code::NotFound, "ACL role not found"));
-        cmd::AccessChange made;
-        made.add_removed_roles(r->name());
-        change(core, r->write(), std::move(made), std::move(done));
+        cmd::AccessChange change;
+        change.add_removed_roles(r->name());
+        propose_change(core, r->write(), std::move(change), std::move(done));
     });
 }
 

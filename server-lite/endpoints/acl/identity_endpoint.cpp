@@ -15,7 +15,7 @@ using cluster::SignIdentityRequest;
 using model::WorkloadIdentity;
 
 // The default TTL of Vault and Consul identities.
-constexpr int64_t kNeighbourLifeNs = kHour;
+constexpr int64_t kIntegrationIdentityTtlNs = kHour;
 // Keeps the base64-encoded token, with its standard claims, under the size limit.
 constexpr size_t kExtraClaimsBytesMax = jwt::kTokenBytesMax / 2;
 
@@ -25,10 +25,10 @@ std::string cluster_or_default(const std::string& name) {
 
 // Returns the default identity that the server configuration defines for a Vault or Consul cluster.
 template <class Clusters, class Get>
-WorkloadIdentity configured(const Clusters& clusters, const std::string& name, const char* audience,
-                            Get get) {
+WorkloadIdentity configured_identity(const Clusters& clusters, const std::string& name, const char* audience,
+                                     Get get) {
     WorkloadIdentity out;
-    out.set_ttl(kNeighbourLifeNs);
+    out.set_ttl(kIntegrationIdentityTtlNs);
     for (const auto& one : clusters) {
         if (cluster_or_default(one.name()) != name) continue;
         const agentconfig::Identity& identity = get(one);
@@ -40,102 +40,107 @@ WorkloadIdentity configured(const Clusters& clusters, const std::string& name, c
 }
 
 // An identity with its additional claims, such as the Vault role.
-struct Found {
+struct ResolvedIdentity {
     WorkloadIdentity identity;
-    jwt::Claims more = jwt::Claims::object();
+    jwt::Claims claims = jwt::Claims::object();
 };
 
-void add_claim(Found& found, const char* name, const std::string& value) {
-    if (!value.empty()) found.more[name] = value;
+void add_claim(ResolvedIdentity& found, const char* name, const std::string& value) {
+    if (!value.empty()) found.claims[name] = value;
 }
 
-std::optional<Found> of_service(const agentconfig::AgentConfig& config, const model::TaskGroup& group,
-                                const std::string& name) {
+std::optional<ResolvedIdentity> resolve_service_identity(const agentconfig::AgentConfig& config,
+                                                         const model::TaskGroup& group,
+                                                         const std::string& name) {
     const model::Service* service = nullptr;
-    const auto look = [&](const auto& services) {
+    const auto search = [&](const auto& services) {
         for (const auto& one : services)
             if (one.name() == name) service = &one;
     };
-    look(group.services());
-    for (const auto& task : group.tasks()) look(task.services());
+    search(group.services());
+    for (const auto& task : group.tasks()) search(task.services());
     if (!service) return std::nullopt;
-    Found found{.identity =
-                    service->has_identity()
-                        ? service->identity()
-                        : configured(config.consul(), cluster_or_default(service->cluster()), "consul.io",
-                                     [](const auto& consul) { return consul.service_identity(); })};
+    ResolvedIdentity found{
+        .identity =
+            service->has_identity()
+                ? service->identity()
+                : configured_identity(config.consul(), cluster_or_default(service->cluster()), "consul.io",
+                                      [](const auto& consul) { return consul.service_identity(); })};
     add_claim(found, "consul_namespace", group.consul().namespace_());
     return found;
 }
 
-std::optional<Found> of_task(const agentconfig::AgentConfig& config, const model::TaskGroup& group,
-                             const model::Task& task, const std::string& name) {
-    if (name == "default") return Found{.identity = task.identity()};
+std::optional<ResolvedIdentity> resolve_task_identity(const agentconfig::AgentConfig& config,
+                                                      const model::TaskGroup& group, const model::Task& task,
+                                                      const std::string& name) {
+    if (name == "default") return ResolvedIdentity{.identity = task.identity()};
     for (const auto& identity : task.identities())
-        if (identity.name() == name) return Found{.identity = identity};
+        if (identity.name() == name) return ResolvedIdentity{.identity = identity};
     const auto& vault = task.vault();
     if (task.has_vault() && name == "vault_" + cluster_or_default(vault.cluster())) {
-        Found found{.identity = configured(config.vault(), name.substr(6), "vault.io",
-                                           [](const auto& one) { return one.default_identity(); })};
+        ResolvedIdentity found{
+            .identity = configured_identity(config.vault(), name.substr(6), "vault.io",
+                                            [](const auto& one) { return one.default_identity(); })};
         add_claim(found, "vault_namespace", vault.namespace_());
         add_claim(found, "vault_role", vault.role());
         return found;
     }
     const auto& consul = task.has_consul() ? task.consul() : group.consul();
     if (name == "consul_" + cluster_or_default(consul.cluster())) {
-        Found found{.identity = configured(config.consul(), name.substr(7), "consul.io",
-                                           [](const auto& one) { return one.task_identity(); })};
+        ResolvedIdentity found{.identity =
+                                   configured_identity(config.consul(), name.substr(7), "consul.io",
+                                                       [](const auto& one) { return one.task_identity(); })};
         add_claim(found, "consul_namespace", consul.namespace_());
         return found;
     }
     return std::nullopt;
 }
 
-using ClaimTexts = std::map<std::string, std::string>;
+using ClaimMap = std::map<std::string, std::string>;
 
 // Substitutes variables such as "${job.id}". Unknown variables are kept, and substituted values are not
 // expanded again.
-std::string filled_claim(std::string_view text, const ClaimTexts& facts) {
+std::string interpolate_claim(std::string_view text, const ClaimMap& variables) {
     std::string out;
     while (out.size() <= kExtraClaimsBytesMax) {
         const size_t open = text.find("${"), close = text.find('}', open);
         if (close == std::string_view::npos) break;
-        const auto fact = facts.find(std::string(text.substr(open + 2, close - open - 2)));
-        out += fact == facts.end() ? std::string(text.substr(0, close + 1))
-                                   : std::string(text.substr(0, open)) + fact->second;
+        const auto variable = variables.find(std::string(text.substr(open + 2, close - open - 2)));
+        out += variable == variables.end() ? std::string(text.substr(0, close + 1))
+                                           : std::string(text.substr(0, open)) + variable->second;
         text.remove_prefix(close + 1);
     }
     return out.append(text);
 }
 
 // Returns the variables for claim templates. `vault` is the task's vault block if the identity is for Vault.
-ClaimTexts claim_facts(const Core& core, const AllocRecord& record, const model::Node& node,
-                       const std::string& task, const model::Vault* vault) {
+ClaimMap claim_variables(const Core& core, const AllocRecord& record, const model::Node& node,
+                         const std::string& task, const model::Vault* vault) {
     const auto& alloc = *record.alloc;
     const auto& job = *record.job;
-    ClaimTexts facts = {{"job.region", core.region},
-                        {"job.namespace", alloc.namespace_()},
-                        {"job.id", job.parent_id().empty() ? alloc.job_id() : job.parent_id()},
-                        {"job.node_pool", job.node_pool()},
-                        {"group.name", alloc.task_group()},
-                        {"task.name", task},
-                        {"alloc.id", alloc.id()},
-                        {"node.id", node.id()},
-                        {"node.datacenter", node.datacenter()},
-                        {"node.pool", node.node_pool()},
-                        {"node.class", node.node_class()},
-                        {"vault.cluster", vault ? cluster_or_default(vault->cluster()) : ""},
-                        {"vault.namespace", vault ? vault->namespace_() : ""},
-                        {"vault.role", vault ? vault->role() : ""}};
-    for (const auto& [key, value] : job.meta()) facts["job.meta." + key] = value;
-    return facts;
+    ClaimMap variables = {{"job.region", core.region},
+                          {"job.namespace", alloc.namespace_()},
+                          {"job.id", job.parent_id().empty() ? alloc.job_id() : job.parent_id()},
+                          {"job.node_pool", job.node_pool()},
+                          {"group.name", alloc.task_group()},
+                          {"task.name", task},
+                          {"alloc.id", alloc.id()},
+                          {"node.id", node.id()},
+                          {"node.datacenter", node.datacenter()},
+                          {"node.pool", node.node_pool()},
+                          {"node.class", node.node_class()},
+                          {"vault.cluster", vault ? cluster_or_default(vault->cluster()) : ""},
+                          {"vault.namespace", vault ? vault->namespace_() : ""},
+                          {"vault.role", vault ? vault->role() : ""}};
+    for (const auto& [key, value] : job.meta()) variables["job.meta." + key] = value;
+    return variables;
 }
 
 // Adds the extra claims that the namespace and the server configuration define. A job can only select among
 // them.
 Status add_extra_claims(const Core& core, const State& state, const SignIdentityRequest& r,
-                        const AllocRecord& record, const model::Task* task, Found& found) {
-    ClaimTexts wanted;
+                        const AllocRecord& record, const model::Task* task, ResolvedIdentity& found) {
+    ClaimMap wanted;
     if (const auto space = state.namespaces.get(record.alloc->namespace_())) {
         for (const auto& [name, text] : space->required_extra_claims()) wanted[name] = text;
         const auto& offered = space->optional_extra_claims();
@@ -148,27 +153,27 @@ Status add_extra_claims(const Core& core, const State& state, const SignIdentity
         if (for_vault && r.identity() == "vault_" + cluster_or_default(vault.name()))
             for (const auto& [name, text] : vault.default_identity().extra_claims()) wanted[name] = text;
     if (wanted.empty()) return {};
-    const auto facts =
-        claim_facts(core, record, *state.node(r.node_id()), r.task(), for_vault ? &task->vault() : nullptr);
+    const auto variables = claim_variables(core, record, *state.node(r.node_id()), r.task(),
+                                           for_vault ? &task->vault() : nullptr);
     size_t bytes = 0;
     for (const auto& [name, text] : wanted) {
-        const auto value = filled_claim(text, facts);
+        const auto value = interpolate_claim(text, variables);
         bytes += name.size() + value.size() + sizeof R"("":"",)" - 1;
         if (bytes > kExtraClaimsBytesMax)
             return make_error(Code::InvalidArgument,
-                              "the extra claims of identity {:?} have more than {} bytes, which is the most",
-                              r.identity(), kExtraClaimsBytesMax);
-        found.more["extra_claims"][name] = value;
+                              "the extra claims of identity {:?} exceed the limit of {} bytes", r.identity(),
+                              kExtraClaimsBytesMax);
+        found.claims["extra_claims"][name] = value;
     }
     return {};
 }
 
 jwt::Claims claims_of(const Core& core, const SignIdentityRequest& r, const AllocRecord& record,
-                      Found found) {
+                      ResolvedIdentity found) {
     const auto& alloc = *record.alloc;
     const auto& job_id = record.job->parent_id().empty() ? alloc.job_id() : record.job->parent_id();
     const int64_t now = core.runtime.unix_now() / kSecond;
-    auto claims = std::move(found.more);
+    auto claims = std::move(found.claims);
     claims["nomad_namespace"] = alloc.namespace_();
     claims["nomad_job_id"] = job_id;
     claims["nomad_allocation_id"] = alloc.id();
@@ -200,8 +205,8 @@ void sign_identity(Core& core, const SignIdentityRequest& r,
     const auto* group = model::find_group(*record->job, record->alloc->task_group());
     const auto* task = group ? model::find_task(*group, r.task()) : nullptr;
     const auto& config = *core.options.config;
-    auto found = task    ? of_task(config, *group, *task, r.identity())
-                 : group ? of_service(config, *group, r.service())
+    auto found = task    ? resolve_task_identity(config, *group, *task, r.identity())
+                 : group ? resolve_service_identity(config, *group, r.service())
                          : std::nullopt;
     if (!found)
         return done(make_error(Code::NotFound, "job \"{}\" has no identity \"{}\" for \"{}\"",
@@ -211,15 +216,15 @@ void sign_identity(Core& core, const SignIdentityRequest& r,
         return done(std::move(added).error());
     const auto term = core.term();
     if (!term) return done(Core::not_leading());
-    const int64_t life_ns = std::max<int64_t>(found->identity.ttl(), 0);
-    term->signer.active([claims = claims_of(core, r, *record, std::move(*found)), life_ns,
+    const int64_t ttl_ns = std::max<int64_t>(found->identity.ttl(), 0);
+    term->signer.active([claims = claims_of(core, r, *record, std::move(*found)), ttl_ns,
                          done = std::move(done)](const Result<jwt::SigningKey>& key) {
         if (!key) return done(key.error());
         auto token = jwt::sign(*key, claims);
         if (!token) return done(std::move(token).error());
         cluster::SignIdentityResponse response;
         response.set_token(std::move(*token));
-        response.set_life_ns(life_ns);
+        response.set_life_ns(ttl_ns);
         done(std::move(response));
     });
 }
@@ -232,7 +237,7 @@ void register_identity_endpoints(Endpoints& e) {
     e.answer<SignIdentityRequest, SignIdentityResponse>(
         "Identities.Sign", [&core](auto r, auto done) { sign_identity(core, *r, std::move(done)); });
     e.answer<IdentityKeysRequest, IdentityKeysResponse>("Identities.Keys", [&core](auto, auto done) {
-        const auto tell = [&core, done] {
+        const auto respond = [&core, done] {
             IdentityKeysResponse response;
             response.set_issuer(core.config.oidc_issuer());
             core.store.snapshot()->signing_keys.each([&](std::string_view, const RowPtr<SigningKeys>& each) {
@@ -240,11 +245,11 @@ void register_identity_endpoints(Endpoints& e) {
             });
             done(std::move(response));
         };
-        if (core.store.snapshot()->signing_keys.size() > 0) return tell();
+        if (core.store.snapshot()->signing_keys.size() > 0) return respond();
         const auto term = core.term();
         if (!term) return done(Core::not_leading());
         term->signer.active(
-            [tell, done](const Result<jwt::SigningKey>& key) { key ? tell() : done(key.error()); });
+            [respond, done](const Result<jwt::SigningKey>& key) { key ? respond() : done(key.error()); });
     });
 }
 

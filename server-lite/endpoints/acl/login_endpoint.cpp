@@ -45,15 +45,15 @@ Status check_addresses(const model::ACLAuthMethodConfig& config) {
         if (!url->empty())
             if (const auto parsed = http::parse_url(*url); !parsed)
                 return invalid(fmt::format("{}: {}", name, parsed.error().message()));
-    const auto authorities = [](const char* name, const std::string& pem) -> Status {
+    const auto check_ca = [](const char* name, const std::string& pem) -> Status {
         if (pem.empty()) return {};
         http::TlsOptions options;
         options.ca_pem = pem;
-        const auto made = http::TlsContext::create(options);
-        return made ? Status() : Status(invalid(fmt::format("{}: {}", name, made.error().message())));
+        const auto change = http::TlsContext::create(options);
+        return change ? Status() : Status(invalid(fmt::format("{}: {}", name, change.error().message())));
     };
-    DROVER_CHECK(authorities("JWKSCACert", config.jwks_ca_cert()));
-    for (const auto& pem : config.discovery_ca_pem()) DROVER_CHECK(authorities("DiscoveryCaPem", pem));
+    DROVER_CHECK(check_ca("JWKSCACert", config.jwks_ca_cert()));
+    for (const auto& pem : config.discovery_ca_pem()) DROVER_CHECK(check_ca("DiscoveryCaPem", pem));
     return {};
 }
 
@@ -79,7 +79,7 @@ Status check_config(const std::string& type, const model::ACLAuthMethodConfig& c
 }
 
 // Keeps the stored values of fields that an update omits.
-void take_over(const model::ACLAuthMethod& before, model::ACLAuthMethod& method) {
+void keep_omitted_fields(const model::ACLAuthMethod& before, model::ACLAuthMethod& method) {
     if (method.type().empty()) method.set_type(before.type());
     if (method.token_locality().empty()) method.set_token_locality(before.token_locality());
     if (method.token_name_format().empty()) method.set_token_name_format(before.token_name_format());
@@ -93,7 +93,7 @@ Status complete_method(const Core& core, const State& state, model::ACLAuthMetho
     DROVER_CHECK(check_name("auth method", method.name()));
     method.set_create_time(core.runtime.unix_now());
     method.set_modify_time(method.create_time());
-    if (const auto before = state.auth_methods.get(method.name())) take_over(*before, method);
+    if (const auto before = state.auth_methods.get(method.name())) keep_omitted_fields(*before, method);
     if (method.type() != "OIDC" && method.type() != "JWT")
         return invalid(fmt::format("auth method type \"{}\": OIDC or JWT is expected", method.type()));
     if (method.token_locality() != "local" && method.token_locality() != "global")
@@ -111,21 +111,22 @@ Status complete_method(const Core& core, const State& state, model::ACLAuthMetho
     return check_config(method.type(), method.config());
 }
 
-void put_method(Core& core, const cluster::PutAuthMethodRequest& r, Then<AuthMethodResponse> done) {
-    cmd::LoginChange made;
-    auto& method = *made.add_auth_methods() = r.method();
+void put_method(Core& core, const cluster::PutAuthMethodRequest& r, Reply<AuthMethodResponse> done) {
+    cmd::LoginChange change;
+    auto& method = *change.add_auth_methods() = r.method();
     if (auto status = complete_method(core, *core.store.snapshot(), method); !status)
         return done(std::move(status).error());
-    change<AuthMethodResponse>(core, r.write(), std::move(made), std::move(done),
-                               [&core](uint64_t index) { return method_at(*core.store.snapshot(), index); });
+    propose_change<AuthMethodResponse>(
+        core, r.write(), std::move(change), std::move(done),
+        [&core](uint64_t index) { return method_at(*core.store.snapshot(), index); });
 }
 
-void remove_method(Core& core, const cluster::DeleteByNameRequest& r, Then<cluster::WriteMeta> done) {
+void remove_method(Core& core, const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
     if (!core.store.snapshot()->auth_methods.get(r.name()))
         return done(Error(Code::NotFound, "ACL auth-method not found"));
-    cmd::LoginChange made;
-    made.add_removed_auth_methods(r.name());
-    change(core, r.write(), std::move(made), std::move(done));
+    cmd::LoginChange change;
+    change.add_removed_auth_methods(r.name());
+    propose_change(core, r.write(), std::move(change), std::move(done));
 }
 
 // ---- binding rules
@@ -148,8 +149,9 @@ Status complete_rule(const Core& core, const State& state, model::ACLBindingRule
     if (auto selector = check_selector(rule.selector()); !selector)
         return invalid("Selector: " + selector.error().message());
     if (rule.bind_type() == "management")
-        return rule.bind_name().empty() ? Status()
-                                        : Status(invalid("BindName: with BindType management there is none"));
+        return rule.bind_name().empty()
+                   ? Status()
+                   : Status(invalid("BindName must be empty when BindType is \"management\""));
     if (rule.bind_type() != "role" && rule.bind_type() != "policy")
         return invalid(
             fmt::format("BindType \"{}\": role, policy or management is expected", rule.bind_type()));
@@ -158,21 +160,22 @@ Status complete_rule(const Core& core, const State& state, model::ACLBindingRule
     return check_placeholders(rule.bind_name(), false);
 }
 
-void put_rule(Core& core, const cluster::PutBindingRuleRequest& r, Then<BindingRuleResponse> done) {
-    cmd::LoginChange made;
-    auto& rule = *made.add_binding_rules() = r.rule();
+void put_rule(Core& core, const cluster::PutBindingRuleRequest& r, Reply<BindingRuleResponse> done) {
+    cmd::LoginChange change;
+    auto& rule = *change.add_binding_rules() = r.rule();
     if (auto status = complete_rule(core, *core.store.snapshot(), rule); !status)
         return done(std::move(status).error());
-    change<BindingRuleResponse>(core, r.write(), std::move(made), std::move(done),
-                                [&core](uint64_t index) { return rule_at(*core.store.snapshot(), index); });
+    propose_change<BindingRuleResponse>(
+        core, r.write(), std::move(change), std::move(done),
+        [&core](uint64_t index) { return rule_at(*core.store.snapshot(), index); });
 }
 
-void remove_rule(Core& core, const cluster::DeleteByNameRequest& r, Then<cluster::WriteMeta> done) {
+void remove_rule(Core& core, const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
     if (!core.store.snapshot()->binding_rules.get(r.name()))
         return done(Error(Code::NotFound, "ACL binding rule not found"));
-    cmd::LoginChange made;
-    made.add_removed_binding_rules(r.name());
-    change(core, r.write(), std::move(made), std::move(done));
+    cmd::LoginChange change;
+    change.add_removed_binding_rules(r.name());
+    propose_change(core, r.write(), std::move(change), std::move(done));
 }
 
 // ---- logins
@@ -187,12 +190,12 @@ Result<AuthMethodPtr> method_for(const Core& core, const std::string& name, std:
 }
 
 // Issues an ACL token for verified claims, according to the binding rules.
-void give_token(Core& core, const model::ACLAuthMethod& method, const cluster::WriteOptions& write,
-                const jwt::Claims& claims, Then<TokenResponse> done) {
+void issue_token(Core& core, const model::ACLAuthMethod& method, const cluster::WriteOptions& write,
+                 const jwt::Claims& claims, Reply<TokenResponse> done) {
     if (method.config().verbose_logging()) {
         std::vector<std::string> names;
         for (const auto& [name, value] : claims.items()) names.push_back(name);
-        log::info("server.login", "somebody has these claims",
+        log::info("server.login", "received login claims",
                   {{"method", method.name()}, {"claims", join(names, " ")}});
     }
     auto token = token_of_login(*core.store.snapshot(), method, mapped_claims(method.config(), claims));
@@ -201,20 +204,21 @@ void give_token(Core& core, const model::ACLAuthMethod& method, const cluster::W
     token->set_secret_id(core.runtime.new_uuid());
     token->set_create_time(core.runtime.unix_now());
     token->set_expiration_time(token->create_time() + method.max_token_ttl());
-    cmd::AccessChange made;
-    *made.add_tokens() = std::move(*token);
-    change<TokenResponse>(core, write, std::move(made), std::move(done),
-                          [&core](uint64_t index) { return token_at(*core.store.snapshot(), index); });
+    cmd::AccessChange change;
+    *change.add_tokens() = std::move(*token);
+    propose_change<TokenResponse>(core, write, std::move(change), std::move(done), [&core](uint64_t index) {
+        return token_at(*core.store.snapshot(), index);
+    });
 }
 
-void jwt_login(Core& core, const cluster::JwtLoginRequest& r, Then<TokenResponse> done) {
+void jwt_login(Core& core, const cluster::JwtLoginRequest& r, Reply<TokenResponse> done) {
     const auto method = method_for(core, r.auth_method(), "JWT");
     if (!method) return done(method.error());
     if (r.token().empty()) return done(invalid("LoginToken is missing"));
     verify_jwt(*core.providers, core.runtime, *method, r.token(), {},
                [&core, method = *method, write = r.write(),
                 done = std::move(done)](const Result<jwt::Claims>& claims) {
-                   claims ? give_token(core, *method, write, *claims, done) : done(claims.error());
+                   claims ? issue_token(core, *method, write, *claims, done) : done(claims.error());
                });
 }
 
@@ -222,13 +226,13 @@ Status check_redirect(const model::ACLAuthMethod& method, const std::string& uri
     const auto& allowed = method.config().allowed_redirect_uris();
     if (std::find(allowed.begin(), allowed.end(), uri) == allowed.end())
         return invalid(
-            fmt::format("RedirectURI \"{}\" is none of the AllowedRedirectURIs of auth method \"{}\"", uri,
+            fmt::format("RedirectURI \"{}\" is not among the AllowedRedirectURIs of auth method \"{}\"", uri,
                         method.name()));
     return nonce.empty() || nonce.size() > 256 ? Status(invalid("ClientNonce: 1 to 256 bytes are expected"))
                                                : Status();
 }
 
-void begin_oidc(Core& core, const cluster::OidcUrlRequest& r, Then<cluster::OidcUrlResponse> done) {
+void begin_oidc(Core& core, const cluster::OidcUrlRequest& r, Reply<cluster::OidcUrlResponse> done) {
     const auto method = method_for(core, r.auth_method(), "OIDC");
     if (!method) return done(method.error());
     if (auto good = check_redirect(**method, r.redirect_uri(), r.client_nonce()); !good)
@@ -241,7 +245,7 @@ void begin_oidc(Core& core, const cluster::OidcUrlRequest& r, Then<cluster::Oidc
     });
 }
 
-void complete_oidc(Core& core, const cluster::OidcCompleteRequest& r, Then<TokenResponse> done) {
+void complete_oidc(Core& core, const cluster::OidcCompleteRequest& r, Reply<TokenResponse> done) {
     const auto method = method_for(core, r.auth_method(), "OIDC");
     if (!method) return done(method.error());
     if (auto good = check_redirect(**method, r.redirect_uri(), r.client_nonce()); !good)
@@ -250,23 +254,23 @@ void complete_oidc(Core& core, const cluster::OidcCompleteRequest& r, Then<Token
     oidc_complete(core, *method, r,
                   [&core, method = *method, write = r.write(),
                    done = std::move(done)](const Result<jwt::Claims>& claims) {
-                      claims ? give_token(core, *method, write, *claims, done) : done(claims.error());
+                      claims ? issue_token(core, *method, write, *claims, done) : done(claims.error());
                   });
 }
 
 // ---- one-time tokens
 
-void make_one_time(Core& core, const cluster::StatusRequest& r, Then<cluster::OneTimeTokenResponse> done) {
+void make_one_time(Core& core, const cluster::StatusRequest& r, Reply<cluster::OneTimeTokenResponse> done) {
     if (auto on = enabled(core); !on) return done(std::move(on).error());
-    const auto caller = core.callers.of(*core.store.snapshot(), r.auth_token());
+    const auto caller = core.resolver.resolve(*core.store.snapshot(), r.auth_token());
     if (!caller) return done(caller.error());
     if (!(*caller)->token) return done(permission_denied());
-    cmd::LoginChange made;
-    auto& token = *made.mutable_one_time_token();
+    cmd::LoginChange change;
+    auto& token = *change.mutable_one_time_token();
     token.set_one_time_secret_id(core.runtime.new_uuid());
     token.set_accessor_id((*caller)->token->accessor_id());
     token.set_expires_at(core.runtime.unix_now() + kOneTimeNs);
-    change<cluster::OneTimeTokenResponse>(core, {}, made, std::move(done), [token](uint64_t index) {
+    propose_change<cluster::OneTimeTokenResponse>(core, {}, change, std::move(done), [token](uint64_t index) {
         cluster::OneTimeTokenResponse response;
         response.mutable_meta()->set_index(index);
         *response.mutable_token() = token;
@@ -285,15 +289,15 @@ TokenResponse exchanged(const State& state, const std::string& secret, uint64_t 
     return response;
 }
 
-void exchange_one_time(Core& core, const cluster::OneTimeExchangeRequest& r, Then<TokenResponse> done) {
+void exchange_one_time(Core& core, const cluster::OneTimeExchangeRequest& r, Reply<TokenResponse> done) {
     if (auto on = enabled(core); !on) return done(std::move(on).error());
     if (r.secret().empty()) return done(invalid("OneTimeSecretID is missing"));
-    cmd::LoginChange made;
-    made.set_exchanged(r.secret());
-    change<TokenResponse>(core, r.write(), std::move(made), std::move(done),
-                          [&core, secret = r.secret()](uint64_t index) {
-                              return exchanged(*core.store.snapshot(), secret, index);
-                          });
+    cmd::LoginChange change;
+    change.set_exchanged(r.secret());
+    propose_change<TokenResponse>(core, r.write(), std::move(change), std::move(done),
+                                  [&core, secret = r.secret()](uint64_t index) {
+                                      return exchanged(*core.store.snapshot(), secret, index);
+                                  });
 }
 
 template <class Stub, class Row>

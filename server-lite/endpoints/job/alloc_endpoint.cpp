@@ -10,29 +10,30 @@
 namespace drover::server {
 namespace {
 
-Status alloc_list(const cluster::AllocListRequest& r, const State& s, const ListFilter& sight,
-                  const Redactor& onlooker, cluster::AllocListResponse& out) {
+Status alloc_list(const cluster::AllocListRequest& r, const State& s, const ListFilter& scope,
+                  const Redactor& redactor, cluster::AllocListResponse& out) {
     static const Filter::View kViews[] = {{model::Job::descriptor(), "Job"},
                                           {model::Allocation::descriptor(), ""},
                                           {model::AllocationListStub::descriptor(), ""}};
     DROVER_CHECK(check_id_prefix(r.query(), "alloc"));
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
-    auto add = [&](const Age& age, const AllocPtr& record) {
-        if (!sight.sees(record->brief.ns)) return true;
+    auto add = [&](const CreationKey& age, const AllocPtr& record) {
+        if (!scope.includes(record->brief.ns)) return true;
         if (!s.job(record->brief.ns, record->brief.job_id)) return true;  // purged, and about to end
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
             if (view == 0) return record->job;
-            if (view == 1) return std::make_shared<model::Allocation>(onlooker.shown(spelled_alloc(*record)));
-            return std::make_shared<model::AllocationListStub>(onlooker.shown(alloc_stub(*record)));
+            if (view == 1)
+                return std::make_shared<model::Allocation>(redactor.redact(spelled_alloc(*record)));
+            return std::make_shared<model::AllocationListStub>(redactor.redact(alloc_stub(*record)));
         };
-        if (!page.takes(seen, [&] { return age.token(); })) return !page.full();
+        if (!page.accepts(seen, [&] { return age.token(); })) return !page.full();
         auto& stub = *out.add_allocs();
-        stub = onlooker.shown(alloc_stub(*record));
+        stub = redactor.redact(alloc_stub(*record));
         if (r.resources()) *stub.mutable_allocated_resources() = record->alloc.whole().allocated_resources();
         if (r.without_task_states()) stub.clear_task_states();
         return true;
     };
-    const Status walked = each_by_age(
+    const Status walked = each_by_creation(
         s.allocs, r.query(), [](const AllocPtr& a) { return a->brief.create_index; }, add);
     return walked ? page.status() : walked;
 }
@@ -72,13 +73,13 @@ void register_alloc_endpoints(Endpoints& e) {
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto record = s.alloc(r.alloc_id());
             if (!record) return s.table(TableId::Allocs);
-            *out.mutable_alloc() = e.onlooker(r.query(), s).shown(full_alloc(*record));
+            *out.mutable_alloc() = e.redactor(r.query(), s).redact(full_alloc(*record));
             return record->brief.modify_index;
         });
     e.list<AllocListRequest, AllocListResponse>(
         "Alloc.List", {TableId::Allocs},
-        [&e](const auto& r, const State& s, const ListFilter& sight, auto& out) {
-            return alloc_list(r, s, sight, e.onlooker(r.query(), s), out);
+        [&e](const auto& r, const State& s, const ListFilter& scope, auto& out) {
+            return alloc_list(r, s, scope, e.redactor(r.query(), s), out);
         });
     e.poll<AllocGetManyRequest, AllocGetManyResponse>(
         "Alloc.GetMany",
@@ -88,7 +89,7 @@ void register_alloc_endpoints(Endpoints& e) {
             return keys;
         },
         [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            DROVER_TRY(const auto caller, core.callers.of(s, r.query().auth_token()));
+            DROVER_TRY(const auto caller, core.resolver.resolve(s, r.query().auth_token()));
             const auto askers = s.nodes.in(Nodes::BySecret, r.query().auth_token());
             const std::string asker = askers.empty() ? "" : askers[0]->id();
             uint64_t index = 0;
@@ -128,7 +129,7 @@ void register_alloc_endpoints(Endpoints& e) {
             response.mutable_meta()->set_index(index);
             if (const auto record = s.alloc(r.alloc_id()))
                 response.set_eval_id(
-                    eval_made_at(index, s, record->alloc->namespace_(), record->alloc->job_id()));
+                    eval_created_at(index, s, record->alloc->namespace_(), record->alloc->job_id()));
             return response;
         });
 }

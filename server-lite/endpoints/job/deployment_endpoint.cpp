@@ -15,7 +15,7 @@ using cluster::DeploymentUpdateResponse;
 using DeploymentDone = std::function<void(Result<DeploymentUpdateResponse>)>;
 
 // Returns the deployment if it is active. `what` names the action in the error, for example "pause".
-Result<DeploymentPtr> under_way(const State& state, const std::string& id, std::string_view what) {
+Result<DeploymentPtr> active_deployment(const State& state, const std::string& id, std::string_view what) {
     if (id.empty()) return make_error(Code::InvalidArgument, "missing deployment ID");
     auto deployment = state.deployment(id);
     if (!deployment) return make_error(Code::NotFound, "deployment not found");
@@ -32,8 +32,8 @@ model::Evaluation eval_for(const Core& core, const State& state, const model::De
     return eval;
 }
 
-void decide(Core& core, cmd::Command command, const std::string& request_id,
-            DeploymentUpdateResponse response, DeploymentDone done) {
+void propose_update(Core& core, cmd::Command command, const std::string& request_id,
+                    DeploymentUpdateResponse response, DeploymentDone done) {
     command.set_request_id(request_id);
     core.propose(std::move(command),
                  [response = std::move(response), done = std::move(done)](Result<uint64_t> index) mutable {
@@ -45,21 +45,22 @@ void decide(Core& core, cmd::Command command, const std::string& request_id,
                  });
 }
 
-void decide(Core& core, cmd::DeploymentUpdate update, const std::string& request_id, DeploymentDone done) {
+void propose_update(Core& core, cmd::DeploymentUpdate update, const std::string& request_id,
+                    DeploymentDone done) {
     DeploymentUpdateResponse response;
     response.set_eval_id(update.eval().id());
     if (update.has_revert()) response.set_reverted_job_version(update.revert().job().version());
     cmd::Command command;
     *command.mutable_deployment_update() = std::move(update);
-    decide(core, std::move(command), request_id, std::move(response), std::move(done));
+    propose_update(core, std::move(command), request_id, std::move(response), std::move(done));
 }
 
 void promote_canaries(Core& core, const cluster::DeploymentPromoteRequest& r, DeploymentDone done) {
     const auto state = core.store.snapshot();
-    const auto deployment = under_way(*state, r.deployment_id(), "promote");
+    const auto deployment = active_deployment(*state, r.deployment_id(), "promote");
     if (!deployment) return done(deployment.error());
     if (!r.all() && r.groups().empty())
-        return done(make_error(Code::InvalidArgument, "no group to promote is named, nor are all meant"));
+        return done(make_error(Code::InvalidArgument, "specify the task groups to promote, or all of them"));
     cmd::Command command;
     auto& promotion = *command.mutable_deployment_promotion();
     promotion.set_deployment_id(r.deployment_id());
@@ -69,12 +70,12 @@ void promote_canaries(Core& core, const cluster::DeploymentPromoteRequest& r, De
         response.set_eval_id(eval.id());
         *promotion.mutable_eval() = std::move(eval);
     }
-    decide(core, std::move(command), r.write().request_id(), std::move(response), std::move(done));
+    propose_update(core, std::move(command), r.write().request_id(), std::move(response), std::move(done));
 }
 
 void pause_rollout(Core& core, const cluster::DeploymentPauseRequest& r, DeploymentDone done) {
     const auto state = core.store.snapshot();
-    const auto deployment = under_way(*state, r.deployment_id(), r.pause() ? "pause" : "resume");
+    const auto deployment = active_deployment(*state, r.deployment_id(), r.pause() ? "pause" : "resume");
     if (!deployment) return done(deployment.error());
     cmd::DeploymentUpdate update;
     update.mutable_update()->set_deployment_id(r.deployment_id());
@@ -85,30 +86,29 @@ void pause_rollout(Core& core, const cluster::DeploymentPauseRequest& r, Deploym
     if (!r.pause())
         if (auto eval = eval_for(core, *state, **deployment); !eval.id().empty())
             *update.mutable_eval() = std::move(eval);
-    decide(core, std::move(update), r.write().request_id(), std::move(done));
+    propose_update(core, std::move(update), r.write().request_id(), std::move(done));
 }
 
 void fail_rollout(Core& core, const cluster::DeploymentFailRequest& r, DeploymentDone done) {
     const auto state = core.store.snapshot();
-    const auto deployment = under_way(*state, r.deployment_id(), "fail");
+    const auto deployment = active_deployment(*state, r.deployment_id(), "fail");
     if (!deployment) return done(deployment.error());
-    decide(core, failure_of(core, *state, **deployment, "Deployment marked as failed"),
-           r.write().request_id(), std::move(done));
+    propose_update(core, failure_of(core, *state, **deployment, "Deployment marked as failed"),
+                   r.write().request_id(), std::move(done));
 }
 
 void unblock_rollout(Core& core, const cluster::DeploymentFailRequest& r, DeploymentDone done) {
-    const auto deployment = under_way(*core.store.snapshot(), r.deployment_id(), "unblock");
+    const auto deployment = active_deployment(*core.store.snapshot(), r.deployment_id(), "unblock");
     if (!deployment) return done(deployment.error());
     if ((*deployment)->status() != model::kDeploymentBlocked)
-        return done(
-            make_error(Code::FailedPrecondition,
-                       "the deployment is {}: only one that is done and waits for other regions is blocked",
-                       (*deployment)->status()));
+        return done(make_error(Code::FailedPrecondition,
+                               "the deployment is {}: only a blocked multiregion deployment can be unblocked",
+                               (*deployment)->status()));
     cmd::DeploymentUpdate update;
     update.mutable_update()->set_deployment_id(r.deployment_id());
     update.mutable_update()->set_status(std::string(model::kDeploymentSuccessful));
     update.mutable_update()->set_description("Deployment completed successfully");
-    decide(core, std::move(update), r.write().request_id(), std::move(done));
+    propose_update(core, std::move(update), r.write().request_id(), std::move(done));
 }
 
 void set_alloc_health(Core& core, const cluster::DeploymentAllocHealthRequest& r, DeploymentDone done) {
@@ -135,36 +135,37 @@ void set_alloc_health(Core& core, const cluster::DeploymentAllocHealthRequest& r
                                        deployment->id()));
             (*update.mutable_health())[id] = ids == &r.healthy();
         }
-    decide(core, std::move(update), r.write().request_id(), std::move(done));
+    propose_update(core, std::move(update), r.write().request_id(), std::move(done));
 }
 
 // Rebuilds the response for a duplicate request that was applied at `index`.
 template <class Request>
-DeploymentUpdateResponse decided_before(const Request& r, const State& s, uint64_t index) {
+DeploymentUpdateResponse replayed_update(const Request& r, const State& s, uint64_t index) {
     DeploymentUpdateResponse response;
     response.mutable_meta()->set_index(index);
     response.set_deployment_modify_index(index);
     if (const auto deployment = s.deployment(r.deployment_id()))
-        response.set_eval_id(eval_made_at(index, s, deployment->namespace_(), deployment->job_id()));
+        response.set_eval_id(eval_created_at(index, s, deployment->namespace_(), deployment->job_id()));
     if (!response.eval_id().empty()) response.set_eval_create_index(index);
     return response;
 }
 
 template <class Request>
-void add_decision(Endpoints& e, std::string_view name, void (*act)(Core&, const Request&, DeploymentDone)) {
+void add_deployment_action(Endpoints& e, std::string_view name,
+                           void (*act)(Core&, const Request&, DeploymentDone)) {
     e.write<Request, DeploymentUpdateResponse>(
         name, [&core = e.core(), act](auto r, auto done) { act(core, *r, std::move(done)); },
-        decided_before<Request>);
+        replayed_update<Request>);
 }
 
 }  // namespace
 
 void register_deployment_endpoints(Endpoints& e) {
-    add_decision(e, "Rollouts.Promote", promote_canaries);
-    add_decision(e, "Rollouts.Pause", pause_rollout);
-    add_decision(e, "Rollouts.Fail", fail_rollout);
-    add_decision(e, "Rollouts.Unblock", unblock_rollout);
-    add_decision(e, "Deployment.SetAllocHealth", set_alloc_health);
+    add_deployment_action(e, "Rollouts.Promote", promote_canaries);
+    add_deployment_action(e, "Rollouts.Pause", pause_rollout);
+    add_deployment_action(e, "Rollouts.Fail", fail_rollout);
+    add_deployment_action(e, "Rollouts.Unblock", unblock_rollout);
+    add_deployment_action(e, "Deployment.SetAllocHealth", set_alloc_health);
     e.inquire<cluster::RolloutProgressRequest, cluster::RolloutProgressResponse>(
         "Rollouts.Progress", [&core = e.core()](auto r, auto done) {
             cluster::RolloutProgressResponse response;

@@ -21,7 +21,7 @@ constexpr size_t kPayloadBytesMax = 16 << 10;
 
 // Returns the child job that the log entry at `index` created, or null.
 template <class Request>
-JobPtr child_made_at(const Request& request, const State& state, uint64_t index) {
+JobPtr child_created_at(const Request& request, const State& state, uint64_t index) {
     for (const auto& child : state.job_children(namespace_of(request.write()), request.job_id()))
         if (child->create_index() == index) return child;
     return nullptr;
@@ -34,28 +34,28 @@ JobDispatchResponse dispatched(const JobPtr& child, const State& state, uint64_t
     if (!child) return response;
     response.set_dispatched_job_id(child->id());
     response.set_job_create_index(index);
-    response.set_eval_id(eval_made_at(index, state, child->namespace_(), child->id()));
+    response.set_eval_id(eval_created_at(index, state, child->namespace_(), child->id()));
     response.set_eval_create_index(index);
     return response;
 }
 
 JobDispatchResponse dispatched_at(const JobDispatchRequest& request, const State& state, uint64_t index) {
-    return dispatched(child_made_at(request, state, index), state, index);
+    return dispatched(child_created_at(request, state, index), state, index);
 }
 
 PeriodicForceResponse forced_at(const PeriodicForceRequest& request, const State& state, uint64_t index) {
     PeriodicForceResponse response;
     response.mutable_meta()->set_index(index);
-    const auto child = child_made_at(request, state, index);
+    const auto child = child_created_at(request, state, index);
     if (!child) return response;
-    response.set_eval_id(eval_made_at(index, state, child->namespace_(), child->id()));
+    response.set_eval_id(eval_created_at(index, state, child->namespace_(), child->id()));
     response.set_eval_create_index(index);
     return response;
 }
 
 // Returns the parent job. Fails if it is missing or stopped.
 template <class Request>
-Result<JobPtr> pattern_of(const State& state, const Request& request) {
+Result<JobPtr> launchable_parent(const State& state, const Request& request) {
     if (state.config().reject_job_registration())
         return make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled");
     const auto ns = namespace_of(request.write());
@@ -128,14 +128,14 @@ Result<cmd::JobLaunch> launch_of(const Core& core, const Job& parent, const JobD
 
 void dispatch_job(Core& core, const std::shared_ptr<const JobDispatchRequest>& request,
                   std::function<void(Result<JobDispatchResponse>)> done) {
-    const auto parent = pattern_of(*core.store.snapshot(), *request);
+    const auto parent = launchable_parent(*core.store.snapshot(), *request);
     if (!parent) return done(parent.error());
     if (!model::is_parameterized(**parent))
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not parameterized: run it instead",
                                request->job_id()));
     if (auto fits = check_parameters(**parent, *request); !fits) return done(std::move(fits).error());
     // Responds with the job already dispatched under this idempotency token. Returns false if there is none.
-    const auto answer_known = [&core, request, done] {
+    const auto respond_if_duplicate = [&core, request, done] {
         if (request->idempotency_token().empty()) return false;
         const auto state = core.store.snapshot();
         for (const auto& child : state->job_children(namespace_of(request->write()), request->job_id())) {
@@ -149,33 +149,34 @@ void dispatch_job(Core& core, const std::shared_ptr<const JobDispatchRequest>& r
         }
         return false;
     };
-    if (answer_known()) return;
+    if (respond_if_duplicate()) return;
     auto launch = launch_of(core, **parent, *request);
     if (!launch) return done(std::move(launch).error());
     cmd::Command command;
     command.set_request_id(request->write().request_id());
     const auto id = launch->child().id();
     *command.mutable_job_launch() = std::move(*launch);
-    core.propose(std::move(command), [&core, request, id, done, answer_known](const Result<uint64_t>& index) {
-        if (!index) {
-            // a concurrent request with the same idempotency token may have won
-            if (!answer_known()) done(index.error());
-            return;
-        }
-        const auto state = core.store.snapshot();
-        done(dispatched(state->job(namespace_of(request->write()), id), *state, *index));
-    });
+    core.propose(std::move(command),
+                 [&core, request, id, done, respond_if_duplicate](const Result<uint64_t>& index) {
+                     if (!index) {
+                         // a concurrent request with the same idempotency token may have won
+                         if (!respond_if_duplicate()) done(index.error());
+                         return;
+                     }
+                     const auto state = core.store.snapshot();
+                     done(dispatched(state->job(namespace_of(request->write()), id), *state, *index));
+                 });
 }
 
 void force_periodic(Core& core, const std::shared_ptr<const PeriodicForceRequest>& request,
                     std::function<void(Result<PeriodicForceResponse>)> done) {
-    const auto parent = pattern_of(*core.store.snapshot(), *request);
+    const auto parent = launchable_parent(*core.store.snapshot(), *request);
     if (!parent) return done(parent.error());
     if (!model::is_periodic(**parent))
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not periodic", request->job_id()));
     if (!model::is_periodic_active(**parent))
         return done(make_error(Code::InvalidArgument,
-                               "job \"{}\" is switched off: its periodic block has enabled = false",
+                               "job \"{}\" is disabled: its periodic block has enabled = false",
                                request->job_id()));
     cmd::Command command;
     command.set_request_id(request->write().request_id());

@@ -18,7 +18,7 @@ std::shared_ptr<const DriverConfigs::Schemas> DriverConfigs::schemas(const State
     return schemas_ = std::move(found);
 }
 
-std::vector<std::string> DriverConfigs::mistakes(const State& state, const model::Job& job,
+std::vector<std::string> DriverConfigs::validate(const State& state, const model::Job& job,
                                                  const Places& places) {
     std::vector<std::string> out;
     if (!options_.check_config) return out;
@@ -26,20 +26,20 @@ std::vector<std::string> DriverConfigs::mistakes(const State& state, const model
     const ServerOptions::Places sorted(places.begin(), places.end());
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks()) {
-            const auto of_driver = known->find(task.driver());
-            if (of_driver == known->end() || of_driver->second.contains("")) continue;
+            const auto driver_schemas = known->find(task.driver());
+            if (driver_schemas == known->end() || driver_schemas->second.contains("")) continue;
             const auto prefix = fmt::format("{}/{}/", group.name(), task.name());
             ServerOptions::Places own;
             for (auto at = sorted.lower_bound(prefix); at != sorted.end() && at->first.starts_with(prefix);
                  ++at)
                 own[at->first.substr(prefix.size())] = at->second;
-            Status taken;
-            for (const auto& schema : of_driver->second)
-                if ((taken = options_.check_config(schema, task.config(), own))) break;
-            if (!taken)
+            Status accepted;
+            for (const auto& schema : driver_schemas->second)
+                if ((accepted = options_.check_config(schema, task.config(), own))) break;
+            if (!accepted)
                 out.push_back(
                     fmt::format("task {:?} of group {:?}: driver {:?} does not take its config:\n{}",
-                                task.name(), group.name(), task.driver(), taken.error().message()));
+                                task.name(), group.name(), task.driver(), accepted.error().message()));
         }
     return out;
 }

@@ -21,7 +21,7 @@ class DriverConfigs {
     explicit DriverConfigs(const ServerOptions& options) : options_(options) {}
     // Returns an error for each task whose config no node's driver accepts. One match is enough, because
     // schemas differ between nodes during a plugin upgrade.
-    std::vector<std::string> mistakes(const State& state, const model::Job& job, const Places& places);
+    std::vector<std::string> validate(const State& state, const model::Job& job, const Places& places);
 
  private:
     // Keyed by driver name. An empty schema, from an agent that reports none, accepts any config.

@@ -48,40 +48,40 @@ void add_related(const State& s, model::Evaluation& eval) {
 // result, so it cannot probe hidden fields.
 template <class T, class Shown, class Add>
 Status list_whole(const Table<std::shared_ptr<const T>>& table, const cluster::QueryOptions& query,
-                  const ListFilter& sight, cluster::QueryMeta& meta, Shown&& shown, Add&& add) {
+                  const ListFilter& scope, cluster::QueryMeta& meta, Shown&& shown, Add&& add) {
     static const Filter::View kViews[] = {{T::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(query, kViews, meta));
-    const Status walked = each_by_age(
+    const Status walked = each_by_creation(
         table, query, [](const auto& item) { return item->create_index(); },
-        [&](const Age& age, const std::shared_ptr<const T>& row) {
-            const std::shared_ptr<const T> item = sight.sees(row->namespace_()) ? shown(row) : nullptr;
+        [&](const CreationKey& age, const std::shared_ptr<const T>& row) {
+            const std::shared_ptr<const T> item = scope.includes(row->namespace_()) ? shown(row) : nullptr;
             if (!item) return true;
-            if (page.takes([&](size_t) { return item; }, [&] { return age.token(); })) add(*item);
+            if (page.accepts([&](size_t) { return item; }, [&] { return age.token(); })) add(*item);
             return !page.full();
         });
     return walked ? page.status() : walked;
 }
 
 Status eval_list(const Endpoints& e, const cluster::EvalListRequest& r, const State& s,
-                 const ListFilter& sight, cluster::EvalListResponse& out) {
+                 const ListFilter& scope, cluster::EvalListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "eval"));
-    const auto onlooker = e.onlooker(r.query(), s);
+    const auto redactor = e.redactor(r.query(), s);
     const auto shown = [&](const EvalPtr& eval) -> EvalPtr {
         if (!r.status().empty() && eval->status() != r.status()) return nullptr;
         if (!r.job_id().empty() && eval->job_id() != r.job_id()) return nullptr;
-        if (eval->failed_tg_allocs().empty() || onlooker.reads_nodes()) return eval;
+        if (eval->failed_tg_allocs().empty() || redactor.can_read_nodes()) return eval;
         auto copy = std::make_shared<model::Evaluation>(*eval);
-        onlooker.hide_nodes(*copy);
+        redactor.redact_nodes(*copy);
         return copy;
     };
-    return list_whole(s.evals, r.query(), sight, *out.mutable_meta(), shown,
+    return list_whole(s.evals, r.query(), scope, *out.mutable_meta(), shown,
                       [&](const model::Evaluation& eval) { *out.add_evals() = eval; });
 }
 
 Status eval_count(const Endpoints& e, const cluster::EvalListRequest& r, const State& s,
-                  const ListFilter& sight, cluster::EvalCountResponse& out) {
+                  const ListFilter& scope, cluster::EvalCountResponse& out) {
     cluster::EvalListResponse list;
-    DROVER_CHECK(eval_list(e, r, s, sight, list));
+    DROVER_CHECK(eval_list(e, r, s, scope, list));
     out.set_count(list.evals_size());
     return {};
 }
@@ -138,31 +138,31 @@ void delete_evals(Core& core, const std::string& request_id,
                  });
 }
 
-Status deployment_list(const cluster::ListRequest& r, const State& s, const ListFilter& sight,
+Status deployment_list(const cluster::ListRequest& r, const State& s, const ListFilter& scope,
                        cluster::DeploymentListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "deployment"));
-    return list_whole(s.deployments, r.query(), sight, *out.mutable_meta(), std::identity(),
+    return list_whole(s.deployments, r.query(), scope, *out.mutable_meta(), std::identity(),
                       [&](const model::Deployment& deployment) { *out.add_deployments() = deployment; });
 }
 
 }  // namespace
 
-void add_stubs(std::vector<AllocPtr> records, const Redactor& onlooker, cluster::AllocListResponse& out) {
+void add_stubs(std::vector<AllocPtr> records, const Redactor& redactor, cluster::AllocListResponse& out) {
     std::sort(records.begin(), records.end(), [](const AllocPtr& a, const AllocPtr& b) {
         return std::pair(a->alloc->create_index(), a->alloc->id()) <
                std::pair(b->alloc->create_index(), b->alloc->id());
     });
-    for (const auto& record : records) *out.add_allocs() = onlooker.shown(alloc_stub(*record));
+    for (const auto& record : records) *out.add_allocs() = redactor.redact(alloc_stub(*record));
 }
 
-model::Evaluation shown_eval(const Core& core, const Redactor& onlooker, model::Evaluation eval) {
-    onlooker.hide_nodes(eval);
+model::Evaluation redacted_eval(const Core& core, const Redactor& redactor, model::Evaluation eval) {
+    redactor.redact_nodes(eval);
     const auto term = eval.status() == model::kEvalStatusBlocked ? core.term() : nullptr;
     if (!term) return eval;
     std::map<std::string, bool> seen;  // it is asked for each waiting job, under the queue's lock
     term->evaluations.batch.set_queue_position(eval, [&](const std::string& ns) {
         const auto [known, fresh] = seen.try_emplace(ns);
-        return fresh ? known->second = onlooker.reads(ns) : known->second;
+        return fresh ? known->second = redactor.can_read_jobs(ns) : known->second;
     });
     return eval;
 }
@@ -176,7 +176,7 @@ void register_eval_endpoints(Endpoints& e) {
         [&e, &core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto eval = s.eval(r.eval_id());
             if (!eval) return s.table(TableId::Evals);
-            *out.mutable_eval() = shown_eval(core, e.onlooker(r.query(), s), *eval);
+            *out.mutable_eval() = redacted_eval(core, e.redactor(r.query(), s), *eval);
             if (r.related()) add_related(s, *out.mutable_eval());
             return eval->modify_index();
         });
@@ -203,9 +203,9 @@ void register_eval_endpoints(Endpoints& e) {
         "Eval.Allocations",
         [](const auto& r) { return Keys{watch::group<Allocs>(Allocs::ByEval, r.eval_id())}; },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            const auto onlooker = e.onlooker(r.query(), s);
-            if (const auto eval = s.eval(r.eval_id()); !eval || onlooker.reads(eval->namespace_()))
-                add_stubs(s.eval_allocs(r.eval_id()), onlooker, out);
+            const auto redactor = e.redactor(r.query(), s);
+            if (const auto eval = s.eval(r.eval_id()); !eval || redactor.can_read_jobs(eval->namespace_()))
+                add_stubs(s.eval_allocs(r.eval_id()), redactor, out);
             return s.table(TableId::Allocs);
         });
     e.look_up<DeploymentGetRequest, DeploymentGetResponse>(
@@ -220,12 +220,12 @@ void register_eval_endpoints(Endpoints& e) {
     e.read<DeploymentGetRequest, AllocListResponse>(
         "Deployment.Allocations", [](const auto&) { return Keys{watch::table(TableId::Allocs)}; },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            const auto onlooker = e.onlooker(r.query(), s);
+            const auto redactor = e.redactor(r.query(), s);
             std::vector<AllocPtr> records;
-            if (const auto d = s.deployment(r.deployment_id()); d && onlooker.reads(d->namespace_()))
+            if (const auto d = s.deployment(r.deployment_id()); d && redactor.can_read_jobs(d->namespace_()))
                 for (auto& record : s.job_allocs(d->namespace_(), d->job_id()))
                     if (record->alloc->deployment_id() == d->id()) records.push_back(std::move(record));
-            add_stubs(std::move(records), onlooker, out);
+            add_stubs(std::move(records), redactor, out);
             return s.table(TableId::Allocs);
         });
 }

@@ -71,8 +71,8 @@ Status admit_schedule(const Core& core, const Job& job) {
 }
 
 Status may_mount(const Core& core, const State& state, const std::string& token, const Job& job) {
-    if (!core.callers.enabled()) return {};
-    DROVER_TRY(const auto caller, core.callers.of(state, token));
+    if (!core.resolver.enabled()) return {};
+    DROVER_TRY(const auto caller, core.resolver.resolve(state, token));
     const auto write = *acl::capability(acl::Scope::HostVolume, "mount-readwrite");
     const auto read = *acl::capability(acl::Scope::HostVolume, "mount-readonly") | write;
     const auto may = [&](std::string_view right) {
@@ -111,7 +111,7 @@ Status admit(Core& core, const State& state, Job& job, const cluster::WriteOptio
                           job.id(), job.region(), core.region);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, state, job.namespace_()));
-    note_unmet_requirements(state, job, Redactor(core.callers, state, write.auth_token()).reads_nodes(),
+    note_unmet_requirements(state, job, Redactor(core.resolver, state, write.auth_token()).can_read_nodes(),
                             notes);
     warnings = notes.empty() ? "" : model::format_warnings(notes);
     if (job.id().size() > kJobIdBytesMax)
@@ -122,8 +122,8 @@ Status admit(Core& core, const State& state, Job& job, const cluster::WriteOptio
     DROVER_CHECK(model::validate(job, {core.config.job_max_priority(), core.config.job_max_count()}));
     DROVER_CHECK(admit_schedule(core, job));
     if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
-    if (const auto mistakes = core.driver_configs.mistakes(state, job, places); !mistakes.empty())
-        return Error(Code::InvalidArgument, model::format_errors(mistakes));
+    if (const auto errors = core.driver_configs.validate(state, job, places); !errors.empty())
+        return Error(Code::InvalidArgument, model::format_errors(errors));
     DROVER_CHECK(admit_to_namespace(state, job));
     if (job.node_pool() != model::kNodePoolDefault && job.node_pool() != model::kNodePoolAll) {
         bool known = false;

@@ -56,7 +56,7 @@ template <class Response, class Request>
 Response changed_before(const Request& request, const State& state, uint64_t index) {
     const auto ns = namespace_of(request.write());
     return changed_at<Response>(index, state, ns, request.job_id(),
-                                eval_made_at(index, state, ns, request.job_id()));
+                                eval_created_at(index, state, ns, request.job_id()));
 }
 
 void put_job(Core& core, cmd::JobUpsert upsert, const std::string& request_id, std::string warnings,
@@ -237,7 +237,7 @@ model::JobListStub stub_of(const State& state, const Job& job) {
     return stub;
 }
 
-Status job_list(const cluster::ListRequest& request, const State& state, const ListFilter& sight,
+Status job_list(const cluster::ListRequest& request, const State& state, const ListFilter& scope,
                 cluster::JobListResponse& response) {
     static const Filter::View kViews[] = {{Job::descriptor(), ""}, {model::JobListStub::descriptor(), ""}};
     const auto& query = request.query();
@@ -248,23 +248,24 @@ Status job_list(const cluster::ListRequest& request, const State& state, const L
                           : job_key(query.next_token().substr(0, dot), query.next_token().substr(dot + 1));
     auto add = [&](std::string_view, const JobPtr& job) {
         // In a list of all namespaces.
-        if (!job->id().starts_with(query.prefix()) || !sight.sees(job->namespace_())) return true;
+        if (!job->id().starts_with(query.prefix()) || !scope.includes(job->namespace_())) return true;
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
             if (view == 0) return job;
             return std::make_shared<model::JobListStub>(stub_of(state, *job));
         };
-        if (page.takes(seen, [&] { return fmt::format("{}.{}", job->namespace_(), job->id()); }))
+        if (page.accepts(seen, [&] { return fmt::format("{}.{}", job->namespace_(), job->id()); }))
             *response.add_jobs() = stub_of(state, *job);
         return !page.full();
     };
-    each_by_key(state.jobs, sight.everywhere() ? "" : job_key(sight.asked(), query.prefix()), next,
+    each_by_key(state.jobs,
+                scope.all_namespaces() ? "" : job_key(scope.requested_namespace(), query.prefix()), next,
                 query.reverse(), add);
     return page.status();
 }
 
-Status job_list_with_health(const cluster::ListRequest& request, const State& state, const ListFilter& sight,
+Status job_list_with_health(const cluster::ListRequest& request, const State& state, const ListFilter& scope,
                             cluster::JobListResponse& response) {
-    DROVER_CHECK(job_list(request, state, sight, response));
+    DROVER_CHECK(job_list(request, state, scope, response));
     for (auto& stub : *response.mutable_jobs())
         *stub.mutable_health() = job_health(state, *state.job(stub.namespace_(), stub.id()));
     return {};
@@ -301,14 +302,14 @@ Result<uint64_t> job_versions(const cluster::JobVersionsRequest& request, const 
 }
 
 Result<uint64_t> job_allocs(const cluster::JobAllocationsRequest& request, const State& state,
-                            const Redactor& onlooker, cluster::AllocListResponse& response) {
+                            const Redactor& redactor, cluster::AllocListResponse& response) {
     const auto ns = namespace_of(request.query());
     const auto job = state.job(ns, request.job_id());
     std::vector<AllocPtr> records = state.job_allocs(ns, request.job_id());
     std::erase_if(records, [&](const AllocPtr& record) {  // without a job: purged, and about to end
         return !job || (!request.all() && record->job->create_index() != job->create_index());
     });
-    add_stubs(std::move(records), onlooker, response);
+    add_stubs(std::move(records), redactor, response);
     return state.table(TableId::Allocs);
 }
 
@@ -337,7 +338,7 @@ void register_job_endpoints(Endpoints& e) {
         [](const JobRegisterRequest& r, const State& s, uint64_t index) {
             const auto& id = r.job().id();
             const auto ns = r.job().namespace_().empty() ? namespace_of(r.write()) : r.job().namespace_();
-            return changed_at<JobRegisterResponse>(index, s, ns, id, eval_made_at(index, s, ns, id));
+            return changed_at<JobRegisterResponse>(index, s, ns, id, eval_created_at(index, s, ns, id));
         });
     e.write<JobDeregisterRequest, JobDeregisterResponse>(
         "Job.Deregister", [&core](auto r, auto done) { job_deregister(core, *r, done); },
@@ -389,7 +390,7 @@ void register_job_endpoints(Endpoints& e) {
         "Job.Allocations",
         [](const auto& r) { return Endpoints::Keys{watch::group<Allocs>(Allocs::ByJob, key_of(r))}; },
         [&e](const auto& r, const State& s, auto& out) {
-            return job_allocs(r, s, e.onlooker(r.query(), s), out);
+            return job_allocs(r, s, e.redactor(r.query(), s), out);
         });
     e.read<JobGetRequest, EvalListResponse>(
         "Job.Evaluations",
@@ -399,8 +400,8 @@ void register_job_endpoints(Endpoints& e) {
             std::sort(evals.begin(), evals.end(), [](const EvalPtr& a, const EvalPtr& b) {
                 return std::pair(a->create_index(), a->id()) < std::pair(b->create_index(), b->id());
             });
-            const auto onlooker = e.onlooker(r.query(), s);
-            for (const auto& eval : evals) *out.add_evals() = shown_eval(core, onlooker, *eval);
+            const auto redactor = e.redactor(r.query(), s);
+            for (const auto& eval : evals) *out.add_evals() = redacted_eval(core, redactor, *eval);
             return s.table(TableId::Evals);
         });
     e.read<JobAllocationsRequest, DeploymentListResponse>(

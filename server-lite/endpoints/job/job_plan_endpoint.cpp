@@ -21,20 +21,20 @@ namespace {
 using model::Job;
 
 // Removes preempted allocations in namespaces that the caller may not read. Only their count remains visible.
-void hide_victims(const Redactor& onlooker, model::PlanAnnotations& plan) {
+void redact_preemptions(const Redactor& redactor, model::PlanAnnotations& plan) {
     auto& victims = *plan.mutable_preempted_allocs();
     victims.erase(std::remove_if(victims.begin(), victims.end(),
-                                 [&](const auto& one) { return !onlooker.reads(one.namespace_()); }),
+                                 [&](const auto& one) { return !redactor.can_read_jobs(one.namespace_()); }),
                   victims.end());
-    for (auto& one : victims) one = onlooker.shown(std::move(one));
+    for (auto& one : victims) one = redactor.redact(std::move(one));
 }
 
 // Reports the node and the top node scores for each task group's first placement.
-void explain_placements(const State& state, const Redactor& onlooker, const cmd::Plan& plan,
+void explain_placements(const State& state, const Redactor& redactor, const cmd::Plan& plan,
                         cluster::JobPlanResponse& response) {
-    std::set<std::string> told;
+    std::set<std::string> explained;
     for (const auto& placed : plan.placements()) {
-        if (!told.insert(placed.task_group()).second) continue;
+        if (!explained.insert(placed.task_group()).second) continue;
         auto& out = *response.add_explained();
         out.set_name(placed.name());
         out.set_task_group(placed.task_group());
@@ -42,7 +42,7 @@ void explain_placements(const State& state, const Redactor& onlooker, const cmd:
         out.set_node_name(placed.node_name());
         *out.mutable_metrics() = placed.metrics();
         unpack_scores(*out.mutable_metrics());
-        if (!onlooker.reads_nodes()) continue;
+        if (!redactor.can_read_nodes()) continue;
         for (auto& score : *out.mutable_metrics()->mutable_score_meta_data())
             if (const auto node = state.node(score.node_id())) score.set_node_name(node->name());
     }
@@ -76,16 +76,16 @@ void job_plan(Core& core, const cluster::JobPlanRequest& request,
     // Periodic and parameterized jobs are planned as if launched, because Nomad's CLI needs the annotations.
     const auto eval = copy->eval(upsert.eval().id());
     auto decision = schedule({copy, eval, core.runtime.unix_now(), std::hash<std::string>()(eval->id())});
-    const Redactor onlooker(core.callers, *copy, request.write().auth_token());
-    onlooker.hide_nodes(decision.eval);
+    const Redactor redactor(core.resolver, *copy, request.write().auth_token());
+    redactor.redact_nodes(decision.eval);
     *response.mutable_annotations() = decision.eval.plan_annotations();
     *response.mutable_failed_tg_allocs() = decision.eval.failed_tg_allocs();
-    hide_victims(onlooker, *response.mutable_annotations());
+    redact_preemptions(redactor, *response.mutable_annotations());
     for (const auto& followup : decision.plan.evals())
         if (followup.triggered_by() != model::kTriggerPreemption) *response.add_created_evals() = followup;
     if (decision.blocked) *response.add_created_evals() = *decision.blocked;
-    for (auto& created : *response.mutable_created_evals()) onlooker.hide_nodes(created);
-    if (request.explain()) explain_placements(*copy, onlooker, decision.plan, response);
+    for (auto& created : *response.mutable_created_evals()) redactor.redact_nodes(created);
+    if (request.explain()) explain_placements(*copy, redactor, decision.plan, response);
     if (request.diff()) {
         *response.mutable_diff() = model::diff_jobs(existing.get(), &job, true);
         model::annotate_diff(*response.mutable_diff(), response.annotations());
@@ -104,7 +104,7 @@ void job_validate(Core& core, const cluster::JobValidateRequest& request,
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, *state, job.namespace_()));
     note_unmet_requirements(
-        *state, job, Redactor(core.callers, *state, request.write().auth_token()).reads_nodes(), notes);
+        *state, job, Redactor(core.resolver, *state, request.write().auth_token()).can_read_nodes(), notes);
     cluster::JobValidateResponse response;
     response.set_driver_config_validated(true);
     auto errors =
@@ -114,7 +114,7 @@ void job_validate(Core& core, const cluster::JobValidateRequest& request,
         if (auto may = admit_schedule(core, job); !may) errors.push_back(may.error().message());
     if (errors.empty())
         if (auto known = scheduler_of(job); !known) errors.push_back(known.error().message());
-    if (errors.empty()) errors = core.driver_configs.mistakes(*state, job, request.config_places());
+    if (errors.empty()) errors = core.driver_configs.validate(*state, job, request.config_places());
     for (const auto& error : errors) response.add_validation_errors(error);
     if (!errors.empty()) response.set_error(model::format_errors(errors));
     if (!notes.empty()) response.set_warnings(model::format_warnings(notes));

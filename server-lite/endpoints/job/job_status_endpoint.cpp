@@ -10,7 +10,7 @@ namespace {
 
 using cluster::JobStatusRow;
 
-void show_in_row(const AllocRecord& record, JobStatusRow::Alloc& out) {
+void fill_status_row(const AllocRecord& record, JobStatusRow::Alloc& out) {
     const auto& alloc = *record.alloc;
     out.set_id(alloc.id());
     out.set_group(alloc.task_group());
@@ -25,7 +25,7 @@ void show_in_row(const AllocRecord& record, JobStatusRow::Alloc& out) {
     if (health.has_healthy()) out.mutable_deployment_status()->set_healthy(health.healthy());
 }
 
-void show_in_row(const model::Deployment& deployment, JobStatusRow::Deployment& out) {
+void fill_status_row(const model::Deployment& deployment, JobStatusRow::Deployment& out) {
     out.set_id(deployment.id());
     out.set_is_active(model::deployment_active(deployment.status()));
     out.set_job_version(deployment.job_version());
@@ -40,7 +40,7 @@ void show_in_row(const model::Deployment& deployment, JobStatusRow::Deployment& 
     }
 }
 
-void show_in_row(const State& state, const model::Job& job, JobStatusRow& out) {
+void fill_status_row(const State& state, const model::Job& job, JobStatusRow& out) {
     out.set_id(job.id());
     out.set_namespace_(job.namespace_());
     out.set_name(job.name());
@@ -64,20 +64,20 @@ void show_in_row(const State& state, const model::Job& job, JobStatusRow& out) {
         return;
     }
     for (const auto& record : state.job_allocs(job.namespace_(), job.id()))
-        show_in_row(*record, *out.add_allocs());
+        fill_status_row(*record, *out.add_allocs());
     if (const auto deployment = state.latest_deployment(job.namespace_(), job.id()))
-        show_in_row(*deployment, *out.mutable_latest_deployment());
+        fill_status_row(*deployment, *out.mutable_latest_deployment());
 }
 
 // Returns the matching jobs, most recently modified first unless the query is reversed.
 std::vector<JobPtr> jobs_by_change(const cluster::JobStatusesRequest& r, const State& state,
-                                   const ListFilter& sight) {
+                                   const ListFilter& scope) {
     std::set<std::string> named;
     for (const auto& one : r.jobs()) named.insert(job_key(namespace_of(one), one.id()));
     std::vector<JobPtr> jobs;
-    each_by_key(state.jobs, sight.everywhere() ? "" : job_key(sight.asked(), ""), "", false,
+    each_by_key(state.jobs, scope.all_namespaces() ? "" : job_key(scope.requested_namespace(), ""), "", false,
                 [&](std::string_view key, const JobPtr& job) {
-                    if (sight.sees(job->namespace_()) &&
+                    if (scope.includes(job->namespace_()) &&
                         (named.empty() || named.contains(std::string(key))) &&
                         (r.include_children() || job->parent_id().empty()))
                         jobs.push_back(job);
@@ -90,7 +90,7 @@ std::vector<JobPtr> jobs_by_change(const cluster::JobStatusesRequest& r, const S
     return jobs;
 }
 
-Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& state, const ListFilter& sight,
+Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& state, const ListFilter& scope,
                          cluster::JobStatusesResponse& out) {
     static const Filter::View kViews[] = {{model::Job::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
@@ -100,14 +100,15 @@ Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& stat
     const auto skipped = parse_uint(dot == std::string::npos ? "0" : token.substr(dot + 1));
     if (!token.empty() && (!from || !skipped))
         return make_error(Code::InvalidArgument, "next_token is {:?}: a modify index is expected", token);
-    uint64_t index = 0, alike = 0;  // the job's modify index, and how many earlier jobs share it
-    for (const auto& job : jobs_by_change(r, state, sight)) {
-        alike = std::exchange(index, job->modify_index()) == job->modify_index() ? alike + 1 : 0;
-        if (from && (index == *from ? alike < *skipped : r.query().reverse() == (index < *from))) continue;
+    uint64_t index = 0, ties = 0;  // the job's modify index, and how many earlier jobs share it
+    for (const auto& job : jobs_by_change(r, state, scope)) {
+        ties = std::exchange(index, job->modify_index()) == job->modify_index() ? ties + 1 : 0;
+        if (from && (index == *from ? ties < *skipped : r.query().reverse() == (index < *from))) continue;
         const auto its_token = [&] {
-            return alike == 0 ? std::to_string(index) : fmt::format("{}.{}", index, alike);
+            return ties == 0 ? std::to_string(index) : fmt::format("{}.{}", index, ties);
         };
-        if (page.takes([&](size_t) { return job; }, its_token)) show_in_row(state, *job, *out.add_jobs());
+        if (page.accepts([&](size_t) { return job; }, its_token))
+            fill_status_row(state, *job, *out.add_jobs());
         if (page.full()) break;
     }
     return page.status();

@@ -18,7 +18,7 @@ JobRegisterResponse scaled_at(const JobScaleRequest& request, const State& state
     const auto ns = namespace_of(request.write());
     JobRegisterResponse response;
     response.mutable_meta()->set_index(index);
-    response.set_eval_id(eval_made_at(index, state, ns, request.job_id()));
+    response.set_eval_id(eval_created_at(index, state, ns, request.job_id()));
     if (!response.eval_id().empty()) response.set_eval_create_index(index);
     if (const auto job = state.job(ns, request.job_id()))
         response.set_job_modify_index(job->job_modify_index());
@@ -160,10 +160,10 @@ void each_policy(const model::Job& job, Fn&& fn) {
     }
 }
 
-Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const ListFilter& sight,
+Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const ListFilter& scope,
                      cluster::ScalingPoliciesResponse& out) {
     s.jobs.each([&](std::string_view, const JobPtr& job) {
-        if (!sight.sees(job->namespace_()) || (!r.job_id().empty() && job->id() != r.job_id())) return;
+        if (!scope.includes(job->namespace_()) || (!r.job_id().empty() && job->id() != r.job_id())) return;
         each_policy(*job, [&](model::ScalingPolicy policy) {
             if (!policy.type().starts_with(r.type()) || !policy.id().starts_with(r.query().prefix())) return;
             policy.clear_policy();
@@ -178,10 +178,10 @@ Result<uint64_t> find_policy(const Endpoints& e, const cluster::ScalingPolicyQue
                              cluster::ScalingPoliciesResponse& out) {
     auto query = r.query();
     query.set_namespace_("*");
-    DROVER_TRY(const auto sight, e.sight(query, right_of("Scaling.Policy")));
+    DROVER_TRY(const auto scope, e.list_filter(query, capability_of("Scaling.Policy")));
     s.jobs.each([&](std::string_view, const JobPtr& job) {
         each_policy(*job, [&](model::ScalingPolicy policy) {
-            if (policy.id() == r.id() && sight.sees(job->namespace_()))
+            if (policy.id() == r.id() && scope.includes(job->namespace_()))
                 *out.add_policies() = std::move(policy);
         });
         return out.policies().empty();

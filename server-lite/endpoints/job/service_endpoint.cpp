@@ -17,7 +17,7 @@ constexpr size_t kOutputBytesMax = 4 << 10;
 constexpr size_t kServiceBytesMax = 64 << 10;
 
 // Returns why the registration is invalid, or an empty string.
-std::string fault_of(const ServiceRegistration& service) {
+std::string registration_error(const ServiceRegistration& service) {
     if (service.id().empty() || service.id().size() > kNameBytesMax)
         return fmt::format("the ID has {} bytes: 1 to {} are expected", service.id().size(), kNameBytesMax);
     if (service.service_name().empty() || service.service_name().size() > kNameBytesMax)
@@ -36,7 +36,7 @@ std::string fault_of(const ServiceRegistration& service) {
     return {};
 }
 
-void cut_outputs(ServiceRegistration& service) {
+void truncate_outputs(ServiceRegistration& service) {
     for (auto& check : *service.mutable_checks()) {
         auto& output = *check.mutable_output();
         if (check.status() == model::kServicePassing) output.clear();
@@ -67,8 +67,8 @@ void update_services(Core& core, const cluster::NodeUpdateServicesRequest& r,
     std::vector<std::string> ids;
     for (const auto& given : r.services()) {
         auto service = given;
-        cut_outputs(service);
-        if (auto fault = fault_of(service); !fault.empty()) {
+        truncate_outputs(service);
+        if (auto fault = registration_error(service); !fault.empty()) {
             (*response.mutable_not_taken())[given.id()] = std::move(fault);
             continue;
         }
@@ -81,7 +81,7 @@ void update_services(Core& core, const cluster::NodeUpdateServicesRequest& r,
         const auto now = core.store.snapshot();
         for (const auto& id : ids)
             if (!now->services.find(id))
-                (*response.mutable_not_taken())[id] = "its allocation has ended, or is not of this node";
+                (*response.mutable_not_taken())[id] = "its allocation has ended, or is on another node";
         response.mutable_meta()->set_index(*index);
         done(std::move(response));
     });
@@ -99,12 +99,13 @@ void delete_service(Core& core, const cluster::ServiceDeleteRequest& r,
     propose_for_index(core, std::move(command), std::move(done));
 }
 
-Status list_services(const cluster::ListRequest& r, const State& s, const ListFilter& sight,
+Status list_services(const cluster::ListRequest& r, const State& s, const ListFilter& scope,
                      cluster::ServiceListResponse& out) {
     // namespace -> service name -> tags
     std::map<std::string, std::map<std::string, std::set<std::string>>> found;
     s.services.each([&](std::string_view, const ServicePtr& service) {
-        if (!sight.sees(service->namespace_()) || !service->service_name().starts_with(r.query().prefix()))
+        if (!scope.includes(service->namespace_()) ||
+            !service->service_name().starts_with(r.query().prefix()))
             return;
         auto& tags = found[service->namespace_()][service->service_name()];
         tags.insert(service->tags().begin(), service->tags().end());
@@ -145,8 +146,8 @@ Status choose(const std::string& text, std::vector<ServicePtr>& services) {
 }
 
 // The most selective secondary index for a request, used both to read and to watch.
-struct Narrowest {
-    explicit Narrowest(const cluster::ServiceInstancesRequest& r) {
+struct ServiceIndex {
+    explicit ServiceIndex(const cluster::ServiceInstancesRequest& r) {
         const auto ns = namespace_of(r.query());
         if (!r.alloc_id().empty())
             set(ServiceRegistrations::ByAlloc, r.alloc_id());
@@ -165,19 +166,19 @@ struct Narrowest {
     std::string of;
 };
 
-Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const State& s, const ListFilter& sight,
+Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const State& s, const ListFilter& scope,
                            cluster::ServiceInstancesResponse& out) {
     static const Filter::View kViews[] = {{ServiceRegistration::descriptor(), ""}};
     std::vector<ServicePtr> found;
     auto add = [&](const ServicePtr& service) {
-        if (sight.sees(service->namespace_()) &&
+        if (scope.includes(service->namespace_()) &&
             (r.service_name().empty() || service->service_name() == r.service_name()) &&
             (r.job_id().empty() || service->job_id() == r.job_id()) &&
             (r.node_id().empty() || service->node_id() == r.node_id()))
             found.push_back(service);
     };
-    if (const Narrowest narrowest(r); narrowest.group)
-        s.services.each_in(*narrowest.group, narrowest.of, add);
+    if (const ServiceIndex index(r); index.group)
+        s.services.each_in(*index.group, index.of, add);
     else
         s.services.each([&](std::string_view, const ServicePtr& service) { add(service); });
 
@@ -187,7 +188,7 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
     found.clear();
     const auto& next = r.query().next_token();
     auto take = [&](const auto& item) {
-        if (page.takes([&](size_t) { return item.second; }, [&] { return item.first; }))
+        if (page.accepts([&](size_t) { return item.second; }, [&] { return item.first; }))
             found.push_back(item.second);
         return !page.full();
     };
@@ -216,14 +217,14 @@ void register_service_endpoints(Endpoints& e) {
     e.read<ServiceInstancesRequest, ServiceInstancesResponse>(
         "Service.Instances",
         [](const auto& r) {
-            const Narrowest narrowest(r);
-            return Keys{narrowest.group ? watch::group<ServiceRegistrations>(*narrowest.group, narrowest.of)
-                                        : watch::table(TableId::ServiceRegistrations)};
+            const ServiceIndex index(r);
+            return Keys{index.group ? watch::group<ServiceRegistrations>(*index.group, index.of)
+                                    : watch::table(TableId::ServiceRegistrations)};
         },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            DROVER_TRY(const auto sight, e.sight(r.query(), right_of("Service.Instances")));
-            out.set_acl_enabled(e.core().callers.enabled());
-            return instances(r, s, sight, out);
+            DROVER_TRY(const auto scope, e.list_filter(r.query(), capability_of("Service.Instances")));
+            out.set_acl_enabled(e.core().resolver.enabled());
+            return instances(r, s, scope, out);
         });
 }
 

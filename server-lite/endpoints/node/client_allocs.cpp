@@ -16,12 +16,12 @@ const std::string& job_bytes(const JobPtr& job) {
 
 }  // namespace
 
-std::string client_alloc(const State& state, const AllocRecord& record, std::string_view asker) {
+std::string client_alloc(const State& state, const AllocRecord& record, std::string_view caller_node_id) {
     using model::Allocation;
     auto bytes = record.alloc.bytes_without(kAllocMetrics);  // clients do not use placement metrics
     if (!record.job) return bytes;
     model::add_wire_text(bytes, Allocation::kJobFieldNumber, job_bytes(record.job));
-    if (record.brief.node_id != asker) return bytes;
+    if (record.brief.node_id != caller_node_id) return bytes;
     const auto handover = handover_of(state, record);
     if (const auto text = handover.SerializeAsString(); !text.empty())
         model::add_wire_text(bytes, Allocation::kHandoverFieldNumber, text);

@@ -10,6 +10,6 @@ namespace drover::server {
 inline constexpr size_t kClientAllocsBytes = 8 << 20;
 
 // Returns a serialized model::Allocation. `caller_node_id` is the authenticated node's ID, or empty.
-std::string client_alloc(const State& state, const AllocRecord& record, std::string_view asker);
+std::string client_alloc(const State& state, const AllocRecord& record, std::string_view caller_node_id);
 
 }  // namespace drover::server

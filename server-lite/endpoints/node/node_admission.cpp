@@ -57,7 +57,8 @@ Status check_introduction(const Core& core, const State& state, const model::Nod
     const auto& reason = introduced.error();
     const bool refused = requires_introduction(core) || reason.code() == Code::PermissionDenied;
     // Without ACLs anybody can create a token, so its absence deserves no warning.
-    log::write(refused || core.callers.enabled() ? log::Level::Warn : log::Level::Info, "server.introduction",
+    log::write(refused || core.resolver.enabled() ? log::Level::Warn : log::Level::Info,
+               "server.introduction",
                refused ? "refused a node without a valid introduction"
                        : "admitted a node without a valid introduction",
                {{"node_id", node.id()},

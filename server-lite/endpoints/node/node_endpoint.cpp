@@ -366,7 +366,7 @@ Status node_list(const cluster::NodeListRequest& r, const State& s, const ListFi
             draining->set_drain(true);
             return draining;
         };
-        if (page.takes(seen, [&] { return node->id(); })) *out.add_nodes() = stub_of(*node, r);
+        if (page.accepts(seen, [&] { return node->id(); })) *out.add_nodes() = stub_of(*node, r);
         return !page.full();
     };
     each_by_key(s.nodes, r.query().prefix(), r.query().next_token(), r.query().reverse(), add);
@@ -385,7 +385,7 @@ Status check_secret(const Node& node, const std::string& secret) {
     return {};
 }
 
-Result<NodePtr> asking_node(const State& state, const std::string& id, const std::string& secret) {
+Result<NodePtr> authenticate_node(const State& state, const std::string& id, const std::string& secret) {
     auto node = state.node(id);
     if (!node) return make_error(Code::NotFound, "node not found");
     DROVER_CHECK(check_secret(*node, secret));
@@ -443,14 +443,14 @@ void register_node_endpoints(Endpoints& e) {
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             auto query = r.query();
             query.set_namespace_("*");
-            DROVER_TRY(const auto sight, e.sight(query, "read-job"));
-            const bool own = sight.caller().node && sight.caller().node->id() == r.node_id();
-            const auto onlooker = e.onlooker(r.query(), s);
+            DROVER_TRY(const auto scope, e.list_filter(query, "read-job"));
+            const bool own = scope.caller().node && scope.caller().node->id() == r.node_id();
+            const auto redactor = e.redactor(r.query(), s);
             // Not the table's: whole allocations are too much to be sent for a change on another node.
             uint64_t index = s.usage_of(r.node_id()).placed_index;  // moves with removals too
             for (const auto& record : s.node_allocs(r.node_id())) {
-                if (own || sight.sees(record->brief.ns))
-                    *out.add_allocs() = onlooker.shown(full_alloc(*record));
+                if (own || scope.includes(record->brief.ns))
+                    *out.add_allocs() = redactor.redact(full_alloc(*record));
                 index = std::max(index, record->brief.modify_index);
             }
             return index != 0 ? index : s.table(TableId::Allocs);

@@ -30,7 +30,7 @@ Result<jwt::Claims> requested_introduction(const Core& core, const cluster::Node
 
 Result<jwt::Claims> requested_node_identity(const Core& core, const cluster::NodeIdentityRequest& r) {
     const auto state = core.store.snapshot();
-    DROVER_TRY(const auto node, asking_node(*state, r.node_id(), r.secret_id()));
+    DROVER_TRY(const auto node, authenticate_node(*state, r.node_id(), r.secret_id()));
     // Otherwise an ineligible node could stay down until it is garbage-collected, and return as eligible.
     if (is_cut_off(node.get()))
         return make_error(Code::FailedPrecondition, "node {} is {}: retry after its next heartbeat",

@@ -35,7 +35,7 @@ std::map<std::string, model::NodePool> pools_of(const State& state) {
     return pools;
 }
 
-bool sees_pool(const Caller& caller, const std::string& name) {
+bool can_read_pool(const Caller& caller, const std::string& name) {
     static const auto kRead = acl::RequiredCapability::parse("node_pool:read").value();
     return caller.rights.may(kRead, name);
 }
@@ -46,7 +46,7 @@ uint64_t pools_index(const State& state) {
 
 Status may_change_pool(Core& core, const State& state, const cluster::WriteOptions& write,
                        std::string_view right, const std::string& name) {
-    DROVER_TRY(const auto caller, core.callers.of(state, write.auth_token()));
+    DROVER_TRY(const auto caller, core.resolver.resolve(state, write.auth_token()));
     if (!caller->rights.may(acl::RequiredCapability::parse(right).value(), name)) return permission_denied();
     if (name == model::kNodePoolAll || name == model::kNodePoolDefault)
         return make_error(Code::InvalidArgument, "node pool {:?} is built in and cannot be changed", name);
@@ -110,16 +110,16 @@ void register_pool_endpoints(Endpoints& e) {
     e.read<ListRequest, NodePoolListResponse>(
         "NodePools.List", nodes,
         [&core](const ListRequest& r, const State& s, auto& out) -> Result<uint64_t> {
-            DROVER_TRY(const auto caller, core.callers.of(s, r.query().auth_token()));
+            DROVER_TRY(const auto caller, core.resolver.resolve(s, r.query().auth_token()));
             for (auto& [name, pool] : pools_of(s))
-                if (name.starts_with(r.query().prefix()) && sees_pool(*caller, name))
+                if (name.starts_with(r.query().prefix()) && can_read_pool(*caller, name))
                     *out.add_pools() = std::move(pool);
             return pools_index(s);
         });
     e.read<NameRequest, NodePoolListResponse>(
         "NodePools.Get", nodes, [&core](const NameRequest& r, const State& s, auto& out) -> Result<uint64_t> {
-            DROVER_TRY(const auto caller, core.callers.of(s, r.query().auth_token()));
-            if (!sees_pool(*caller, r.name())) return permission_denied();
+            DROVER_TRY(const auto caller, core.resolver.resolve(s, r.query().auth_token()));
+            if (!can_read_pool(*caller, r.name())) return permission_denied();
             auto pools = pools_of(s);
             if (const auto found = pools.find(r.name()); found != pools.end())
                 *out.add_pools() = found->second;

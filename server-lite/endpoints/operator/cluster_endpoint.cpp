@@ -161,7 +161,7 @@ void consensus_metrics(Core& core, cluster::MetricsResponse& out) {
     ports::add_gauge(out, "raft.appliedIndex", {}, standing.applied_index);
     ports::add_gauge(out, "state.snapshotIndex", {}, standing.snapshot_index);
     if (!term) return;
-    const auto health = term->health.now();
+    const auto health = term->health.report();
     ports::add_gauge(out, "nomad.autopilot.healthy", {}, health.healthy());
     ports::add_gauge(out, "nomad.autopilot.failure_tolerance", {}, health.failure_tolerance());
     for (const auto& other : health.servers())
@@ -190,8 +190,8 @@ cluster::MetricsResponse metrics(Core& core, const cluster::MetricsRequest& r) {
     cluster::MetricsResponse out;
     static const auto kReadNodes = acl::RequiredCapability::parse("node:read").value();
     // Everybody is answered; whoever has a secret that is none, as those who have none.
-    auto caller = core.callers.of(*state, r.auth_token());
-    if (!caller) caller = core.callers.of(*state, "");
+    auto caller = core.resolver.resolve(*state, r.auth_token());
+    if (!caller) caller = core.resolver.resolve(*state, "");
     const auto& rights = (*caller)->rights;
     if (!r.node_id().empty() && rights.may(kReadNodes)) node_metrics(*state, r.node_id(), out);
     if (!r.node_id().empty()) name_readable_namespaces(*state, rights, out);

@@ -7,37 +7,37 @@
 namespace drover::server {
 namespace {
 
-constexpr size_t kEntriesLooked = 256;    // log entries scanned per request
-constexpr size_t kAnswerBytes = 4 << 20;  // a response ends once it exceeds this size
+constexpr size_t kEntriesScannedMax = 256;       // log entries scanned per request
+constexpr size_t kEventResponseBytes = 4 << 20;  // a response ends once it exceeds this size
 // After this many non-matching changes, an empty response advances the subscriber's index.
-constexpr size_t kUnwantedMax = 100;
+constexpr size_t kSkippedChangesMax = 100;
 
 // Nomad topics that subscribers may request, but for which drover emits no events.
-constexpr std::string_view kQuiet[] = {"NodePool",       "Operator",   "ACLToken",
-                                       "ACLPolicy",      "ACLRole",    "ACLAuthMethod",
-                                       "ACLBindingRule", "HostVolume", "CSIPlugin"};
+constexpr std::string_view kSilentTopics[] = {"NodePool",       "Operator",   "ACLToken",
+                                              "ACLPolicy",      "ACLRole",    "ACLAuthMethod",
+                                              "ACLBindingRule", "HostVolume", "CSIPlugin"};
 
-void show(const model::Job& job, model::EventPayload& out) {
+void set_payload(const model::Job& job, model::EventPayload& out) {
     *out.mutable_job() = full_job(job);
 }
-void show(const model::Evaluation& eval, model::EventPayload& out) {
+void set_payload(const model::Evaluation& eval, model::EventPayload& out) {
     *out.mutable_evaluation() = eval;
 }
-void show(const model::Deployment& deployment, model::EventPayload& out) {
+void set_payload(const model::Deployment& deployment, model::EventPayload& out) {
     *out.mutable_deployment() = deployment;
 }
-void show(const model::Node& node, model::EventPayload& out) {
+void set_payload(const model::Node& node, model::EventPayload& out) {
     *out.mutable_node() = node;
     out.mutable_node()->clear_secret_id();
     out.mutable_node()->set_drain(node.has_drain_strategy());
 }
-void show(const model::ServiceRegistration& service, model::EventPayload& out) {
+void set_payload(const model::ServiceRegistration& service, model::EventPayload& out) {
     *out.mutable_service() = service;
 }
-void show(const cmd::StoredVariable& variable, model::EventPayload& out) {
+void set_payload(const cmd::StoredVariable& variable, model::EventPayload& out) {
     *out.mutable_variable() = variable.meta();
 }
-void show(const model::CSIVolume& volume, model::EventPayload& out) {
+void set_payload(const model::CSIVolume& volume, model::EventPayload& out) {
     *out.mutable_volume() = redacted_csi_volume(volume);
 }
 
@@ -74,12 +74,12 @@ bool may_see(const Caller& caller, const auto& row) {
 }
 
 // The topics and keys that a subscriber requested.
-class Wanted {
+class Subscription {
  public:
-    static Result<Wanted> parse(const cluster::EventListRequest& request, CallerPtr caller = nullptr) {
-        Wanted wanted;
-        wanted.caller_ = std::move(caller);
-        wanted.namespace_ = namespace_of(request.query());
+    static Result<Subscription> parse(const cluster::EventListRequest& request, CallerPtr caller = nullptr) {
+        Subscription subscription;
+        subscription.caller_ = std::move(caller);
+        subscription.namespace_ = namespace_of(request.query());
         for (const auto& text : request.topics()) {
             const auto colon = text.find(':');
             const auto topic = text.substr(0, colon);
@@ -89,10 +89,10 @@ class Wanted {
                     "topic \"{}\": Job, Allocation, another kind of object or \"*\" is expected, with "
                     "\":ID\" for one of them",
                     text);
-            wanted.keys_[topic].insert(colon == std::string::npos ? "*" : text.substr(colon + 1));
+            subscription.keys_[topic].insert(colon == std::string::npos ? "*" : text.substr(colon + 1));
         }
-        if (wanted.keys_.empty()) wanted.keys_["*"].insert("*");
-        return wanted;
+        if (subscription.keys_.empty()) subscription.keys_["*"].insert("*");
+        return subscription;
     }
 
     template <class T>
@@ -100,7 +100,7 @@ class Wanted {
         return keys_.contains("*") || keys_.contains(T::kTopic);
     }
     template <class T>
-    bool takes(const typename T::Row& row) const {
+    bool accepts(const typename T::Row& row) const {
         const auto& of = namespace_of_row(row);
         if ((namespace_ != "*" && !of.empty() && of != namespace_) || !may_see(*caller_, row)) return false;
         const auto ids = T::event_keys(row);
@@ -138,7 +138,8 @@ class Wanted {
 
  private:
     static bool known(std::string_view topic) {
-        bool known = std::find(std::begin(kQuiet), std::end(kQuiet), topic) != std::end(kQuiet);
+        bool known =
+            std::find(std::begin(kSilentTopics), std::end(kSilentTopics), topic) != std::end(kSilentTopics);
         each_table([&]<class T>(T) {
             if constexpr (HasEvents<T>) known |= topic == T::kTopic;
         });
@@ -149,11 +150,12 @@ class Wanted {
     std::map<std::string, std::set<std::string>, std::less<>> keys_;  // by topic; "*" matches all
 };
 
-void tell_change(const Change& change, const Wanted& wanted, const Redactor& onlooker, model::Events& out) {
+void append_event(const Change& change, const Subscription& subscription, const Redactor& redactor,
+                  model::Events& out) {
     visit(change, [&]<class T>(T, const auto* before, const auto* after) {
         if constexpr (HasEvents<T>) {
             const auto& row = after ? *after : *before;
-            if (!wanted.takes<T>(row)) return;
+            if (!subscription.takes<T>(row)) return;
             auto& event = *out.add_events();
             event.set_topic(std::string(T::kTopic));
             event.set_type(std::string(change.cause));
@@ -166,24 +168,24 @@ void tell_change(const Change& change, const Wanted& wanted, const Redactor& onl
             event.set_namespace_(namespace_of_row(row));
             event.set_index(change.index);
             if constexpr (std::is_same_v<T, Allocs>)
-                *event.mutable_payload()->mutable_allocation() = onlooker.shown(spelled_alloc(row));
+                *event.mutable_payload()->mutable_allocation() = redactor.redact(spelled_alloc(row));
             else
-                show(row, *event.mutable_payload());
+                set_payload(row, *event.mutable_payload());
             if constexpr (std::is_same_v<T, Evals>)
-                onlooker.hide_nodes(*event.mutable_payload()->mutable_evaluation());
+                redactor.redact_nodes(*event.mutable_payload()->mutable_evaluation());
         }
     });
 }
 
 Result<uint64_t> list_events(const Core& core, const cluster::EventListRequest& r, const State& state,
                              cluster::EventListResponse& out) {
-    DROVER_TRY(auto caller, core.callers.of(*core.store.snapshot(), r.query().auth_token()));
-    DROVER_TRY(const auto wanted, Wanted::parse(r, std::move(caller)));
-    DROVER_CHECK(wanted.permitted());
+    DROVER_TRY(auto caller, core.resolver.resolve(*core.store.snapshot(), r.query().auth_token()));
+    DROVER_TRY(const auto subscription, Subscription::parse(r, std::move(caller)));
+    DROVER_CHECK(subscription.permitted());
     const auto& history = core.store.history();
     uint64_t from = r.query().min_index();
     if (from == 0) from = history.before_newest(static_cast<size_t>(core.config.event_buffer_size()));
-    const auto part = history.after(from, kEntriesLooked);
+    const auto part = history.after(from, kEntriesScannedMax);
     if (part.lost > from) {
         if (r.resume())
             return make_error(
@@ -193,20 +195,20 @@ Result<uint64_t> list_events(const Core& core, const cluster::EventListRequest& 
                 from, part.lost);
         from = part.lost;
     }
-    const Redactor onlooker(core.callers, state, r.query().auth_token());
-    size_t looked = 0, bytes = 0;
+    const Redactor redactor(core.resolver, state, r.query().auth_token());
+    size_t scanned = 0, bytes = 0;
     for (const auto& entry : part.entries) {
         model::Events events;
-        for (const auto& change : *entry) tell_change(change, wanted, onlooker, events);
+        for (const auto& change : *entry) append_event(change, subscription, redactor, events);
         from = entry->front().index;
-        looked += entry->size();
+        scanned += entry->size();
         if (events.events().empty()) continue;
         events.set_index(from);
         bytes += events.ByteSizeLong();
         *out.add_entries() = std::move(events);
-        if (bytes > kAnswerBytes) break;
+        if (bytes > kEventResponseBytes) break;
     }
-    if (!out.entries().empty() || looked > kUnwantedMax) return from;
+    if (!out.entries().empty() || scanned > kSkippedChangesMax) return from;
     // There are no events yet. A new subscriber receives its start index; others keep blocking.
     return r.query().min_index() == 0 ? std::max(from, state.index)
                                       : std::max(r.query().min_index(), part.lost);
@@ -221,10 +223,11 @@ void register_event_endpoints(Endpoints& e) {
         "Event.List",
         [](const auto& r) {
             Endpoints::Keys keys;
-            const auto wanted = Wanted::parse(r);
+            const auto subscription = Subscription::parse(r);
             each_table([&]<class T>(T) {
                 if constexpr (HasEvents<T>)
-                    if (wanted && wanted->template topic<T>()) keys.push_back(watch::table(T::kId));
+                    if (subscription && subscription->template topic<T>())
+                        keys.push_back(watch::table(T::kId));
             });
             return keys;
         },

@@ -12,9 +12,9 @@ constexpr size_t kKeysMax = 1000;
 void rotate(Core& core, const cluster::KeyringRotateRequest& r,
             std::function<void(Result<cluster::KeyringRotateResponse>)> done) {
     if (r.full() && r.publish_time() != 0)
-        return done(make_error(
-            Code::InvalidArgument,
-            "a key that is published later cannot seal variables anew now: rotate fully afterwards"));
+        return done(
+            make_error(Code::InvalidArgument,
+                       "a full rotation cannot use a prepublished key: run it after the key is published"));
     if (core.store.snapshot()->root_keys.size() >= kKeysMax)
         return done(
             make_error(Code::FailedPrecondition, "there are {} root keys: remove old ones first", kKeysMax));

@@ -12,31 +12,31 @@
 namespace drover::server {
 namespace {
 
-using Texts = google::protobuf::RepeatedPtrField<std::string>;
+using NameList = google::protobuf::RepeatedPtrField<std::string>;
 
 constexpr size_t kNamespaceBytesMax = 64u << 10;
 constexpr int kLimitsMax = 256;
 
-bool among(const Texts& names, const std::string& name) {
+bool contains_name(const NameList& names, const std::string& name) {
     return std::find(names.begin(), names.end(), name) != names.end();
 }
 
-std::string text_of_names(const Texts& names) {
+std::string join_names(const NameList& names) {
     return join({names.begin(), names.end()}, ", ");
 }
 
 // `what` names the setting in the error, for example "task driver".
 Status check_allowed(const model::Job& job, std::string_view what, const std::string& used,
-                     const Texts& enabled, const Texts& disabled) {
-    if ((enabled.empty() || among(enabled, used)) && !among(disabled, used)) return {};
-    std::string allowed = enabled.empty() ? "all" : text_of_names(enabled);
-    if (!disabled.empty()) allowed += " but " + text_of_names(disabled);
+                     const NameList& enabled, const NameList& disabled) {
+    if ((enabled.empty() || contains_name(enabled, used)) && !contains_name(disabled, used)) return {};
+    std::string allowed = enabled.empty() ? "all" : join_names(enabled);
+    if (!disabled.empty()) allowed += " but " + join_names(disabled);
     return make_error(Code::InvalidArgument,
                       "job \"{}\": used {} \"{}\" is not allowed in namespace \"{}\"; allowed: {}", job.id(),
                       what, used, job.namespace_(), allowed);
 }
 
-bool fits_any(const Texts& patterns, const std::string& name) {
+bool matches_any_glob(const NameList& patterns, const std::string& name) {
     return std::any_of(patterns.begin(), patterns.end(),
                        [&](const std::string& pattern) { return glob_matches(pattern, name); });
 }
@@ -47,19 +47,20 @@ Status check_pool(const model::Job& job, const model::NamespaceNodePoolConfigura
         pools.default_().empty() ? std::string(model::kNodePoolDefault) : pools.default_();
     // The "all" pool includes the nodes of denied pools.
     const bool denied =
-        fits_any(pools.denied(), pool) || (pool == model::kNodePoolAll && !pools.denied().empty());
-    if (pool == first || (!denied && (pools.allowed().empty() || fits_any(pools.allowed(), pool)))) return {};
+        matches_any_glob(pools.denied(), pool) || (pool == model::kNodePoolAll && !pools.denied().empty());
+    if (pool == first || (!denied && (pools.allowed().empty() || matches_any_glob(pools.allowed(), pool))))
+        return {};
     std::string allowed = first;
-    if (!pools.allowed().empty()) allowed += ", " + text_of_names(pools.allowed());
-    if (!pools.denied().empty()) allowed = "each one but " + text_of_names(pools.denied());
+    if (!pools.allowed().empty()) allowed += ", " + join_names(pools.allowed());
+    if (!pools.denied().empty()) allowed = "each one but " + join_names(pools.denied());
     return make_error(Code::InvalidArgument,
                       "job \"{}\": node pool \"{}\" is not allowed in namespace \"{}\"; allowed: {}",
                       job.id(), pool, job.namespace_(), allowed);
 }
 
 // Treats zero values as unset, because API clients send them for fields that they do not use.
-bool is_said(const model::Value& value) {
-    const auto any = [](const auto& values) { return std::any_of(values.begin(), values.end(), is_said); };
+bool is_set(const model::Value& value) {
+    const auto any = [](const auto& values) { return std::any_of(values.begin(), values.end(), is_set); };
     switch (value.kind_case()) {
         case model::Value::kBoolValue:
             return value.bool_value();
@@ -69,7 +70,7 @@ bool is_said(const model::Value& value) {
             return any(value.list_value().values());
         case model::Value::kMapValue:
             return std::any_of(value.map_value().fields().begin(), value.map_value().fields().end(),
-                               [](const auto& field) { return is_said(field.second); });
+                               [](const auto& field) { return is_set(field.second); });
         case model::Value::kNullValue:
         case model::Value::KIND_NOT_SET:
             return false;
@@ -79,12 +80,12 @@ bool is_said(const model::Value& value) {
 }
 
 // Rejects unsupported limits, which the schema declares as untyped values.
-Status check_kept(const google::protobuf::Message& limits, std::string_view where) {
+Status check_supported_limits(const google::protobuf::Message& limits, std::string_view where) {
     std::vector<const google::protobuf::FieldDescriptor*> fields;
     limits.GetReflection()->ListFields(limits, &fields);
     for (const auto* field : fields)
         if (field->message_type() == model::Value::descriptor() &&
-            is_said(static_cast<const model::Value&>(limits.GetReflection()->GetMessage(limits, field))))
+            is_set(static_cast<const model::Value&>(limits.GetReflection()->GetMessage(limits, field))))
             return make_error(
                 Code::InvalidArgument,
                 "{}: {} cannot be limited; CPU, Cores, MemoryMB, MemoryMaxMB, Devices and Allocations can",
@@ -113,9 +114,9 @@ Status admit_namespace(const model::Namespace& one) {
     const auto& pools = one.node_pool_configuration();
     if (!pools.allowed().empty() && !pools.denied().empty())
         return refuse("node pools are either allowed or denied: one of the two lists must be empty");
-    if (fits_any(pools.denied(), pools.default_())) return refuse("its default node pool is denied");
+    if (matches_any_glob(pools.denied(), pools.default_())) return refuse("its default node pool is denied");
     if (one.has_vault_configuration() || one.has_consul_configuration())
-        return refuse("VaultConfiguration and ConsulConfiguration cannot be kept: leave them out");
+        return refuse("VaultConfiguration and ConsulConfiguration are not supported: remove them");
     if (one.ByteSizeLong() > kNamespaceBytesMax)
         return refuse(
             fmt::format("it has {} bytes, at most {} are allowed", one.ByteSizeLong(), kNamespaceBytesMax));
@@ -135,8 +136,8 @@ Status admit_quota(model::QuotaSpec& quota) {
         const auto where = fmt::format("quota \"{}\", region \"{}\"", quota.name(), limit.region());
         if (!regions.insert(limit.region()).second)
             return make_error(Code::InvalidArgument, "{}: it has two limits, one is expected", where);
-        DROVER_CHECK(check_kept(limit, where));
-        DROVER_CHECK(check_kept(limit.region_limit(), where));
+        DROVER_CHECK(check_supported_limits(limit, where));
+        DROVER_CHECK(check_supported_limits(limit.region_limit(), where));
         for (auto& device : *limit.mutable_region_limit()->mutable_devices()) {
             if (!device.has_count()) device.set_count(1);
             if (device.name().empty())

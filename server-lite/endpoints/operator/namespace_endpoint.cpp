@@ -15,9 +15,9 @@ namespace {
 using cluster::WriteMeta;
 
 // Deletes a namespace after checking that no reachable region still uses it.
-class Deletion : public std::enable_shared_from_this<Deletion> {
+class NamespaceDeletion : public std::enable_shared_from_this<NamespaceDeletion> {
  public:
-    Deletion(Endpoints& endpoints, cluster::DeleteByNameRequest request, Then<WriteMeta> done)
+    NamespaceDeletion(Endpoints& endpoints, cluster::DeleteByNameRequest request, Reply<WriteMeta> done)
         : endpoints_(endpoints), request_(std::move(request)), done_(std::move(done)) {}
 
     void run() {
@@ -27,34 +27,36 @@ class Deletion : public std::enable_shared_from_this<Deletion> {
         if (!endpoints_.core().store.snapshot()->namespaces.get(name))
             return done_(Error(Code::InvalidArgument, "namespace not found"));
         const auto regions = known_regions(endpoints_.core());
-        waited_for_ = regions.size();
+        pending_ = regions.size();
         for (const auto& region : regions) {
-            cluster::NameRequest ask;
-            ask.set_name(name);
-            ask.mutable_query()->set_region(region);
-            ask.mutable_query()->set_auth_token(request_.write().auth_token());
+            cluster::NameRequest query;
+            query.set_name(name);
+            query.mutable_query()->set_region(region);
+            query.mutable_query()->set_auth_token(request_.write().auth_token());
             ports::call<cluster::LeftoversResponse>(
-                endpoints_.cluster(), "Namespaces.Leftovers", std::move(ask),
-                [self = shared_from_this(), region](const auto& answer) { self->answered(region, answer); });
+                endpoints_.cluster(), "Namespaces.Leftovers", std::move(query),
+                [self = shared_from_this(), region](const auto& response) {
+                    self->on_response(region, response);
+                });
         }
     }
 
  private:
-    void answered(const std::string& region, const Result<cluster::LeftoversResponse>& answer) {
-        if (!answer)
+    void on_response(const std::string& region, const Result<cluster::LeftoversResponse>& response) {
+        if (!response)
             log::warn(
-                "server", "a region does not say whether it needs a namespace that is deleted",
-                {{"region", region}, {"namespace", request_.name()}, {"error", answer.error().message()}});
+                "server", "cannot check whether a region still uses the namespace being deleted",
+                {{"region", region}, {"namespace", request_.name()}, {"error", response.error().message()}});
         {
             const std::lock_guard lock(mutex_);
-            if (answer)
-                for (const auto& what : answer->what()) left_[what].push_back(region);
-            if (--waited_for_ > 0) return;
+            if (response)
+                for (const auto& what : response->what()) left_[what].push_back(region);
+            if (--pending_ > 0) return;
         }
         if (left_.empty()) {
-            cmd::NamespaceChange made;
-            made.add_removed_namespaces(request_.name());
-            return change(endpoints_.core(), request_.write(), std::move(made), std::move(done_));
+            cmd::NamespaceChange change;
+            change.add_removed_namespaces(request_.name());
+            return propose_change(endpoints_.core(), request_.write(), std::move(change), std::move(done_));
         }
         std::vector<std::string> lines;
         for (auto& [what, regions] : left_) {
@@ -67,17 +69,17 @@ class Deletion : public std::enable_shared_from_this<Deletion> {
 
     Endpoints& endpoints_;
     const cluster::DeleteByNameRequest request_;
-    Then<WriteMeta> done_;
+    Reply<WriteMeta> done_;
     std::mutex mutex_;
-    size_t waited_for_ = 0;
+    size_t pending_ = 0;
     std::map<std::string, std::vector<std::string>> left_;  // kind of remaining object -> regions
 };
 
 // Calls fn(quota) for each quota that matches `prefix` and that the caller may read.
 template <class Fn>
-void each_quota(const State& state, const ListFilter& sight, const std::string& prefix, Fn&& fn) {
+void each_quota(const State& state, const ListFilter& scope, const std::string& prefix, Fn&& fn) {
     state.quotas.scan_prefix(prefix, [&](std::string_view name, const RowPtr<Quotas>& quota) {
-        if (sees_quota(state, sight.caller(), name)) fn(*quota);
+        if (can_read_quota(state, scope.caller(), name)) fn(*quota);
         return true;
     });
 }
@@ -109,7 +111,7 @@ void fill_usage(const State& state, const std::string& region, const model::Quot
 
 }  // namespace
 
-bool sees_quota(const State& state, const Caller& caller, std::string_view quota) {
+bool can_read_quota(const State& state, const Caller& caller, std::string_view quota) {
     static const auto kRead = acl::RequiredCapability::parse("quota:read").value();
     if (caller.rights.may(kRead)) return true;
     bool sees = false;
@@ -125,10 +127,10 @@ void register_namespace_endpoints(Endpoints& e) {
     auto& core = e.core();
     e.list<ListRequest, NamespaceListResponse>(
         "Cluster.Namespaces", {TableId::Namespaces},
-        [](const auto& r, const State& s, const ListFilter& sight, auto& out) -> Status {
+        [](const auto& r, const State& s, const ListFilter& scope, auto& out) -> Status {
             s.namespaces.scan_prefix(r.query().prefix(),
                                      [&](std::string_view name, const RowPtr<Namespaces>& one) {
-                                         if (sight.caller().rights.may_see_namespace(name))
+                                         if (scope.caller().rights.may_see_namespace(name))
                                              *out.add_namespaces() = *one;
                                          return true;
                                      });
@@ -136,12 +138,12 @@ void register_namespace_endpoints(Endpoints& e) {
         });
     e.write<PutNamespaceRequest, WriteMeta>("Namespaces.Put", [&core](auto r, auto done) {
         if (auto status = admit_namespace(r->namespace_()); !status) return done(std::move(status).error());
-        cmd::NamespaceChange made;
-        *made.add_namespaces() = r->namespace_();
-        change(core, r->write(), std::move(made), std::move(done));
+        cmd::NamespaceChange change;
+        *change.add_namespaces() = r->namespace_();
+        propose_change(core, r->write(), std::move(change), std::move(done));
     });
     e.write<DeleteByNameRequest, WriteMeta>("Namespaces.Delete", [&e](auto r, auto done) {
-        std::make_shared<Deletion>(e, *r, std::move(done))->run();
+        std::make_shared<NamespaceDeletion>(e, *r, std::move(done))->run();
     });
     e.read<NameRequest, LeftoversResponse>(
         "Namespaces.Leftovers", [](const auto&) { return Endpoints::Keys{}; },
@@ -153,28 +155,28 @@ void register_namespace_endpoints(Endpoints& e) {
     const std::vector quotas = {TableId::Quotas, TableId::Namespaces};
     e.list<ListRequest, QuotaListResponse>(
         "Quotas.List", quotas,
-        [](const auto& r, const State& s, const ListFilter& sight, auto& out) -> Status {
-            each_quota(s, sight, r.query().prefix(), [&](const auto& quota) { *out.add_quotas() = quota; });
+        [](const auto& r, const State& s, const ListFilter& scope, auto& out) -> Status {
+            each_quota(s, scope, r.query().prefix(), [&](const auto& quota) { *out.add_quotas() = quota; });
             return {};
         });
     e.list<ListRequest, QuotaUsagesResponse>(
         "Quotas.Usages", {TableId::Quotas, TableId::Namespaces, TableId::Allocs},
-        [&core](const auto& r, const State& s, const ListFilter& sight, auto& out) -> Status {
-            each_quota(s, sight, r.query().prefix(),
+        [&core](const auto& r, const State& s, const ListFilter& scope, auto& out) -> Status {
+            each_quota(s, scope, r.query().prefix(),
                        [&](const auto& quota) { fill_usage(s, core.region, quota, *out.add_usages()); });
             return {};
         });
     e.write<PutQuotaRequest, WriteMeta>("Quotas.Put", [&core](auto r, auto done) {
-        cmd::NamespaceChange made;
-        auto& quota = *made.add_quotas();
+        cmd::NamespaceChange change;
+        auto& quota = *change.add_quotas();
         quota = r->quota();
         if (auto status = admit_quota(quota); !status) return done(std::move(status).error());
-        change(core, r->write(), std::move(made), std::move(done));
+        propose_change(core, r->write(), std::move(change), std::move(done));
     });
     e.write<DeleteByNameRequest, WriteMeta>("Quotas.Delete", [&core](auto r, auto done) {
-        cmd::NamespaceChange made;
-        made.add_removed_quotas(r->name());
-        change(core, r->write(), std::move(made), std::move(done));
+        cmd::NamespaceChange change;
+        change.add_removed_quotas(r->name());
+        propose_change(core, r->write(), std::move(change), std::move(done));
     });
 }
 

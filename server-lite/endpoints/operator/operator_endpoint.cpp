@@ -41,7 +41,7 @@ void remove_peer(Core& core, const cluster::RemovePeerRequest& r,
         const auto id = member.tags().find("id");
         if (id == member.tags().end() || id->second != r.id() || member.status() != "alive") continue;
         return done(make_error(Code::FailedPrecondition,
-                               "server {} is alive and would come back at once: end its agent first",
+                               "server {} is alive and would rejoin immediately: stop its agent first",
                                member.name()));
     }
     const auto respond = [done = std::move(done)](Result<uint64_t> removed) {
@@ -68,8 +68,8 @@ void transfer_leadership(Core& core, const cluster::TransferLeadershipRequest& r
         return done(make_error(Code::NotFound, "{} is not a server of this cluster",
                                r.id().empty() ? r.address() : r.id()));
     if (!to->voter())
-        return done(
-            make_error(Code::FailedPrecondition, "server {} has no vote and cannot lead", to->node()));
+        return done(make_error(Code::FailedPrecondition,
+                               "server {} is not a voter and cannot become the leader", to->node()));
     *response.mutable_to() = *to;
     response.set_noop(to->leader());
     core.log->transfer(to->id(), [done, response](Result<uint64_t> led) {
@@ -146,7 +146,7 @@ void register_operator_endpoints(Endpoints& e) {
     e.answer<ListRequest, OperatorHealth>("Operator.Health", [&core](auto, auto done) {
         const auto term = core.term();
         if (!term) return done(Core::not_leading());
-        done(term->health.now());
+        done(term->health.report());
     });
 }
 

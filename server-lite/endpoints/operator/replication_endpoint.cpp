@@ -23,7 +23,7 @@ void register_replication_endpoints(Endpoints& e) {
                            ReplicationResponse& out) -> Status {
             copy_rows<Namespaces>(s, *out.mutable_namespaces());
             copy_rows<Quotas>(s, *out.mutable_quotas());
-            out.set_access_control(core.callers.enabled());
+            out.set_access_control(core.resolver.enabled());
             if (!out.access_control()) return {};
             copy_rows<AccessPolicies>(s, *out.mutable_policies());
             copy_rows<AccessRoles>(s, *out.mutable_roles());

@@ -18,42 +18,42 @@ constexpr int kMatchesMax = 20;
 class Contexts {
  public:
     static Result<Contexts> of(const Endpoints& e, const cluster::QueryOptions& query,
-                               const std::string& asked) {
-        DROVER_TRY(auto jobs, e.sight(query, "read-job"));
-        DROVER_TRY(auto nodes, e.sight(query, "node:read"));
-        DROVER_TRY(auto variables, e.sight(query, "variables:list"));
-        return Contexts(asked.empty() ? "all" : asked, std::move(jobs), std::move(nodes),
+                               const std::string& requested) {
+        DROVER_TRY(auto jobs, e.list_filter(query, "read-job"));
+        DROVER_TRY(auto nodes, e.list_filter(query, "node:read"));
+        DROVER_TRY(auto variables, e.list_filter(query, "variables:list"));
+        return Contexts(requested.empty() ? "all" : requested, std::move(jobs), std::move(nodes),
                         std::move(variables));
     }
     // Returns true if the context `name` should be searched. Without permission, it is skipped in a search of
     // all contexts, and makes end() fail if it was requested by name.
-    bool in(std::string_view name, bool may_look = true) {
-        if (asked_ != "all" && asked_ != name) return false;
+    bool in(std::string_view name, bool permitted = true) {
+        if (requested_ != "all" && requested_ != name) return false;
         known_ = true;
-        refused_ = !may_look && asked_ == name;
-        return may_look;
+        refused_ = !permitted && requested_ == name;
+        return permitted;
     }
     Status end() const {
         if (refused_) return permission_denied();
         if (known_) return {};
         for (std::string_view none : {"node_pools", "plugins", "volumes", "scaling_policy"})
-            if (asked_ == none) return {};
-        return make_error(Code::InvalidArgument, "invalid context: {}", asked_);
+            if (requested_ == none) return {};
+        return make_error(Code::InvalidArgument, "invalid context: {}", requested_);
     }
     bool is_known() const { return known_; }
-    const std::string& asked() const { return asked_; }
+    const std::string& requested() const { return requested_; }
 
     const ListFilter jobs, nodes, variables;
 
  private:
-    Contexts(std::string asked, ListFilter of_jobs, ListFilter of_nodes, ListFilter of_variables)
+    Contexts(std::string requested, ListFilter of_jobs, ListFilter of_nodes, ListFilter of_variables)
         : jobs(std::move(of_jobs)),
           nodes(std::move(of_nodes)),
           variables(std::move(of_variables)),
-          asked_(std::move(asked)),
-          known_(asked_ == "all") {}
+          requested_(std::move(requested)),
+          known_(requested_ == "all") {}
 
-    std::string asked_;
+    std::string requested_;
     bool known_, refused_ = false;
 };
 
@@ -89,25 +89,25 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
     DROVER_TRY(auto contexts, Contexts::of(e, r.query(), r.context()));
     const auto &jobs = contexts.jobs, &variables = contexts.variables;
     auto& found = *out.mutable_contexts();
-    if (contexts.in("jobs", jobs.may_look()))
+    if (contexts.in("jobs", jobs.permitted()))
         s.jobs.each([&, &matches = found["jobs"]](std::string_view, const JobPtr& job) {
-            return !jobs.sees(job->namespace_()) || add_id(job->id(), r.prefix(), matches);
+            return !jobs.includes(job->namespace_()) || add_id(job->id(), r.prefix(), matches);
         });
     // Ids are lower-case hex; a prefix that cannot be one matches nothing.
-    if (contexts.in("evals", jobs.may_look()))
+    if (contexts.in("evals", jobs.permitted()))
         match<EvalPtr>(s.evals, r.prefix(), found["evals"],
-                       [&](const EvalPtr& eval) { return jobs.sees(eval->namespace_()); });
-    if (contexts.in("allocs", jobs.may_look()))
+                       [&](const EvalPtr& eval) { return jobs.includes(eval->namespace_()); });
+    if (contexts.in("allocs", jobs.permitted()))
         match<AllocPtr>(s.allocs, r.prefix(), found["allocs"],
-                        [&](const AllocPtr& a) { return jobs.sees(a->alloc->namespace_()); });
-    if (contexts.in("nodes", contexts.nodes.may_look())) match<NodePtr>(s.nodes, r.prefix(), found["nodes"]);
-    if (contexts.in("deployment", jobs.may_look()))
+                        [&](const AllocPtr& a) { return jobs.includes(a->alloc->namespace_()); });
+    if (contexts.in("nodes", contexts.nodes.permitted())) match<NodePtr>(s.nodes, r.prefix(), found["nodes"]);
+    if (contexts.in("deployment", jobs.permitted()))
         match<DeploymentPtr>(s.deployments, r.prefix(), found["deployment"],
-                             [&](const DeploymentPtr& d) { return jobs.sees(d->namespace_()); });
+                             [&](const DeploymentPtr& d) { return jobs.includes(d->namespace_()); });
     if (contexts.in("vars"))
         s.variables.each([&, &matches = found["vars"]](std::string_view, const RowPtr<Variables>& variable) {
             const auto& path = variable->meta().path();
-            return !variables.sees_variable(variable->meta().namespace_(), path) ||
+            return !variables.includes_variable(variable->meta().namespace_(), path) ||
                    add_id(path, r.prefix(), matches);
         });
     if (contexts.in("namespaces"))
@@ -115,37 +115,38 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
             return jobs.caller().rights.may_see_namespace(one->name());
         });
     if (contexts.in("quotas"))
-        match<RowPtr<Quotas>>(s.quotas, r.prefix(), found["quotas"],
-                              [&](const auto& quota) { return sees_quota(s, jobs.caller(), quota->name()); });
-    DROVER_TRY(const auto volumes, e.sight(r.query(), right_of("CSI.ListVolumes")));
-    if (contexts.in("volumes", volumes.may_look()))
+        match<RowPtr<Quotas>>(s.quotas, r.prefix(), found["quotas"], [&](const auto& quota) {
+            return can_read_quota(s, jobs.caller(), quota->name());
+        });
+    DROVER_TRY(const auto volumes, e.list_filter(r.query(), capability_of("CSI.ListVolumes")));
+    if (contexts.in("volumes", volumes.permitted()))
         s.csi_volumes.each(
             [&, &matches = found["volumes"]](std::string_view, const RowPtr<CsiVolumes>& volume) {
-                return !volumes.sees(volume->namespace_()) || add_id(volume->id(), r.prefix(), matches);
+                return !volumes.includes(volume->namespace_()) || add_id(volume->id(), r.prefix(), matches);
             });
-    DROVER_TRY(const auto plugins, e.sight(r.query(), right_of("CSI.ListPlugins")));
-    if (contexts.in("plugins", plugins.may_look())) {
+    DROVER_TRY(const auto plugins, e.list_filter(r.query(), capability_of("CSI.ListPlugins")));
+    if (contexts.in("plugins", plugins.permitted())) {
         auto& matches = found["plugins"];
         for (const auto& [id, plugin] : csi_plugins(s)) add_id(id, r.prefix(), matches);
     }
     DROVER_CHECK(contexts.end());
-    if (!contexts.is_known()) found[contexts.asked()];
+    if (!contexts.is_known()) found[contexts.requested()];
     return s.index;
 }
 
 // ---- fuzzy search
 
 // Keeps the best substring matches per context, ranked by match position and then by name length.
-class Closest {
+class FuzzyMatcher {
  public:
-    Closest(std::string_view text, size_t most) : text_(to_lower(text)), most_(most) {}
+    FuzzyMatcher(std::string_view text, size_t limit) : text_(to_lower(text)), limit_(limit) {}
 
     void add(const std::string& context, std::string_view name, std::vector<std::string> scope = {}) {
         const auto at = to_lower(name).find(text_);
         if (at == std::string::npos) return;
         auto& [matches, truncated] = found_[context];
         matches.emplace(at, name.size(), name, std::move(scope));
-        if (matches.size() <= most_) return;
+        if (matches.size() <= limit_) return;
         matches.erase(std::prev(matches.end()));
         truncated = true;
     }
@@ -167,7 +168,7 @@ class Closest {
         bool truncated = false;
     };
     std::string text_;
-    size_t most_;
+    size_t limit_;
     std::map<std::string, Found> found_;
 };
 
@@ -176,28 +177,28 @@ using Parts = std::set<std::string_view>;
 constexpr std::string_view kParts[] = {"groups", "services", "tasks", "images", "commands", "classes"};
 
 void search_task(const model::Task& task, std::vector<std::string> scope, const Parts& parts,
-                 Closest& closest) {
-    if (parts.contains("tasks")) closest.add("tasks", task.name(), scope);
+                 FuzzyMatcher& matcher) {
+    if (parts.contains("tasks")) matcher.add("tasks", task.name(), scope);
     scope.push_back(task.name());
     if (parts.contains("services"))
-        for (const auto& service : task.services()) closest.add("services", service.name(), scope);
+        for (const auto& service : task.services()) matcher.add("services", service.name(), scope);
     for (const auto& [context, key] :
          {std::pair("images", "image"), {"commands", "command"}, {"classes", "class"}})
         if (const auto value = task.config().fields().find(key);
             parts.contains(context) && value != task.config().fields().end())
-            closest.add(context, value->second.string_value(), scope);
+            matcher.add(context, value->second.string_value(), scope);
 }
 
-void search_job(const model::Job& job, const Parts& parts, Closest& closest) {
+void search_job(const model::Job& job, const Parts& parts, FuzzyMatcher& matcher) {
     const std::vector<std::string> scope = {job.namespace_(), job.id()};
-    if (parts.contains("jobs")) closest.add("jobs", job.name(), scope);
+    if (parts.contains("jobs")) matcher.add("jobs", job.name(), scope);
     for (const auto& group : job.task_groups()) {
-        if (parts.contains("groups")) closest.add("groups", group.name(), scope);
+        if (parts.contains("groups")) matcher.add("groups", group.name(), scope);
         auto inside = scope;
         inside.push_back(group.name());
         if (parts.contains("services"))
-            for (const auto& service : group.services()) closest.add("services", service.name(), inside);
-        for (const auto& task : group.tasks()) search_task(task, inside, parts, closest);
+            for (const auto& service : group.services()) matcher.add("services", service.name(), inside);
+        for (const auto& task : group.tasks()) search_task(task, inside, parts, matcher);
     }
 }
 
@@ -212,51 +213,51 @@ Result<uint64_t> search_names(const Endpoints& e, const agentconfig::Search& rul
                           rules.min_term_length(), r.text().size());
     DROVER_TRY(auto contexts, Contexts::of(e, r.query(), r.context()));
     const auto& jobs = contexts.jobs;
-    Closest closest(r.text(), static_cast<size_t>(std::max<int64_t>(rules.limit_results(), 1)));
+    FuzzyMatcher matcher(r.text(), static_cast<size_t>(std::max<int64_t>(rules.limit_results(), 1)));
     Parts parts;
-    if (contexts.in("jobs", jobs.may_look()))
+    if (contexts.in("jobs", jobs.permitted()))
         parts = {std::begin(kParts), std::end(kParts)}, parts.insert("jobs");
     for (const auto part : kParts)
-        if (contexts.in(part, jobs.may_look())) parts.insert(part);
+        if (contexts.in(part, jobs.permitted())) parts.insert(part);
     if (!parts.empty())
         s.jobs.each([&](std::string_view, const JobPtr& job) {
-            if (jobs.sees(job->namespace_())) search_job(*job, parts, closest);
+            if (jobs.includes(job->namespace_())) search_job(*job, parts, matcher);
         });
-    if (contexts.in("allocs", jobs.may_look()))
+    if (contexts.in("allocs", jobs.permitted()))
         s.allocs.each([&](std::string_view id, const AllocPtr& record) {
             const std::string ns(record->brief.ns);
-            if (jobs.sees(ns)) closest.add("allocs", record->brief.name, {ns, std::string(id)});
+            if (jobs.includes(ns)) matcher.add("allocs", record->brief.name, {ns, std::string(id)});
         });
-    if (contexts.in("nodes", contexts.nodes.may_look()))
+    if (contexts.in("nodes", contexts.nodes.permitted()))
         s.nodes.each(
-            [&](std::string_view, const NodePtr& node) { closest.add("nodes", node->name(), {node->id()}); });
+            [&](std::string_view, const NodePtr& node) { matcher.add("nodes", node->name(), {node->id()}); });
     // Evaluations and deployments have no names, so they match by ID prefix.
-    if (contexts.in("evals", jobs.may_look()))
+    if (contexts.in("evals", jobs.permitted()))
         s.evals.scan_prefix(r.text(), [&](std::string_view id, const EvalPtr& eval) {
-            if (jobs.sees(eval->namespace_())) closest.add("evals", id);
+            if (jobs.includes(eval->namespace_())) matcher.add("evals", id);
             return true;
         });
-    if (contexts.in("deployment", jobs.may_look()))
+    if (contexts.in("deployment", jobs.permitted()))
         s.deployments.scan_prefix(r.text(), [&](std::string_view id, const DeploymentPtr& deployment) {
-            if (jobs.sees(deployment->namespace_())) closest.add("deployment", id);
+            if (jobs.includes(deployment->namespace_())) matcher.add("deployment", id);
             return true;
         });
     if (contexts.in("vars"))
         s.variables.each([&](std::string_view, const RowPtr<Variables>& variable) {
             const auto& meta = variable->meta();
-            if (contexts.variables.sees_variable(meta.namespace_(), meta.path()))
-                closest.add("vars", meta.path(), {meta.namespace_()});
+            if (contexts.variables.includes_variable(meta.namespace_(), meta.path()))
+                matcher.add("vars", meta.path(), {meta.namespace_()});
         });
     if (contexts.in("namespaces"))
         s.namespaces.each([&](std::string_view name, const RowPtr<Namespaces>&) {
-            if (jobs.caller().rights.may_see_namespace(name)) closest.add("namespaces", name);
+            if (jobs.caller().rights.may_see_namespace(name)) matcher.add("namespaces", name);
         });
     if (contexts.in("quotas"))
         s.quotas.each([&](std::string_view name, const RowPtr<Quotas>&) {
-            if (sees_quota(s, jobs.caller(), name)) closest.add("quotas", name);
+            if (can_read_quota(s, jobs.caller(), name)) matcher.add("quotas", name);
         });
     DROVER_CHECK(contexts.end());
-    closest.put_into(out);
+    matcher.put_into(out);
     return s.index;
 }
 

@@ -32,11 +32,10 @@ Status check_path(std::string_view path) {
     const bool of_templates = path.starts_with(kTemplates) && path.size() > kTemplates.size() &&
                               path.find('/', kTemplates.size()) == std::string_view::npos;
     if (of_jobs || of_templates) return {};
-    return make_error(
-        Code::InvalidArgument,
-        "invalid path {:?}: of what begins with \"nomad\", only \"nomad/jobs\", all below it and "
-        "\"nomad/job-templates/NAME\" can be written",
-        path);
+    return make_error(Code::InvalidArgument,
+                      "invalid path {:?}: under \"nomad\", only \"nomad/jobs\", all below it and "
+                      "\"nomad/job-templates/NAME\" can be written",
+                      path);
 }
 
 Status check_items(const model::Variable& variable) {
@@ -51,12 +50,12 @@ Status check_items(const model::Variable& variable) {
                       kItemsBytesMax);
 }
 
-Result<int64_t> lock_time(std::string_view what, int64_t asked) {
-    if (asked == 0) return kLockDefault;
-    if (asked >= kLockMin && asked <= kLockMax) return asked;
+Result<int64_t> lock_time(std::string_view what, int64_t requested) {
+    if (requested == 0) return kLockDefault;
+    if (requested >= kLockMin && requested <= kLockMax) return requested;
     return make_error(Code::InvalidArgument,
                       "the lock's {} is {} seconds: 10 seconds to 24 hours are expected", what,
-                      static_cast<double>(asked) / static_cast<double>(kSecond));
+                      static_cast<double>(requested) / static_cast<double>(kSecond));
 }
 
 }  // namespace
@@ -91,7 +90,7 @@ Status admit_variable(const State& state, VariableWriteRequest& request) {
                 return make_error(Code::InvalidArgument, "items cannot be written while a lock is released");
             if (variable.lock().id().empty())
                 return make_error(Code::InvalidArgument,
-                                  "Lock.ID is missing: it came with the answer to lock-acquire");
+                                  "Lock.ID is missing: use the ID that lock-acquire returned");
             return {};
         default:
             return {};

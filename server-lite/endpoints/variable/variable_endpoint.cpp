@@ -26,7 +26,7 @@ model::Variable without_items(const model::VariableMetadata& meta) {
     return variable;
 }
 
-Result<model::Variable> opened(const Core& core, const cmd::StoredVariable& stored) {
+Result<model::Variable> decrypt_variable(const Core& core, const cmd::StoredVariable& stored) {
     DROVER_TRY(auto plain, core.keyring->decrypt(stored.key_id(), stored.items(), Variables::key(stored))
                                .context(fmt::format("variable {}", stored.meta().path())));
     cmd::VariableItems items;
@@ -38,7 +38,8 @@ Result<model::Variable> opened(const Core& core, const cmd::StoredVariable& stor
     return variable;
 }
 
-Result<std::string> sealed(const Core& core, const std::string& key_id, const model::Variable& variable) {
+Result<std::string> encrypt_items(const Core& core, const std::string& key_id,
+                                  const model::Variable& variable) {
     cmd::VariableItems items;
     *items.mutable_items() = variable.items();
     auto plain = items.SerializeAsString();
@@ -52,10 +53,10 @@ bool may_read_variable(const Caller& caller, std::string_view ns, std::string_vi
 }
 
 // A variable write in progress. Its steps run on the worker pool.
-class Write : public std::enable_shared_from_this<Write> {
+class VariableWrite : public std::enable_shared_from_this<VariableWrite> {
  public:
     using Done = std::function<void(Result<VariableWriteResponse>)>;
-    Write(Core& core, VariableWriteRequest request, Done done)
+    VariableWrite(Core& core, VariableWriteRequest request, Done done)
         : core_(core),
           request_(std::move(request)),
           key_(pair_key(request_.variable().namespace_(), request_.variable().path())),
@@ -66,7 +67,7 @@ class Write : public std::enable_shared_from_this<Write> {
         const auto term = core_.term();
         if (!term) return done_(Core::not_leading());
         if (request_.action() == VariableWriteRequest::RENEW) {
-            if (!term->locks.renew(key_, variable.lock().id())) return refuse();
+            if (!term->locks.renew(key_, variable.lock().id())) return respond_conflict();
             return done_(written(found(), core_.store.snapshot()->index));
         }
         const bool makes = request_.action() == VariableWriteRequest::LOCK && !found();
@@ -78,7 +79,7 @@ class Write : public std::enable_shared_from_this<Write> {
     }
 
     // Rebuilds the response for a duplicate request that was applied at `index`.
-    VariableWriteResponse again(uint64_t index) {
+    VariableWriteResponse replay(uint64_t index) {
         if (request_.action() == VariableWriteRequest::LOCK) set_lock_id();
         return written(found(), index);
     }
@@ -94,9 +95,9 @@ class Write : public std::enable_shared_from_this<Write> {
     // Returns the stored variable, with its items only if the writer may also read it.
     model::Variable visible_part(const cmd::StoredVariable& stored) const {
         const auto& meta = stored.meta();
-        const auto caller = core_.callers.of(*core_.store.snapshot(), request_.write().auth_token());
+        const auto caller = core_.resolver.resolve(*core_.store.snapshot(), request_.write().auth_token());
         if (caller && may_read_variable(**caller, meta.namespace_(), meta.path()))
-            if (auto whole = opened(core_, stored)) return std::move(*whole);
+            if (auto whole = decrypt_variable(core_, stored)) return std::move(*whole);
         return without_items(meta);
     }
 
@@ -129,7 +130,7 @@ class Write : public std::enable_shared_from_this<Write> {
                 change.set_action(cmd::VariableChange::PUT);
         }
         if (!key_id.empty()) {
-            auto items = sealed(core_, key_id, variable);
+            auto items = encrypt_items(core_, key_id, variable);
             if (!items) return done_(std::move(items).error());
             change.set_key_id(key_id);
             change.set_items(std::move(*items));
@@ -142,7 +143,7 @@ class Write : public std::enable_shared_from_this<Write> {
 
     void proposed(const Result<uint64_t>& index) {
         if (index) return done_(written(found(), *index));
-        if (index.error().code() == Code::Aborted) return refuse();
+        if (index.error().code() == Code::Aborted) return respond_conflict();
         constexpr int kAttemptsMax = 5;
         // The root key was rotated after the items were encrypted.
         if (index.error().code() == Code::FailedPrecondition && ++attempts_ < kAttemptsMax) return run();
@@ -171,7 +172,7 @@ class Write : public std::enable_shared_from_this<Write> {
         return response;
     }
 
-    void refuse() {
+    void respond_conflict() {
         VariableWriteResponse response;
         const auto state = core_.store.snapshot();
         response.set_conflict(true);
@@ -193,7 +194,7 @@ class Write : public std::enable_shared_from_this<Write> {
     int attempts_ = 0;
 };
 
-Status list(const cluster::ListRequest& r, const State& s, const ListFilter& sight,
+Status list(const cluster::ListRequest& r, const State& s, const ListFilter& scope,
             cluster::VariableListResponse& out) {
     static const Filter::View kViews[] = {{model::VariableMetadata::descriptor(), ""}};
     const auto& query = r.query();
@@ -207,14 +208,15 @@ Status list(const cluster::ListRequest& r, const State& s, const ListFilter& sig
                           ? ""
                           : pair_key(query.next_token().substr(0, dot), query.next_token().substr(dot + 1));
     DROVER_TRY(auto page, Page::of(query, kViews, *out.mutable_meta()));
-    each_by_key(s.variables, sight.everywhere() ? "" : pair_key(sight.asked(), query.prefix()), next,
+    each_by_key(s.variables,
+                scope.all_namespaces() ? "" : pair_key(scope.requested_namespace(), query.prefix()), next,
                 query.reverse(), [&](std::string_view, const RowPtr<Variables>& stored) {
                     const auto& meta = stored->meta();
                     if (!meta.path().starts_with(query.prefix()) ||
-                        !sight.sees_variable(meta.namespace_(), meta.path()))
+                        !scope.includes_variable(meta.namespace_(), meta.path()))
                         return true;
                     const auto seen = [&](size_t) { return std::make_shared<model::VariableMetadata>(meta); };
-                    if (page.takes(seen, [&] { return meta.namespace_() + "." + meta.path(); }))
+                    if (page.accepts(seen, [&] { return meta.namespace_() + "." + meta.path(); }))
                         *out.add_variables() = meta;
                     return !page.full();
                 });
@@ -244,12 +246,12 @@ Result<CallerPtr> requesting_task(Core& core, const cluster::TaskVariablesReques
     const auto is_it = [&](const model::Task& task) { return task.name() == r.task(); };
     if (!group || std::none_of(group->tasks().begin(), group->tasks().end(), is_it))
         return make_error(Code::PermissionDenied, "allocation {} has no task \"{}\"", r.alloc_id(), r.task());
-    if (!core.callers.enabled()) return core.callers.of(s, "");
+    if (!core.resolver.enabled()) return core.resolver.resolve(s, "");
     return workload_caller(s, *record, r.task());
 }
 
-Result<uint64_t> of_task(Core& core, const cluster::TaskVariablesRequest& r, const State& s,
-                         cluster::TaskVariablesResponse& out) {
+Result<uint64_t> task_variables(Core& core, const cluster::TaskVariablesRequest& r, const State& s,
+                                cluster::TaskVariablesResponse& out) {
     DROVER_TRY(const auto task, requesting_task(core, r, s));
     const auto ns = namespace_of(r.query());
     out.set_selected(r.has_path() || r.has_prefix());
@@ -258,16 +260,16 @@ Result<uint64_t> of_task(Core& core, const cluster::TaskVariablesRequest& r, con
         cluster::ListRequest request;
         request.mutable_query()->set_prefix(r.prefix());
         cluster::VariableListResponse listed;
-        DROVER_CHECK(list(request, s,
-                          ListFilter(task, *acl::RequiredCapability::parse(right_of("Variable.List")), ns),
-                          listed));
+        DROVER_CHECK(list(
+            request, s, ListFilter(task, *acl::RequiredCapability::parse(capability_of("Variable.List")), ns),
+            listed));
         for (const auto& meta : listed.variables()) *out.add_variables() = without_items(meta);
     } else {
         for (const auto& key : requested_keys(r, s)) {
             const auto stored = s.variables.get(key);
             if (!stored || !may_read_variable(*task, stored->meta().namespace_(), stored->meta().path()))
                 continue;
-            DROVER_TRY(*out.add_variables(), opened(core, *stored));
+            DROVER_TRY(*out.add_variables(), decrypt_variable(core, *stored));
         }
     }
     return index_of(s, {TableId::Variables, TableId::AccessPolicies});
@@ -285,11 +287,11 @@ void register_variable_endpoints(Endpoints& e) {
             auto request = *r;
             if (auto status = admit_variable(*core.store.snapshot(), request); !status)
                 return done(std::move(status).error());
-            std::make_shared<Write>(core, std::move(request), std::move(done))->run();
+            std::make_shared<VariableWrite>(core, std::move(request), std::move(done))->run();
         },
         [&core](auto request, const State& state, uint64_t index) {
             (void)admit_variable(state, request);  // fills in the same defaults as for the original request
-            return Write(core, std::move(request), nullptr).again(index);
+            return VariableWrite(core, std::move(request), nullptr).replay(index);
         });
     e.read<VariableGetRequest, VariableGetResponse>(
         "Variable.Get",
@@ -299,7 +301,7 @@ void register_variable_endpoints(Endpoints& e) {
         [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto stored = s.variables.get(pair_key(namespace_of(r.query()), r.path()));
             if (!stored) return s.table(TableId::Variables);
-            DROVER_TRY(*out.mutable_variable(), opened(core, *stored));
+            DROVER_TRY(*out.mutable_variable(), decrypt_variable(core, *stored));
             return stored->meta().modify_index();
         });
     e.list<ListRequest, VariableListResponse>("Variable.List", {TableId::Variables}, list);
@@ -314,7 +316,7 @@ void register_variable_endpoints(Endpoints& e) {
                     keys.push_back(watch::row<Variables>(key));
             return keys;
         },
-        [&core](const auto& r, const State& s, auto& out) { return of_task(core, r, s, out); });
+        [&core](const auto& r, const State& s, auto& out) { return task_variables(core, r, s, out); });
 }
 
 }  // namespace drover::server

@@ -18,13 +18,14 @@ using cluster::CSIVolumeWriteResponse;
 using model::CSIControllerInfo;
 using model::CSIVolume;
 template <class T>
-using CsiDone = std::function<void(Result<T>)>;
-using CsiText = google::protobuf::Map<std::string, std::string>;
+using Reply = std::function<void(Result<T>)>;
+using CsiSecrets = google::protobuf::Map<std::string, std::string>;
 
 // Returns the leader's CSI relay if the plugin has a running controller with the capability `can`. `what`
 // names the operation in the error.
-Result<std::shared_ptr<Term>> able_controller(const Core& core, const std::string& plugin_id,
-                                              bool (CSIControllerInfo::*can)() const, std::string_view what) {
+Result<std::shared_ptr<Term>> require_controller(const Core& core, const std::string& plugin_id,
+                                                 bool (CSIControllerInfo::*can)() const,
+                                                 std::string_view what) {
     DROVER_CHECK(model::check_csi_id("plugin_id", plugin_id));
     DROVER_TRY(const auto controller, csi_controller(*core.store.snapshot(), plugin_id));
     if (can && !(controller.*can)())
@@ -34,7 +35,7 @@ Result<std::shared_ptr<Term>> able_controller(const Core& core, const std::strin
     return term;
 }
 
-CsiText overlaid(CsiText own, const CsiText& given) {
+CsiSecrets overlaid(CsiSecrets own, const CsiSecrets& given) {
     for (const auto& [name, value] : given) own[name] = value;
     return own;
 }
@@ -50,8 +51,8 @@ CSIVolumeWriteResponse csi_volume_written(const CSIVolumeWriteRequest& r, const 
                                           uint64_t index) {
     CSIVolumeWriteResponse response;
     response.mutable_meta()->set_index(index);
-    for (const auto& asked : r.volumes())
-        if (const auto volume = state.csi_volumes.get(pair_key(namespace_of(r.write()), asked.id())))
+    for (const auto& requested : r.volumes())
+        if (const auto volume = state.csi_volumes.get(pair_key(namespace_of(r.write()), requested.id())))
             *response.add_volumes() = redacted_csi_volume(*volume);
     return response;
 }
@@ -60,7 +61,7 @@ CSIVolumeWriteResponse csi_volume_written(const CSIVolumeWriteRequest& r, const 
 class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
  public:
     CsiVolumeWrite(Core& core, std::shared_ptr<const CSIVolumeWriteRequest> request,
-                   CsiDone<CSIVolumeWriteResponse> done)
+                   Reply<CSIVolumeWriteResponse> done)
         : core_(core), request_(std::move(request)), done_(std::move(done)) {}
 
     void start(bool creates) {
@@ -75,35 +76,35 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         if (request_->volumes_size() != 1)
             return make_error(Code::InvalidArgument, "Volumes has {} entries: one is expected",
                               request_->volumes_size());
-        const auto& asked = request_->volumes(0);
-        DROVER_CHECK(model::validate_csi_volume(asked));
+        const auto& requested = request_->volumes(0);
+        DROVER_CHECK(model::validate_csi_volume(requested));
         const auto state = core_.store.snapshot();
         volume_.set_namespace_(namespace_of(request_->write()));
         if (!state->namespaces.get(volume_.namespace_()))
             return make_error(Code::InvalidArgument, "nonexistent namespace \"{}\"", volume_.namespace_());
-        volume_.set_id(asked.id());
-        volume_.set_name(asked.name().empty() ? asked.id() : asked.name());
-        volume_.set_plugin_id(asked.plugin_id());
-        volume_.set_requested_capacity_min(asked.requested_capacity_min());
-        volume_.set_requested_capacity_max(asked.requested_capacity_max());
-        volume_.set_snapshot_id(asked.snapshot_id());
-        volume_.set_clone_id(asked.clone_id());
-        if (asked.has_mount_options()) *volume_.mutable_mount_options() = asked.mount_options();
-        if (asked.has_requested_topologies())
-            *volume_.mutable_requested_topologies() = asked.requested_topologies();
-        *volume_.mutable_requested_capabilities() = asked.requested_capabilities();
-        *volume_.mutable_secrets() = asked.secrets();
-        *volume_.mutable_parameters() = asked.parameters();
+        volume_.set_id(requested.id());
+        volume_.set_name(requested.name().empty() ? requested.id() : requested.name());
+        volume_.set_plugin_id(requested.plugin_id());
+        volume_.set_requested_capacity_min(requested.requested_capacity_min());
+        volume_.set_requested_capacity_max(requested.requested_capacity_max());
+        volume_.set_snapshot_id(requested.snapshot_id());
+        volume_.set_clone_id(requested.clone_id());
+        if (requested.has_mount_options()) *volume_.mutable_mount_options() = requested.mount_options();
+        if (requested.has_requested_topologies())
+            *volume_.mutable_requested_topologies() = requested.requested_topologies();
+        *volume_.mutable_requested_capabilities() = requested.requested_capabilities();
+        *volume_.mutable_secrets() = requested.secrets();
+        *volume_.mutable_parameters() = requested.parameters();
         if (!creates) {
-            volume_.set_external_id(asked.external_id());
-            *volume_.mutable_context() = asked.context();
-            *volume_.mutable_topologies() = asked.requested_topologies().required();
+            volume_.set_external_id(requested.external_id());
+            *volume_.mutable_context() = requested.context();
+            *volume_.mutable_topologies() = requested.requested_topologies().required();
         }
         before_ = state->csi_volumes.get(CsiVolumes::key(volume_));
-        if (before_) return keep_what_is_known();
+        if (before_) return merge_existing();
         if (!creates && volume_.external_id().empty())
             return make_error(Code::InvalidArgument,
-                              "external_id is missing: what the storage system calls the volume");
+                              "external_id is missing: set it to the volume's ID in the storage system");
         return creates ? Status() : authorize(volume_.external_id());
     }
 
@@ -111,13 +112,12 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         return authorize_external_id(core_, request_->write().auth_token(), volume_.plugin_id(), external_id);
     }
 
-    Status keep_what_is_known() {
+    Status merge_existing() {
         if (volume_.external_id().empty()) volume_.set_external_id(before_->external_id());
         if (volume_.plugin_id() != before_->plugin_id() || volume_.external_id() != before_->external_id())
-            return make_error(
-                Code::InvalidArgument,
-                "volume {:?} is {:?} of plugin {:?}: deregister it before its id stands for another",
-                volume_.id(), before_->external_id(), before_->plugin_id());
+            return make_error(Code::InvalidArgument,
+                              "volume {:?} is {:?} of plugin {:?}: deregister it before reusing its ID",
+                              volume_.id(), before_->external_id(), before_->plugin_id());
         if (volume_.context().empty()) *volume_.mutable_context() = before_->context();
         if (!before_->topologies().empty()) *volume_.mutable_topologies() = before_->topologies();
         volume_.set_capacity(before_->capacity());
@@ -129,7 +129,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     }
 
     template <class Request>
-    Request described() const {
+    Request volume_request() const {
         Request request;
         for (const auto& mode : volume_.requested_capabilities())
             *request.add_volume_capabilities() = model::csi_capability(volume_, mode);
@@ -139,8 +139,8 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     }
 
     template <class Response>
-    void ask(Term& term, const std::string& method, const google::protobuf::Message& request,
-             Status (CsiVolumeWrite::*next)(const Response&)) {
+    void call_controller(Term& term, const std::string& method, const google::protobuf::Message& request,
+                         Status (CsiVolumeWrite::*next)(const Response&)) {
         term.csi_calls.call<Response>(volume_.plugin_id(), "Controller/" + method, request,
                                       [self = shared_from_this(), next](const Result<Response>& answer) {
                                           const Status status =
@@ -163,8 +163,8 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
 
     Status create() {
         DROVER_TRY(const auto term,
-                   able_controller(core_, volume_.plugin_id(), &CSIControllerInfo::supports_create_delete,
-                                   "make volumes: register one that exists"));
+                   require_controller(core_, volume_.plugin_id(), &CSIControllerInfo::supports_create_delete,
+                                      "create volumes: register an existing one"));
         bool taken = false;  // CreateVolume is idempotent by name, so it would return the existing volume
         core_.store.snapshot()->csi_volumes.each([&](std::string_view, const RowPtr<CsiVolumes>& other) {
             return !(taken = other->plugin_id() == volume_.plugin_id() && other->name() == volume_.name());
@@ -173,7 +173,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
             return make_error(Code::InvalidArgument,
                               "plugin {:?} has a volume named {:?} already: give this another name",
                               volume_.plugin_id(), volume_.name());
-        auto request = described<csi::CreateVolumeRequest>();
+        auto request = volume_request<csi::CreateVolumeRequest>();
         request.set_name(volume_.name());
         if (volume_.requested_capacity_min() > 0 || volume_.requested_capacity_max() > 0)
             set_capacity_range(volume_, *request.mutable_capacity_range());
@@ -183,14 +183,14 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
             request.mutable_volume_content_source()->mutable_volume()->set_id(volume_.clone_id());
         if (volume_.has_requested_topologies())
             *request.mutable_accessibility_requirements() = volume_.requested_topologies();
-        ask(*term, "CreateVolume", request, &CsiVolumeWrite::created);
+        call_controller(*term, "CreateVolume", request, &CsiVolumeWrite::created);
         return {};
     }
 
     Status created(const csi::CreateVolumeResponse& answer) {
         const auto& made = answer.volume();
         if (made.volume_id().empty())
-            return make_error(Code::Unknown, "plugin {:?} has made a volume without an id",
+            return make_error(Code::Unknown, "plugin {:?} created a volume without an ID",
                               volume_.plugin_id());
         volume_.set_external_id(made.volume_id());
         volume_.set_capacity(made.capacity_bytes());
@@ -207,11 +207,11 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
                 "no node runs plugin {:?}: `drover plugin status -type csi` lists those that run",
                 volume_.plugin_id());
         if (!plugin.mapped().controller_required()) return store();
-        DROVER_TRY(const auto term, able_controller(core_, volume_.plugin_id(), nullptr, ""));
-        auto request = described<csi::ValidateVolumeCapabilitiesRequest>();
+        DROVER_TRY(const auto term, require_controller(core_, volume_.plugin_id(), nullptr, ""));
+        auto request = volume_request<csi::ValidateVolumeCapabilitiesRequest>();
         request.set_volume_id(volume_.external_id());
         *request.mutable_volume_context() = volume_.context();
-        ask(*term, "ValidateVolumeCapabilities", request, &CsiVolumeWrite::validated);
+        call_controller(*term, "ValidateVolumeCapabilities", request, &CsiVolumeWrite::validated);
         return {};
     }
 
@@ -223,15 +223,16 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         if (!before_ || volume_.requested_capacity_min() <=
                             std::max(volume_.capacity(), before_->requested_capacity_min()))
             return store();
-        DROVER_TRY(const auto term, able_controller(core_, volume_.plugin_id(),
-                                                    &CSIControllerInfo::supports_expand, "let volumes grow"));
+        DROVER_TRY(const auto term,
+                   require_controller(core_, volume_.plugin_id(), &CSIControllerInfo::supports_expand,
+                                      "expand volumes"));
         csi::ControllerExpandVolumeRequest request;
         request.set_volume_id(volume_.external_id());
         set_capacity_range(volume_, *request.mutable_capacity_range());
         *request.mutable_secrets() = volume_.secrets();
         if (!before_->claims().empty())
             *request.mutable_volume_capability() = model::csi_capability(volume_, before_->claims(0).mode());
-        ask(*term, "ControllerExpandVolume", request, &CsiVolumeWrite::expanded);
+        call_controller(*term, "ControllerExpandVolume", request, &CsiVolumeWrite::expanded);
         return {};
     }
 
@@ -280,7 +281,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
             [self = shared_from_this(), at, node_id](const Result<csi::Nothing>& answer) {
                 if (!answer)
                     *self->response_.mutable_warnings() +=
-                        fmt::format("node {} has not made use of the new size: {}\n", short_id(node_id),
+                        fmt::format("node {} failed to expand the volume: {}\n", short_id(node_id),
                                     answer.error().message());
                 self->expand_on_node(at + 1);
             },
@@ -289,7 +290,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
 
     Core& core_;
     const std::shared_ptr<const CSIVolumeWriteRequest> request_;
-    const CsiDone<CSIVolumeWriteResponse> done_;
+    const Reply<CSIVolumeWriteResponse> done_;
     CSIVolume volume_;
     RowPtr<CsiVolumes> before_, stored_;
     CSIVolumeWriteResponse response_;
@@ -299,15 +300,15 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
 
 // Marks the volume first, so that no allocation claims it while the plugin deletes it.
 Status delete_csi_volume(Core& core, const std::shared_ptr<const cluster::CSIRequest>& r,
-                         const CsiDone<cluster::WriteMeta>& done) {
+                         const Reply<cluster::WriteMeta>& done) {
     DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
     const auto volume = core.store.snapshot()->csi_volumes.get(pair_key(namespace_of(r->write()), r->id()));
     if (!volume) return make_error(Code::NotFound, "volume not found: {}", r->id());
     DROVER_CHECK(
         authorize_external_id(core, r->write().auth_token(), volume->plugin_id(), volume->external_id()));
     DROVER_TRY(const auto term,
-               able_controller(core, volume->plugin_id(), &CSIControllerInfo::supports_create_delete,
-                               "delete volumes: deregister it"));
+               require_controller(core, volume->plugin_id(), &CSIControllerInfo::supports_create_delete,
+                                  "delete volumes: deregister it"));
     cmd::Command mark;
     mark.mutable_csi_change()->set_namespace_(volume->namespace_());
     mark.mutable_csi_change()->set_id(volume->id());
@@ -335,35 +336,35 @@ Status delete_csi_volume(Core& core, const std::shared_ptr<const cluster::CSIReq
 
 // ---- snapshots and external volumes, which only the storage system tracks
 
-model::CSISnapshot snapshot_of_plugin(const csi::Snapshot& told, const std::string& plugin_id) {
+model::CSISnapshot snapshot_of_plugin(const csi::Snapshot& reported, const std::string& plugin_id) {
     model::CSISnapshot out;
-    out.set_id(told.snapshot_id());
-    out.set_external_source_volume_id(told.source_volume_id());
-    out.set_size_bytes(told.size_bytes());
-    out.set_create_time(told.creation_time().seconds());
-    out.set_is_ready(told.ready_to_use());
+    out.set_id(reported.snapshot_id());
+    out.set_external_source_volume_id(reported.source_volume_id());
+    out.set_size_bytes(reported.size_bytes());
+    out.set_create_time(reported.creation_time().seconds());
+    out.set_is_ready(reported.ready_to_use());
     out.set_plugin_id(plugin_id);
     return out;
 }
 
 Status create_csi_snapshot(Core& core, const std::shared_ptr<const cluster::CSISnapshotRequest>& r,
-                           const CsiDone<CSISnapshotsResponse>& done) {
+                           const Reply<CSISnapshotsResponse>& done) {
     DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
     if (r->snapshots_size() != 1)
         return make_error(Code::InvalidArgument, "Snapshots has {} entries: one is expected",
                           r->snapshots_size());
-    const auto& asked = r->snapshots(0);
-    const auto volume =
-        core.store.snapshot()->csi_volumes.get(pair_key(namespace_of(r->write()), asked.source_volume_id()));
-    if (!volume) return make_error(Code::NotFound, "volume not found: {}", asked.source_volume_id());
+    const auto& requested = r->snapshots(0);
+    const auto volume = core.store.snapshot()->csi_volumes.get(
+        pair_key(namespace_of(r->write()), requested.source_volume_id()));
+    if (!volume) return make_error(Code::NotFound, "volume not found: {}", requested.source_volume_id());
     DROVER_TRY(const auto term,
-               able_controller(core, volume->plugin_id(), &CSIControllerInfo::supports_create_delete_snapshot,
-                               "make snapshots"));
+               require_controller(core, volume->plugin_id(),
+                                  &CSIControllerInfo::supports_create_delete_snapshot, "create snapshots"));
     csi::CreateSnapshotRequest request;
     request.set_source_volume_id(volume->external_id());
-    request.set_name(asked.name().empty() ? r->write().request_id() : asked.name());
-    *request.mutable_secrets() = overlaid(volume->secrets(), asked.secrets());
-    *request.mutable_parameters() = asked.parameters();
+    request.set_name(requested.name().empty() ? r->write().request_id() : requested.name());
+    *request.mutable_secrets() = overlaid(volume->secrets(), requested.secrets());
+    *request.mutable_parameters() = requested.parameters();
     term->csi_calls.call<csi::OneSnapshot>(
         volume->plugin_id(), "Controller/CreateSnapshot", request,
         [volume, name = request.name(), done](const Result<csi::OneSnapshot>& answer) {
@@ -379,12 +380,12 @@ Status create_csi_snapshot(Core& core, const std::shared_ptr<const cluster::CSIS
 }
 
 Status delete_csi_snapshot(Core& core, const std::shared_ptr<const cluster::CSIRequest>& r,
-                           const CsiDone<cluster::WriteMeta>& done) {
+                           const Reply<cluster::WriteMeta>& done) {
     DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
     if (r->id().empty()) return make_error(Code::InvalidArgument, "snapshot_id is missing");
     DROVER_TRY(const auto term,
-               able_controller(core, r->plugin_id(), &CSIControllerInfo::supports_create_delete_snapshot,
-                               "delete snapshots"));
+               require_controller(core, r->plugin_id(), &CSIControllerInfo::supports_create_delete_snapshot,
+                                  "delete snapshots"));
     const auto authorized = [term, r, done](const Status& status) {
         if (!status) return done(status.error());
         csi::DeleteRequest request;
@@ -407,10 +408,10 @@ csi::ListRequest csi_page(const cluster::CSIQuery& r) {
 }
 
 Status list_csi_snapshots(Core& core, const std::shared_ptr<const cluster::CSIQuery>& r,
-                          const CsiDone<CSISnapshotsResponse>& done) {
-    DROVER_TRY(
-        const auto term,
-        able_controller(core, r->plugin_id(), &CSIControllerInfo::supports_list_snapshots, "list snapshots"));
+                          const Reply<CSISnapshotsResponse>& done) {
+    DROVER_TRY(const auto term,
+               require_controller(core, r->plugin_id(), &CSIControllerInfo::supports_list_snapshots,
+                                  "list snapshots"));
     auto request = csi_page(*r);
     *request.mutable_secrets() = r->secrets();
     term->csi_calls.call<csi::ListSnapshotsResponse>(
@@ -430,10 +431,10 @@ Status list_csi_snapshots(Core& core, const std::shared_ptr<const cluster::CSIQu
 }
 
 Status list_external_volumes(Core& core, const std::shared_ptr<const cluster::CSIQuery>& r,
-                             const CsiDone<cluster::CSIExternalVolumesResponse>& done) {
-    DROVER_TRY(
-        const auto term,
-        able_controller(core, r->plugin_id(), &CSIControllerInfo::supports_list_volumes, "list its volumes"));
+                             const Reply<cluster::CSIExternalVolumesResponse>& done) {
+    DROVER_TRY(const auto term,
+               require_controller(core, r->plugin_id(), &CSIControllerInfo::supports_list_volumes,
+                                  "list its volumes"));
     term->csi_calls.call<csi::ListVolumesResponse>(
         r->plugin_id(), "Controller/ListVolumes", csi_page(*r),
         [&core, r, done](const Result<csi::ListVolumesResponse>& answer) {
@@ -459,10 +460,10 @@ Status list_external_volumes(Core& core, const std::shared_ptr<const cluster::CS
 
 // Adapts a handler that either returns an error or calls `done` later.
 template <class Request, class Response>
-Endpoints::Act<Request, Response> begun_by(Core& core,
-                                           Status (*begin)(Core&, const std::shared_ptr<const Request>&,
-                                                           const CsiDone<Response>&)) {
-    return [&core, begin](std::shared_ptr<const Request> request, CsiDone<Response> done) {
+Endpoints::Act<Request, Response> async_handler(Core& core,
+                                                Status (*begin)(Core&, const std::shared_ptr<const Request>&,
+                                                                const Reply<Response>&)) {
+    return [&core, begin](std::shared_ptr<const Request> request, Reply<Response> done) {
         if (auto begun = begin(core, request, done); !begun) done(std::move(begun).error());
     };
 }
@@ -479,11 +480,11 @@ void register_csi_controller_endpoints(Endpoints& e) {
             },
             csi_volume_written);
     e.write<cluster::CSIRequest, cluster::WriteMeta>("CSIController.Delete",
-                                                     begun_by(core, delete_csi_volume));
-    e.answer("CSIController.CreateSnapshot", begun_by(core, create_csi_snapshot));
-    e.answer("CSIController.DeleteSnapshot", begun_by(core, delete_csi_snapshot));
-    e.answer("CSIController.ListSnapshots", begun_by(core, list_csi_snapshots));
-    e.answer("CSIController.ListExternal", begun_by(core, list_external_volumes));
+                                                     async_handler(core, delete_csi_volume));
+    e.answer("CSIController.CreateSnapshot", async_handler(core, create_csi_snapshot));
+    e.answer("CSIController.DeleteSnapshot", async_handler(core, delete_csi_snapshot));
+    e.answer("CSIController.ListSnapshots", async_handler(core, list_csi_snapshots));
+    e.answer("CSIController.ListExternal", async_handler(core, list_external_volumes));
 }
 
 }  // namespace drover::server

@@ -12,7 +12,7 @@ namespace {
 
 using cluster::CSIQuery;
 
-model::CSIVolume with_its_plugin(const model::CSIVolume& stored, const model::CSIPlugin& plugin) {
+model::CSIVolume with_plugin_status(const model::CSIVolume& stored, const model::CSIPlugin& plugin) {
     auto volume = redacted_csi_volume(stored);
     volume.set_provider(plugin.provider());
     volume.set_provider_version(plugin.version());
@@ -27,15 +27,16 @@ model::CSIVolume with_its_plugin(const model::CSIVolume& stored, const model::CS
 }
 
 // Adds stubs for the allocations in `ids` that the caller may read.
-template <class Answer>
-void add_csi_allocs(const Redactor& onlooker, const State& state, const std::set<std::string>& ids,
-                    Answer& out) {
+template <class Response>
+void add_csi_allocs(const Redactor& redactor, const State& state, const std::set<std::string>& ids,
+                    Response& out) {
     for (const auto& id : ids)
-        if (const auto record = state.alloc(id); record && onlooker.reads(record->alloc->namespace_()))
-            *out.add_allocations() = onlooker.shown(alloc_stub(*record));
+        if (const auto record = state.alloc(id);
+            record && redactor.can_read_jobs(record->alloc->namespace_()))
+            *out.add_allocations() = redactor.redact(alloc_stub(*record));
 }
 
-Status list_csi_volumes(const CSIQuery& r, const State& s, const ListFilter& sight,
+Status list_csi_volumes(const CSIQuery& r, const State& s, const ListFilter& scope,
                         cluster::CSIVolumesResponse& out) {
     static const Filter::View kViews[] = {{model::CSIVolume::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
@@ -43,19 +44,19 @@ Status list_csi_volumes(const CSIQuery& r, const State& s, const ListFilter& sig
     auto plugins = csi_plugins(s);
     auto next = r.query().next_token();  // "<namespace>.<id>"; no namespace has a dot
     if (const auto dot = next.find('.'); dot != next.npos) next[dot] = '\0';
-    each_by_key(s.csi_volumes, "", next, r.query().reverse(),
-                [&](std::string_view, const RowPtr<CsiVolumes>& row) {
-                    if (!sight.sees(row->namespace_()) || !row->id().starts_with(r.query().prefix()) ||
-                        (!r.plugin_id().empty() && row->plugin_id() != r.plugin_id()) ||
-                        (!r.on_node().empty() && !model::find_csi_attachment(*row, r.on_node())))
-                        return true;
-                    const auto volume =
-                        std::make_shared<model::CSIVolume>(with_its_plugin(*row, plugins[row->plugin_id()]));
-                    if (page.takes([&](size_t) { return volume; },
-                                   [&] { return row->namespace_() + "." + row->id(); }))
-                        *out.add_volumes() = std::move(*volume);
-                    return !page.full();
-                });
+    each_by_key(
+        s.csi_volumes, "", next, r.query().reverse(), [&](std::string_view, const RowPtr<CsiVolumes>& row) {
+            if (!scope.includes(row->namespace_()) || !row->id().starts_with(r.query().prefix()) ||
+                (!r.plugin_id().empty() && row->plugin_id() != r.plugin_id()) ||
+                (!r.on_node().empty() && !model::find_csi_attachment(*row, r.on_node())))
+                return true;
+            const auto volume =
+                std::make_shared<model::CSIVolume>(with_plugin_status(*row, plugins[row->plugin_id()]));
+            if (page.accepts([&](size_t) { return volume; },
+                             [&] { return row->namespace_() + "." + row->id(); }))
+                *out.add_volumes() = std::move(*volume);
+            return !page.full();
+        });
     return page.status();
 }
 
@@ -70,7 +71,7 @@ Status list_csi_plugins(const CSIQuery& r, const State& s, const ListFilter&,
     return {};
 }
 
-Result<cmd::Command> detach_by_hand(const Core& core, const cluster::CSIRequest& r) {
+Result<cmd::Command> detach_command(const Core& core, const cluster::CSIRequest& r) {
     DROVER_CHECK(may_read_plugins(core, r.write().auth_token()));
     const auto state = core.store.snapshot();
     const auto volume = state->csi_volumes.get(pair_key(namespace_of(r.write()), r.id()));
@@ -99,8 +100,8 @@ Result<cmd::Command> detach_by_hand(const Core& core, const cluster::CSIRequest&
 }  // namespace
 
 Status may_read_plugins(const Core& core, const std::string& token) {
-    if (!core.callers.enabled()) return {};
-    DROVER_TRY(const auto caller, core.callers.of(*core.store.snapshot(), token));
+    if (!core.resolver.enabled()) return {};
+    DROVER_TRY(const auto caller, core.resolver.resolve(*core.store.snapshot(), token));
     return caller->rights.may(acl::RequiredCapability::parse("plugin:read").value()) ? Status()
                                                                                      : permission_denied();
 }
@@ -117,7 +118,7 @@ void register_csi_endpoints(Endpoints& e) {
         propose_for_index(core, std::move(command), std::move(done));
     });
     e.write<CSIRequest, WriteMeta>("CSI.Detach", [&core](auto r, auto done) {
-        auto command = detach_by_hand(core, *r);
+        auto command = detach_command(core, *r);
         command ? propose_for_index(core, std::move(*command), std::move(done))
                 : done(std::move(command).error());
     });
@@ -129,10 +130,11 @@ void register_csi_endpoints(Endpoints& e) {
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto volume = s.csi_volumes.get(pair_key(namespace_of(r.query()), r.id()));
             if (!volume) return s.table(TableId::CsiVolumes);
-            auto& shown = *out.add_volumes() = with_its_plugin(*volume, csi_plugins(s)[volume->plugin_id()]);
+            auto& shown = *out.add_volumes() =
+                with_plugin_status(*volume, csi_plugins(s)[volume->plugin_id()]);
             std::set<std::string> users;
             for (const auto& claim : volume->claims()) users.insert(claim.alloc_id());
-            add_csi_allocs(e.onlooker(r.query(), s), s, users, shown);
+            add_csi_allocs(e.redactor(r.query(), s), s, users, shown);
             return volume->modify_index();
         });
     e.read<CSIQuery, CSIPluginsResponse>(
@@ -143,7 +145,7 @@ void register_csi_endpoints(Endpoints& e) {
                 std::set<std::string> runners;
                 for (const auto* by_node : {&plugin.controllers(), &plugin.nodes()})
                     for (const auto& [node, info] : *by_node) runners.insert(info.alloc_id());
-                add_csi_allocs(e.onlooker(r.query(), s), s, runners, plugin);
+                add_csi_allocs(e.redactor(r.query(), s), s, runners, plugin);
             }
             return s.table(TableId::Nodes);
         });

@@ -21,46 +21,46 @@ Result<model::CSIClaim> claim_of_alloc(const State& state, const CSIClaimRequest
         return make_error(Code::FailedPrecondition, "allocation {} does not run on this node",
                           short_id(r.alloc_id()));
     const auto* group = model::find_group(*record->job, record->alloc->task_group());
-    const model::VolumeRequest* asked = nullptr;
+    const model::VolumeRequest* requested = nullptr;
     for (const auto& [block, given] : record->alloc->volumes())
         if (group && !given.csi_plugin().empty() && given.id() == r.volume_id() &&
-            group->volumes().contains(block) && (!asked || asked->read_only()))
-            asked = &group->volumes().at(block);
-    if (!asked)
+            group->volumes().contains(block) && (!requested || requested->read_only()))
+            requested = &group->volumes().at(block);
+    if (!requested)
         return make_error(Code::FailedPrecondition, "allocation {} was not given volume {:?}",
                           short_id(r.alloc_id()), r.volume_id());
-    auto claim = model::csi_claim_of(*asked);
+    auto claim = model::csi_claim_of(*requested);
     claim.set_alloc_id(r.alloc_id());
     claim.set_job_id(record->alloc->job_id());
     claim.set_node_id(r.node_id());
     return claim;
 }
 
-CSIClaimResponse claim_waits(std::string why) {
+CSIClaimResponse waiting_response(std::string why) {
     CSIClaimResponse response;
     response.set_waits(std::move(why));
     return response;
 }
 
 // Returns the response for a granted claim, which tells the client to wait until the volume is attached.
-CSIClaimResponse claim_stands(const model::CSIVolume& volume, const model::CSIClaim& claim) {
+CSIClaimResponse granted_response(const model::CSIVolume& volume, const model::CSIClaim& claim) {
     const auto& attachment = *model::find_csi_attachment(volume, claim.node_id());
     if (attachment.state() != model::CSIAttachment::ATTACHED)
-        return claim_waits("it is being attached" +
-                           (attachment.error().empty() ? "" : ": " + attachment.error()));
+        return waiting_response("it is being attached" +
+                                (attachment.error().empty() ? "" : ": " + attachment.error()));
     CSIClaimResponse response;
-    auto& told = *response.mutable_volume() = volume;
-    told.clear_claims();
-    told.clear_attachments();
-    *told.add_claims() = claim;
-    *told.add_attachments() = attachment;
+    auto& granted = *response.mutable_volume() = volume;
+    granted.clear_claims();
+    granted.clear_attachments();
+    *granted.add_claims() = claim;
+    *granted.add_attachments() = attachment;
     return response;
 }
 
 void claim_csi_volume(Core& core, const std::shared_ptr<const CSIClaimRequest>& r,
                       const std::function<void(Result<CSIClaimResponse>)>& done) {
     const auto state = core.store.snapshot();
-    const auto node = asking_node(*state, r->node_id(), r->secret_id());
+    const auto node = authenticate_node(*state, r->node_id(), r->secret_id());
     if (!node) return done(node.error());
     auto claim = claim_of_alloc(*state, *r);
     if (!claim) return done(std::move(claim).error());
@@ -68,13 +68,13 @@ void claim_csi_volume(Core& core, const std::shared_ptr<const CSIClaimRequest>& 
     const auto volume = state->csi_volumes.get(key);
     if (!volume) return done(make_error(Code::FailedPrecondition, "it was deregistered"));
     if (const auto* granted = model::find_csi_claim(*volume, r->alloc_id()))
-        return done(claim_stands(*volume, *granted));
+        return done(granted_response(*volume, *granted));
     if (auto why = model::csi_claim_blocked_reason(*volume, *claim); !why.empty())
-        return done(claim_waits(std::move(why)));
+        return done(waiting_response(std::move(why)));
     const auto plugin = (*node)->csi_node_plugins().find(volume->plugin_id());
     if (plugin == (*node)->csi_node_plugins().end() || plugin->second.node_info().id().empty())
-        return done(claim_waits(
-            fmt::format("the servers have not heard of plugin {:?} on this node", volume->plugin_id())));
+        return done(waiting_response(
+            fmt::format("plugin {:?} is not registered on this node yet", volume->plugin_id())));
 
     cmd::Command command;
     auto& change = *command.mutable_csi_change();
@@ -90,7 +90,8 @@ void claim_csi_volume(Core& core, const std::shared_ptr<const CSIClaimRequest>& 
         if (!index && index.error().code() != Code::FailedPrecondition) return done(index.error());
         const auto now = core.store.snapshot()->csi_volumes.get(key);
         const auto* granted = now ? model::find_csi_claim(*now, r->alloc_id()) : nullptr;
-        done(granted ? claim_stands(*now, *granted) : claim_waits("another allocation was faster"));
+        done(granted ? granted_response(*now, *granted)
+                     : waiting_response("another allocation claimed it first"));
     });
 }
 
@@ -98,7 +99,8 @@ void claim_csi_volume(Core& core, const std::shared_ptr<const CSIClaimRequest>& 
 void release_csi_volume(Core& core, const CSIClaimRequest& r,
                         const std::function<void(Result<cluster::WriteMeta>)>& done) {
     const auto state = core.store.snapshot();
-    if (const auto node = asking_node(*state, r.node_id(), r.secret_id()); !node) return done(node.error());
+    if (const auto node = authenticate_node(*state, r.node_id(), r.secret_id()); !node)
+        return done(node.error());
     const auto volume = state->csi_volumes.get(pair_key(r.namespace_(), r.volume_id()));
     if (!volume) return done(cluster::WriteMeta());
     const auto* claim = model::find_csi_claim(*volume, r.alloc_id());
@@ -114,7 +116,7 @@ void release_csi_volume(Core& core, const CSIClaimRequest& r,
 
 template <class Request>
 Result<std::shared_ptr<Term>> term_for_node(const Core& core, const Request& r) {
-    DROVER_CHECK(asking_node(*core.store.snapshot(), r.node_id(), r.secret_id()));
+    DROVER_CHECK(authenticate_node(*core.store.snapshot(), r.node_id(), r.secret_id()));
     auto term = core.term();
     if (!term) return Core::not_leading();
     return term;
@@ -136,7 +138,7 @@ void register_csi_node_endpoints(Endpoints& e) {
     e.answer<CSIAnswerRequest, Empty>("CSI.Answer", [&core](auto r, auto done) {
         const auto term = term_for_node(core, *r);
         if (!term) return done(term.error());
-        (*term)->csi_calls.answer(*r);
+        (*term)->csi_calls.complete(*r);
         done(Empty());
     });
 }

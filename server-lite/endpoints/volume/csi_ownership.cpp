@@ -20,7 +20,7 @@ struct ExternalIds {
 Result<ExternalIds> external_ids(const Core& core, const std::string& token, const std::string& plugin_id,
                                  std::string_view capability) {
     const auto state = core.store.snapshot();
-    DROVER_TRY(const auto caller, core.callers.of(*state, token));
+    DROVER_TRY(const auto caller, core.resolver.resolve(*state, token));
     const auto need = acl::RequiredCapability::parse(capability).value();
     ExternalIds ids;
     state->csi_volumes.each([&](std::string_view, const RowPtr<CsiVolumes>& volume) {
@@ -49,7 +49,7 @@ Error unknown_snapshot_owner(const std::string& id, const std::string& plugin_id
 
 Result<std::set<std::string>> hidden_external_ids(const Core& core, const std::string& token,
                                                   const std::string& plugin_id) {
-    DROVER_TRY(auto ids, external_ids(core, token, plugin_id, right_of("CSI.ListVolumes")));
+    DROVER_TRY(auto ids, external_ids(core, token, plugin_id, capability_of("CSI.ListVolumes")));
     for (const auto& id : ids.allowed) ids.denied.erase(id);
     return std::move(ids.denied);
 }

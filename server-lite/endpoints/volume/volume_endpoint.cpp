@@ -20,7 +20,7 @@ RowPtr<Volumes> volume_in(const State& state, const std::string& ns, const std::
 }
 
 // Returns why the volume cannot be created on `node`, or an empty string.
-std::string volume_misfit(const State& state, const HostVolume& volume, const model::Node& node) {
+std::string infeasible_reason(const State& state, const HostVolume& volume, const model::Node& node) {
     const auto& pool = volume.node_pool();
     if (!pool.empty() && pool != model::kNodePoolAll && pool != node.node_pool())
         return "in another node pool";
@@ -45,11 +45,11 @@ std::string volume_misfit(const State& state, const HostVolume& volume, const mo
 Result<NodePtr> node_for_volume(const State& state, const HostVolume& volume) {
     NodePtr best;
     size_t fewest = SIZE_MAX;
-    std::map<std::string, int> misfits;
+    std::map<std::string, int> reasons;
     state.nodes.each([&](std::string_view id, const NodePtr& node) {
         if (!volume.node_id().empty() && volume.node_id() != id) return;
-        if (const auto why = volume_misfit(state, volume, *node); !why.empty()) {
-            ++misfits[why];
+        if (const auto why = infeasible_reason(state, volume, *node); !why.empty()) {
+            ++reasons[why];
         } else if (const size_t has = state.volumes.in(Volumes::ByNode, id).size(); has < fewest) {
             best = node;
             fewest = has;
@@ -57,8 +57,8 @@ Result<NodePtr> node_for_volume(const State& state, const HostVolume& volume) {
     });
     if (best) return best;
     std::string text =
-        misfits.empty() ? (volume.node_id().empty() ? ": there is none" : ": none has this id") : "";
-    for (const auto& [why, nodes] : misfits)
+        reasons.empty() ? (volume.node_id().empty() ? ": there is none" : ": none has this id") : "";
+    for (const auto& [why, nodes] : reasons)
         text += fmt::format("{} {} {}", text.empty() ? ":" : ",", nodes, why);
     return make_error(Code::InvalidArgument, "no node can take volume {:?}{}", volume.name(), text);
 }
@@ -133,32 +133,32 @@ void add_volume_write(Endpoints& e, std::string_view name, bool registers) {
         volume_written);
 }
 
-Status list_volumes(const VolumeQuery& r, const State& s, const ListFilter& sight,
+Status list_volumes(const VolumeQuery& r, const State& s, const ListFilter& scope,
                     cluster::VolumeListResponse& out) {
     static const Filter::View kViews[] = {{HostVolume::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
     const auto& prefix = r.query().prefix();
     each_by_key(s.volumes, "", r.query().next_token(), r.query().reverse(),
                 [&](std::string_view, const RowPtr<Volumes>& volume) {
-                    if (sight.sees(volume->namespace_()) &&
+                    if (scope.includes(volume->namespace_()) &&
                         (volume->id().starts_with(prefix) || volume->name().starts_with(prefix)) &&
                         (r.on_node().empty() || volume->node_id() == r.on_node()) &&
                         (r.node_pool().empty() || volume->node_pool() == r.node_pool()) &&
-                        page.takes([&](size_t) { return volume; }, [&] { return volume->id(); }))
+                        page.accepts([&](size_t) { return volume; }, [&] { return volume->id(); }))
                         *out.add_volumes() = *volume;
                     return !page.full();
                 });
     return page.status();
 }
 
-Status list_claims(const VolumeQuery& r, const State& s, const ListFilter& sight,
+Status list_claims(const VolumeQuery& r, const State& s, const ListFilter& scope,
                    cluster::VolumeClaimsResponse& out) {
     const auto is = [](const std::string& wanted, const std::string& found) {
         return wanted.empty() || wanted == found;
     };
     s.volumes.each([&](std::string_view, const RowPtr<Volumes>& volume) {
         for (const auto& claim : volume->claims())
-            if (sight.sees(claim.namespace_()) && claim.id().starts_with(r.query().prefix()) &&
+            if (scope.includes(claim.namespace_()) && claim.id().starts_with(r.query().prefix()) &&
                 is(r.job_id(), claim.job_id()) && is(r.task_group(), claim.task_group_name()) &&
                 is(r.volume_name(), claim.volume_name()))
                 *out.add_claims() = claim;
@@ -169,7 +169,7 @@ Status list_claims(const VolumeQuery& r, const State& s, const ListFilter& sight
 void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
                  std::function<void(Result<cluster::VolumeListResponse>)> done) {
     const auto state = core.store.snapshot();
-    if (auto node = asking_node(*state, r.node_id(), r.secret_id()); !node)
+    if (auto node = authenticate_node(*state, r.node_id(), r.secret_id()); !node)
         return done(std::move(node).error());
     const auto answer = [&core, id = r.node_id(), done = std::move(done)](const Result<uint64_t>& written) {
         if (!written) return done(written.error());
@@ -230,11 +230,11 @@ void register_volume_endpoints(Endpoints& e) {
             const auto volume = volume_in(s, namespace_of(r.query()), r.id());
             if (!volume) return s.table(TableId::Volumes);
             *out.mutable_volume() = *volume;
-            DROVER_TRY(const auto sight, e.sight(r.query(), "read-job"));
-            const auto onlooker = e.onlooker(r.query(), s);
-            if (sight.may_look())
+            DROVER_TRY(const auto scope, e.list_filter(r.query(), "read-job"));
+            const auto redactor = e.redactor(r.query(), s);
+            if (scope.permitted())
                 for (const auto& record : s.volume_allocs(*volume))
-                    *out.mutable_volume()->add_allocations() = onlooker.shown(alloc_stub(*record));
+                    *out.mutable_volume()->add_allocations() = redactor.redact(alloc_stub(*record));
             return volume->modify_index();
         });
     e.list<VolumeQuery, VolumeListResponse>("Volumes.List", {TableId::Volumes}, list_volumes);

@@ -10,30 +10,30 @@
 namespace drover::server::etcd {
 namespace {
 
-struct Nobody final : raft::Leadership {
+struct IgnoredLeadership final : raft::Leadership {
     void begin(uint64_t /*term*/) override {}
     void end() override {}
 };
 
 // Replays the local Raft log into `fsm`, from which etcd is then seeded. The log is started briefly, because
 // a single server learns its commit index only by becoming leader.
-Status take_over(Core& core, const std::string& dir, EtcdLogOptions& options) {
+Status migrate_from_raft(Core& core, const std::string& dir, EtcdLogOptions& options) {
     raft::RaftLogOptions before;
     before.dir = dir;
     DROVER_TRY(const auto log, raft::RaftLog::open(std::move(before), core.runtime, nullptr, core.fsm));
     if (const auto servers = log->peers().size(); servers > 1)
-        return make_error(
-            Code::FailedPrecondition,
-            "{} is the log of {} servers, and this one may not have all of it: let the others leave before "
-            "it goes to etcd",
-            dir, servers);
+        return make_error(Code::FailedPrecondition,
+                          "{} is the log of {} servers, and this copy may be incomplete: remove the other "
+                          "servers before migrating to etcd",
+                          dir, servers);
     if (log->peers().empty()) return {};
-    Nobody nobody;
-    log->start(log->peers()[0].address, nobody);
+    IgnoredLeadership leadership;
+    log->start(log->peers()[0].address, leadership);
     const auto standing = log->standing();
     log->stop();
     if (standing.role != raft::Role::Leader)
-        return make_error(Code::Unavailable, "{}: the server does not lead its own log", dir);
+        return make_error(Code::Unavailable, "{}: the server did not become the leader of its local Raft log",
+                          dir);
     options.id = standing.id;
     options.index = standing.applied_index;
     options.term = standing.term;
@@ -56,7 +56,7 @@ Result<std::unique_ptr<raft::Consensus>> open(Core& core, const std::string& dir
     options.dir = dir;
     options.snapshot_threshold = snapshot_threshold;
     if (!dir.empty() && !EtcdLog::used(dir) && path_exists(join_path(dir, "raft.db")))
-        DROVER_CHECK(take_over(core, dir, options));
+        DROVER_CHECK(migrate_from_raft(core, dir, options));
     options.may_bootstrap = core.config.bootstrap_expect() > 0 || !options.id.empty();
     DROVER_TRY(auto log, EtcdLog::open(std::move(options), core.runtime, core.fsm));
     return std::unique_ptr<raft::Consensus>(std::move(log));
@@ -64,11 +64,10 @@ Result<std::unique_ptr<raft::Consensus>> open(Core& core, const std::string& dir
 
 Status check_not_in_etcd(const std::string& dir) {
     if (!EtcdLog::used(dir)) return {};
-    return make_error(
-        Code::FailedPrecondition,
-        "the log of this server is in etcd: expected engine = \"etcd\" in server {{ log {{ }} }}. Without "
-        "{}/etcd it begins anew, or with what it had before",
-        dir);
+    return make_error(Code::FailedPrecondition,
+                      "the log of this server is in etcd: expected engine = \"etcd\" in server {{ log {{ }} "
+                      "}}. If you remove {}/etcd, the server starts empty or from its old Raft log",
+                      dir);
 }
 
 }  // namespace drover::server::etcd
