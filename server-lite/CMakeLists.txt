@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 find_package(ZLIB REQUIRED)
-set(modules runtime log state fsm scheduler broker telemetry membership keyring auth backup leader rpc endpoints)
+set(modules runtime log state fsm scheduler telemetry replica broker membership keyring auth backup leader rpc endpoints)
 set(libraries ${DROVER_ALLOWED_server-lite})
 list(FILTER libraries EXCLUDE REGEX "^\\.")
 
@@ -22,6 +22,7 @@ endforeach()
 
 drover_room(NAME server-lite PCH FULL SUBS server_endpoints
   SRCS
+    core.cpp
     joinable_server.cpp
     server.cpp
     unused_cluster.cpp
@@ -35,9 +36,9 @@ drover_room(NAME simulation ROOM server-lite PCH FULL DEPS base proto model port
 
 drover_test(NAME server_leader PCH FULL DEPS server-lite simulation jobspec
   SRCS
+    core_test.cpp
     endpoints/node/node_claim_test.cpp
     leader/bootstrapper_test.cpp
-    leader/core_test.cpp
     leader/rolling_restart_test.cpp
     leader/term_test.cpp
     leader/upgrade_watcher_test.cpp

@@ -1,63 +1,65 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/core.h"
+#include "server-lite/core.h"
 
 #include "base/clock.h"
 #include "base/files.h"
-#include "model/readable.h"
-#include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "rpc/cluster_tls.h"
-#include "rpc/server_channel.h"
 #include "server-lite/auth/login/providers.h"
-#include "server-lite/broker/client_updates.h"
+#include "server-lite/endpoints/registry.h"
 #include "server-lite/keyring/key_exchange.h"
 #include "server-lite/keyring/keyring.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/leader/leader.h"
 #include "server-lite/log/open_log.h"
-#include "server-lite/scheduler/feasible.h"
 #include "server-lite/telemetry/trace_sender.h"
 
 namespace drover::server {
+namespace {
 
-// Freeing the object of such a command takes longer than handing that to another thread.
-constexpr size_t kLargeCommandBytes = 16 << 10;
+ServerOptions with_defaults(ServerOptions options) {
+    if (!options.runtime) options.runtime = &system_runtime();
+    if (!options.tls) options.tls = std::make_shared<ports::ClusterTls>();
+    return options;
+}
+
+unsigned scheduler_thread_count(const ServerOptions& options) {
+    const auto configured = options.config->server().num_schedulers();
+    return configured > 0 ? static_cast<unsigned>(configured) : options.runtime->cores();
+}
+
+}  // namespace
 
 Core::Core(ServerOptions o)
-    : options(std::move(o)),
-      config(options.config->server()),
-      region(options.config->region()),
-      authoritative_region(config.authoritative_region().empty() ? region : config.authoritative_region()),
-      tls(options.tls ? options.tls : std::make_shared<ports::ClusterTls>()),
-      runtime(options.runtime ? *options.runtime : system_runtime()),
-      scheduler_threads(config.num_schedulers() > 0 ? static_cast<unsigned>(config.num_schedulers())
-                                                    : runtime.cores()),
-      resolver(runtime, options.config->acl().enabled()),
+    : options(with_defaults(std::move(o))),
+      scheduler_threads_(scheduler_thread_count(options)),
       timers_(runtime.timers()),
       pool_(runtime.pool(std::max(2u, runtime.cores()))),
       reads_(runtime.pool(std::max(2u, runtime.cores()))),
-      workers_(runtime.waiting_pool(scheduler_threads)),
-      timers(*timers_),
-      pool(*pool_),
-      reads(*reads_),
-      workers(*workers_),
-      client_updates(std::make_unique<ClientUpdates>(*this)),
-      providers(std::make_unique<IdentityProviders>(runtime)),
-      traces(options.config->telemetry().otlp_endpoint().empty()
-                 ? nullptr
-                 : std::make_unique<TraceSender>(runtime, measures, *options.config)) {}
+      workers_(runtime.waiting_pool(scheduler_threads_)),
+      replica(options, store, fsm.proposals(), *timers_, pool, metrics,
+              [this, upgrades = duty_of(leader_ref(), &Leader::upgrades)](const cmd::Command& command) {
+                  return check_feature_level(*store.snapshot(), upgrades, command);
+              }),
+      resolver_(runtime, options.config->acl().enabled()),
+      providers_(std::make_unique<IdentityProviders>(runtime)),
+      traces_(options.config->telemetry().otlp_endpoint().empty()
+                  ? nullptr
+                  : std::make_unique<TraceSender>(runtime, metrics, *options.config)) {}
 
 Core::~Core() {
     stop();
 }
 
-Status Core::start(std::unique_ptr<raft::Consensus> opened) {
+Status Core::start(std::unique_ptr<raft::Consensus> opened, KeySharing sharing) {
     if (!opened) {
-        DROVER_TRY(opened, open_log(*this));
+        DROVER_TRY(opened, open_log(options, runtime, fsm));
     }
     const auto& dir = options.data_dir;
     DROVER_TRY(keyring,
                Keyring::open(dir.empty() ? "" : join_path(dir, "server/keystore"), options.keystore_cipher));
     log = std::move(opened);
+    replica.attach(*log);
+    if (sharing == KeySharing::On) key_exchange = std::make_unique<KeyExchange>(replica, *keyring);
     stay_awake();
     fsm.set_hook([this](const Changes& changes) {
         if (key_exchange) key_exchange->changed(changes);
@@ -70,20 +72,39 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened) {
         end();
         begin(leading->number());
     });
-    log->start(rpc_address(), *this);
+    log->start(replica.rpc_address(), *this);
     return {};
 }
 
+RpcRouter& Core::start_rpc(RpcRouter::RegionLookup region_lookup) {
+    router_ = std::make_unique<RpcRouter>(
+        replica, resolver_, reads, std::move(region_lookup), [this](Endpoints& endpoints) {
+            register_endpoints(
+                endpoints, {*keyring, key_exchange.get(), membership, *providers_, metrics, leader_ref()});
+        });
+    cluster_ = router_.get();
+    return *router_;
+}
+
+void Core::stop_rpc() {
+    if (!router_) return;
+    router_->stop();
+    if (const auto leading = term()) leading->csi_calls.end();  // ends the nodes' long polls
+}
+
 void Core::begin(uint64_t number) {
-    auto next = std::make_shared<Term>(*this, number);
+    auto next = std::make_shared<Leader>(
+        replica, number,
+        Leader::Dependencies{*keyring, key_exchange.get(), membership, awake, metrics, traces_.get(),
+                             *workers_, scheduler_threads_, cluster_});
     next->begin();
-    measures.add(ServerMetrics::Count::Terms);
+    metrics.add(ServerMetrics::Count::Terms);
     std::lock_guard lock(mutex_);
     term_ = std::move(next);
 }
 
 void Core::end() {
-    std::shared_ptr<Term> over;
+    std::shared_ptr<Leader> over;
     {
         std::lock_guard lock(mutex_);
         over.swap(term_);
@@ -91,93 +112,14 @@ void Core::end() {
     if (over) over->end();
 }
 
-std::shared_ptr<Term> Core::term() const {
+std::shared_ptr<Leader> Core::term() const {
     std::lock_guard lock(mutex_);
     return term_;
 }
 
-Error Core::not_leading() {
-    return Error(Code::Unavailable, std::string(ports::kNoLeader));
-}
-
-void Core::propose(cmd::Command command, raft::Consensus::Done done, uint64_t term) {
-    if (auto usable = check_feature_level(*this, command); !usable) return done(std::move(usable).error());
-    command.set_time(runtime.unix_now());
-    // An entry that cannot be read again would keep every later start from replaying the log; an agent in
-    // this process hands messages over that no parser has checked.
-    auto exact = model::exact_bytes(command);
-    auto bytes = exact ? Result<std::string>(*exact) : model::readable_bytes(command);
-    if (!bytes) return done(std::move(bytes).error());
-    const bool large = bytes->size() >= kLargeCommandBytes;
-    const uint64_t ticket =
-        exact ? fsm.proposals().keep(std::move(*exact), std::make_shared<cmd::Command>(std::move(command)))
-              : 0;
-    const int64_t began = runtime.mono_now();
-    log->propose(std::move(*bytes), term, [=, this, done = std::move(done)](Result<uint64_t> index) {
-        if (auto left = fsm.proposals().forget(ticket); large) pool.post([left = std::move(left)] {});
-        if (index) measures.since(ServerMetrics::Timer::Commit, began);
-        if (index) *index += store.snapshot()->ahead;
-        done(std::move(index));
-    });
-}
-
-model::Evaluation Core::new_eval(const model::Job& job, std::string_view trigger) const {
-    const int64_t now = runtime.unix_now();
-    model::Evaluation eval;
-    eval.set_id(runtime.new_uuid());
-    eval.set_namespace_(job.namespace_());
-    eval.set_priority(job.priority());
-    eval.set_type(job.type());
-    eval.set_triggered_by(std::string(trigger));
-    eval.set_job_id(job.id());
-    eval.set_job_modify_index(job.job_modify_index());
-    eval.set_status(std::string(model::kEvalStatusPending));
-    eval.set_create_time(now);
-    eval.set_modify_time(now);
-    return eval;
-}
-
-std::vector<model::Evaluation> Core::node_evals(const State& state, const model::Node& node,
-                                                std::string_view trigger) const {
-    std::map<JobId, JobPtr> jobs;
-    for (const auto& record : state.node_allocs(node.id())) {
-        const auto& alloc = record->brief;
-        if (alloc.terminal()) continue;
-        auto job = state.job(alloc.ns, alloc.job_id);
-        jobs.emplace(JobId{alloc.ns, alloc.job_id}, job ? job : record->job);
-    }
-    state.jobs.each([&](std::string_view, const JobPtr& job) {
-        if (job->type() == model::kJobTypeSystem && !job->stop() && in_pool(*job, node) &&
-            in_datacenters(*job, node))
-            jobs.emplace(JobId{job->namespace_(), job->id()}, job);
-    });
-    std::vector<model::Evaluation> out;
-    for (const auto& [id, job] : jobs) {
-        out.push_back(new_eval(*job, trigger));
-        out.back().set_node_id(node.id());
-        out.back().set_node_modify_index(node.modify_index());
-    }
-    return out;
-}
-
-std::string Core::rpc_address() const {
-    const std::string& advertised = options.config->advertise().rpc();
-    return advertised.empty() ? bound_address() : advertised;
-}
-
-std::string Core::bound_address() const {
-    std::lock_guard lock(mutex_);
-    return bound_address_;
-}
-
-void Core::set_bound_address(std::string address) {
-    std::lock_guard lock(mutex_);
-    bound_address_ = std::move(address);
-}
-
 void Core::stay_awake() {
     awake.since();
-    timers.schedule(runtime.mono_now() + kSecond, [this] { stay_awake(); });
+    timers_->schedule(runtime.mono_now() + kSecond, [this] { stay_awake(); });
 }
 
 void Core::stop() {
@@ -185,11 +127,12 @@ void Core::stop() {
         std::lock_guard lock(mutex_);
         if (std::exchange(stopped_, true)) return;
     }
+    stop_rpc();
     if (log) log->stop();  // and with it the term
-    providers->stop();
-    if (traces) traces->stop();
-    workers.stop();
-    timers.stop();
+    providers_->stop();
+    if (traces_) traces_->stop();
+    workers_->stop();
+    timers_->stop();
     reads.stop();
     pool.stop();
 }

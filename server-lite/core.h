@@ -1,107 +1,81 @@
 // SPDX-License-Identifier: Apache-2.0
-// Core: what every server of a cluster has, whether it leads or not: the state, the log, threads and time.
-// What only a leader does is leader/: there is a Term as long as this server leads. Owned by Server; the
-// endpoints hold a reference. Nothing of it blocks the apply thread.
+// Core: creates, connects and stops the components of one server. Only Server, the simulation and tests use
+// it; each component receives just the references that it needs.
 #pragma once
 #include <memory>
 #include <mutex>
 
-#include "proto/raft/command.pb.h"
 #include "server-lite/auth/token_resolver.h"
-#include "server-lite/endpoints/job/driver_configs.h"
 #include "server-lite/fsm/fsm.h"
-#include "server-lite/log/consensus.h"
-#include "server-lite/runtime/runtime.h"
+#include "server-lite/leader/duty.h"
+#include "server-lite/membership/members.h"
+#include "server-lite/replica/replica.h"
+#include "server-lite/rpc/rpc_router.h"
 #include "server-lite/runtime/suspend_detector.h"
-#include "server-lite/server.h"
-#include "server-lite/state/state_store.h"
 #include "server-lite/telemetry/server_metrics.h"
-
-namespace drover::agentconfig {
-class Server;
-}
 
 namespace drover::server {
 
-class ClientUpdates;
+class IdentityProviders;
 class KeyExchange;
 class Keyring;
-class IdentityProviders;
-class Term;
+class Leader;
 class TraceSender;
-namespace gossip {
-class Gossip;
-}
 
-struct Core final : private raft::Leadership {
+class Core final : private raft::Leadership {
+ public:
     explicit Core(ServerOptions options);
     ~Core() override;
-    // With a log of open_log(*this), which tests may have put into another one; null: opens it.
-    Status start(std::unique_ptr<raft::Consensus> opened = nullptr);
+
+    enum class KeySharing { Off, On };  // whether root keys are exchanged with other servers
+    // Starts the log `opened`, which must apply to `fsm`. If it is null, opens a log without peers.
+    Status start(std::unique_ptr<raft::Consensus> opened = nullptr, KeySharing sharing = KeySharing::Off);
+    // Registers the endpoints and returns their router. Call once, after start().
+    RpcRouter& start_rpc(RpcRouter::RegionLookup region_lookup);
+    void stop_rpc();  // fails all waiting calls, so that a listener can shut down
     void stop();
 
-    // The one door to the log. Stamps the time. `done` and `term` as of Consensus::propose, but for the
-    // index, which is that of the state.
-    void propose(cmd::Command command, raft::Consensus::Done done, uint64_t term = 0);
-
-    // Null unless this server leads. It may be over the next moment: what is begun in it then comes to
-    // nothing.
-    std::shared_ptr<Term> term() const;
+    // Returns null unless this server is the leader. The term can end at any moment.
+    std::shared_ptr<Leader> term() const;
     bool leader() const { return term() != nullptr; }
-    static Error not_leading();  // for who needs the term and finds none
-
-    // A pending evaluation of a job.
-    model::Evaluation new_eval(const model::Job& job, std::string_view trigger) const;
-    // Those that a change of a node calls for: one per job with live allocations there, and per system job
-    // that wants it.
-    std::vector<model::Evaluation> node_evals(const State& state, const model::Node& node,
-                                              std::string_view trigger) const;
-
-    std::string rpc_address() const;    // what clients are told
-    std::string bound_address() const;  // empty: in-process only. Clients may call before it is known
-    void set_bound_address(std::string address);
+    DutyRef<Leader> leader_ref() const {
+        return [this] { return term(); };
+    }
 
     const ServerOptions options;
-    const agentconfig::Server& config;  // of these options
-    const std::string& region;
-    const std::string authoritative_region;              // whose policies hold here; mostly this one
-    const std::shared_ptr<const ports::ClusterTls> tls;  // for whoever calls other servers
-    Runtime& runtime;
-    const unsigned scheduler_threads;
+    Runtime& runtime = *options.runtime;
     StateStore store;
     Fsm fsm{store, [this](size_t count, const auto& part) { run_in_parallel(pool, count, part); }};
-    mutable TokenResolver resolver;  // who may do what; remembers them
-    DriverConfigs driver_configs{options};
     SuspendDetector awake{runtime};
-    ServerMetrics measures{runtime};
+    ServerMetrics metrics{runtime};
 
  private:
+    const unsigned scheduler_threads_;
     const std::unique_ptr<TimerQueue> timers_;
     const std::unique_ptr<WorkPool> pool_, reads_, workers_;
 
  public:
-    TimerQueue& timers;
-    WorkPool& pool;     // what is to be written, and the leader's own work
-    WorkPool& reads;    // questions: however many there are, nothing else waits for them
-    WorkPool& workers;  // the scheduler's
+    WorkPool& pool = *pool_;
+    WorkPool& reads = *reads_;  // separate from `pool`, so that user queries cannot delay writes
+    Replica replica;
+    Membership membership{replica};
     std::unique_ptr<raft::Consensus> log;
-    std::unique_ptr<ClientUpdates> client_updates;
     std::unique_ptr<Keyring> keyring;
-    std::unique_ptr<KeyExchange> key_exchange;   // null: there are no other servers to share keys with
-    const std::unique_ptr<IdentityProviders> providers;  // of logins
-    const std::unique_ptr<TraceSender> traces;   // null: none are wanted
-    std::atomic<ports::ClusterPort*> cluster =
-        nullptr;  // all servers of all regions; null before the door opens
-    std::atomic<const gossip::Gossip*> gossip = nullptr;  // null before it begins, and where there is none
+    std::unique_ptr<KeyExchange> key_exchange;  // null with KeySharing::Off
 
  private:
     void begin(uint64_t term) override;
     void end() override;
     void stay_awake();
 
-    mutable std::mutex mutex_;  // of the two below
-    std::string bound_address_;
-    std::shared_ptr<Term> term_;
+    TokenResolver resolver_;
+    const std::unique_ptr<IdentityProviders> providers_;
+    const std::unique_ptr<TraceSender> traces_;  // null if tracing is disabled
+    std::unique_ptr<RpcRouter> router_;
+    std::atomic<ports::ClusterPort*> cluster_ = nullptr;  // publishes router_ to duties that start earlier
+
+    mutable std::mutex mutex_;  // guards the members below
+    std::shared_ptr<Leader> term_;
     bool stopped_ = false;
 };
 

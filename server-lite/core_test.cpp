@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a cluster begins; what the leader sees to when two log entries cross, neither knowing of the other, and when the
-// log takes no writes for a while. Method: the entries are put into the log in the order that the race would give them;
-// a log between the core and the real one refuses what a test names.
-#include "server-lite/leader/core.h"
+// How a cluster begins; what the leader sees to when two log entries cross, neither knowing of the other, and
+// when the log takes no writes for a while. Method: the entries are put into the log in the order that the
+// race would give them; a log between the core and the real one refuses what a test names.
+#include "server-lite/core.h"
 
 #include "model/status.h"
 #include "server-lite/log/raft_io/raft_log.h"
@@ -205,7 +205,7 @@ TEST_F(CoreTest, KeepsANodeThatIsHeardOfWhileItIsBeingMarkedDown) {
     run_due_timers();  // the work that the expired heartbeat has posted is still queued
     ASSERT_EQ(core_->store.snapshot()->node(node_.id())->status(), "ready");
     core_->term()->heartbeats.reset(node_.id());
-    core_->pool.stop();  // runs what waits
+    core_->pool.stop();                  // runs what waits
     put(cmd::Command(drain_command()));  // behind whatever that proposed
     EXPECT_EQ(core_->store.snapshot()->node(node_.id())->status(), "ready");
     EXPECT_EQ(core_->term()->heartbeats.active(), 1u);
@@ -218,10 +218,11 @@ TEST_F(CoreTest, LeavesAnEvaluationToItsWorkerWhileTheLogStalls) {
     put(register_job_command());
     put(register_node_command());
     cmd::Command command;
-    *command.mutable_eval_upsert()->add_evals() = core_->new_eval(job_, model::kTriggerJobRegister);
+    *command.mutable_eval_upsert()->add_evals() = new_eval(core_->runtime, job_, model::kTriggerJobRegister);
     std::promise<void> go_on;
-    core_->propose(std::move(command),
-                   [&](Result<uint64_t>) { testing::await(go_on.get_future()); });  // on the log's thread
+    core_->replica.propose(std::move(command), [&](Result<uint64_t>) {
+        testing::await(go_on.get_future());
+    });  // on the log's thread
     const auto out = [&] { return core_->term()->evaluations.broker.stats().unacked; };
     EXPECT_TRUE(eventually([&] { return out() == 1; }));
     EXPECT_FALSE(testing::simulation().run_until([&] { return out() == 0; }, kSecond));
@@ -293,12 +294,13 @@ TEST_F(CoreTest, CancelsADroppedEvaluationThoughThatWasNotWrittenAtOnce) {
     start();
     put(register_job_command());
     refuse([](const cmd::Command& c) {
-        return c.eval_upsert().evals_size() > 0 && c.eval_upsert().evals(0).status() == model::kEvalStatusCancelled;
+        return c.eval_upsert().evals_size() > 0 &&
+               c.eval_upsert().evals(0).status() == model::kEvalStatusCancelled;
     });
     cmd::Command command;
     for (int i = 0; i < 2; ++i) {
         auto& eval = *command.mutable_eval_upsert()->add_evals();
-        eval = core_->new_eval(job_, model::kTriggerJobRegister);
+        eval = new_eval(core_->runtime, job_, model::kTriggerJobRegister);
         eval.set_status(std::string(model::kEvalStatusBlocked));
     }
     put(std::move(command));

@@ -6,14 +6,15 @@
 #include "proto/agent/config.pb.h"
 #include "rpc/cluster_tls.h"
 #include "server-lite/backup/schedule.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/core.h"
+#include "server-lite/leader/leader.h"
 #include "server-lite/leader/peer_manager.h"
 #include "server-lite/log/open_log.h"
+#include "server-lite/log/raft_io/network.h"
 #include "server-lite/membership/gossip_io/gossip.h"
 #include "server-lite/membership/members.h"
 #include "server-lite/rpc/grpc_listener.h"
 #include "server-lite/rpc/rpc_router.h"
-#include "server-lite/rpc/servers.h"
 #include "server-lite/rpc/tcp_listener.h"
 #include "server-lite/unused_cluster.h"
 
@@ -23,11 +24,11 @@ struct Server::Impl {
     explicit Impl(ServerOptions options) : core(std::move(options)) {}
 
     Core core;
-    PeerManager voters{core};
-    BackupSchedule backups{core};
-    std::unique_ptr<RpcRouter> router;
+    raft::GrpcNetwork network{core.options.tls, core.replica.region};
+    std::optional<PeerManager> peers;
+    std::optional<BackupSchedule> backups;
+    RpcRouter* router = nullptr;
     std::unique_ptr<GrpcListener> listener;
-    std::unique_ptr<gossip::Gossip> gossip;
     std::mutex stop_mutex;
     bool stopped = false;
 };
@@ -38,14 +39,15 @@ namespace {
 void warn_of_open_port(const Core& core, bool others_reach_it) {
     if (!others_reach_it) return;
     const auto warn = [&](std::string_view what) {
-        log::warn("server", what, {{"address", core.bound_address()}, {"see", "docs/operating/tls.md"}});
+        log::warn("server", what,
+                  {{"address", core.replica.bound_address()}, {"see", "docs/operating/tls.md"}});
     };
-    if (core.tls->accepts_plaintext())
+    if (core.options.tls->accepts_plaintext())
         warn(
             "the cluster's port takes calls without TLS: whoever reaches it can act as a server or client, "
             "and read "
             "variables and their root keys on the way");
-    else if (!core.tls->checks_names())
+    else if (!core.options.tls->checks_names())
         warn(
             "tls.verify_server_hostname is false: whoever has any certificate of the authority can act as a "
             "server");
@@ -69,34 +71,34 @@ Result<std::unique_ptr<Server>> Server::start(ServerOptions options) {
     DROVER_ASSERT(options.config != nullptr);
     std::unique_ptr<Server> server(new Server(std::make_unique<Impl>(std::move(options))));
     auto& impl = *server->impl_;
-    const auto& config = *impl.core.options.config;
-    DROVER_TRY(auto log, open_log(impl.core, &impl.voters.network()));
+    auto& core = impl.core;
+    const auto& config = *core.options.config;
+    DROVER_TRY(auto log, open_log(core.options, core.runtime, core.fsm, &impl.network));
     // The log tells others where this server is; whoever calls before it has started waits.
     std::unique_ptr<TcpListener> port;
     const auto& host = config.addresses().rpc();
     if (!host.empty()) {
         DROVER_TRY(port, TcpListener::open(host, static_cast<uint16_t>(config.ports().rpc())));
-        impl.core.set_bound_address(join_host_port(host, port->port()));
+        core.replica.set_bound_address(join_host_port(host, port->port()));
     }
-    DROVER_CHECK(impl.core.start(std::move(log)));
-    impl.router = std::make_unique<RpcRouter>(impl.core, [&core = impl.core](const std::string& region) {
-        return servers_of_region(core, region);
-    });
-    impl.core.cluster = impl.router.get();
+    DROVER_CHECK(core.start(std::move(log), Core::KeySharing::On));
+    impl.peers.emplace(core.replica, core.membership, *core.key_exchange,
+                       duty_of(core.leader_ref(), &Leader::health));
+    impl.router =
+        &core.start_rpc([&core](const std::string& region) { return core.membership.servers_in(region); });
     if (port) {
-        warn_of_open_port(impl.core, port->is_remotely_reachable());
+        warn_of_open_port(core, port->is_remotely_reachable());
         DROVER_TRY(impl.listener,
-                   GrpcListener::start(std::move(port), *impl.router, impl.core.tls, &impl.voters.service(),
-                                       impl.core.runtime, limits_of(config)));
-        DROVER_TRY(impl.gossip, start_gossip(impl.core));
-        impl.core.gossip = impl.gossip.get();
-        impl.voters.start();
+                   GrpcListener::start(std::move(port), *impl.router, core.options.tls,
+                                       &impl.network.service(), core.runtime, limits_of(config)));
+        DROVER_CHECK(core.membership.start_gossip());
+        impl.peers->start();
     }
-    impl.backups.start();
+    impl.backups.emplace(core.replica, *core.keyring, core.metrics).start();
     log::info("server", "server is ready",
-              {{"region", impl.core.region},
-               {"rpc", impl.listener ? impl.core.bound_address() : "in-process"},
-               {"applied_index", impl.core.log->standing().applied_index}});
+              {{"region", core.replica.region},
+               {"rpc", impl.listener ? core.replica.bound_address() : "in-process"},
+               {"applied_index", core.log->standing().applied_index}});
     return server;
 }
 
@@ -104,13 +106,12 @@ void Server::stop() {
     if (!impl_) return;
     std::lock_guard lock(impl_->stop_mutex);
     if (std::exchange(impl_->stopped, true)) return;
-    impl_->voters.stop();
-    if (impl_->router) impl_->router->stop();
+    if (impl_->peers) impl_->peers->stop();
+    impl_->core.stop_rpc();
     impl_->listener.reset();
-    impl_->backups.stop();
+    if (impl_->backups) impl_->backups->stop();
     impl_->core.stop();  // what it has under way may ask who is there
-    impl_->core.gossip = nullptr;
-    impl_->gossip.reset();
+    impl_->core.membership.stop_gossip();
 }
 
 ports::ClusterPort& Server::port() {
@@ -118,24 +119,24 @@ ports::ClusterPort& Server::port() {
 }
 
 ports::MembersPort* Server::members() {
-    return impl_->gossip.get();
+    return impl_->core.membership.gossip();
 }
 
 void Server::leave() {
-    if (impl_->gossip) impl_->gossip->leave();
-    impl_->voters.leave();
+    if (auto* gossip = impl_->core.membership.gossip()) gossip->leave();
+    impl_->peers->leave();
 }
 
 Status Server::health() const {
-    return server_health(impl_->core);
+    return impl_->core.replica.health();
 }
 
 Status Server::check_unused() const {
-    return check_unused_cluster(impl_->core);
+    return check_unused_cluster(impl_->core.replica);
 }
 
 std::string Server::rpc_address() const {
-    return impl_->core.bound_address();
+    return impl_->core.replica.bound_address();
 }
 
 }  // namespace drover::server

@@ -3,58 +3,18 @@
 // applier, heartbeats and the cluster RPC. Made by daemon/agent_main.cpp; everything else asks through
 // port(). Never includes the agent: they meet at the cluster RPC.
 #pragma once
-#include <cstdint>
-#include <functional>
-#include <map>
 #include <memory>
 #include <string>
 
-#include "base/clock.h"
 #include "base/result.h"
+#include "server-lite/options.h"
 
-namespace drover::agentconfig {
-class AgentConfig;
-}
-namespace drover::model {
-class MapValue;
-}
 namespace drover::ports {
 class ClusterPort;
-class ClusterTls;
 class MembersPort;
 }
 
 namespace drover::server {
-
-class KeystoreCipher;
-class Runtime;
-
-struct ServerOptions {
-    std::shared_ptr<const agentconfig::AgentConfig> config;  // complete: with defaults, name and addresses
-    std::string data_dir;  // log and snapshots live in <data_dir>/server (0700); empty: in memory only (-dev)
-
-    std::shared_ptr<const ports::ClusterTls> tls;  // of this agent; null: plaintext
-    bool open_http =
-        false;  // whoever reaches the agent's HTTP port may do everything: `server members` says so
-
-    std::shared_ptr<KeystoreCipher> keystore_cipher;  // null: root keys are stored unencrypted
-
-    std::function<void()> give_up;  // no server could be joined within retry_max; must not block
-
-    // What is wrong with a task's `config` by a schema that an agent has sent; `places` as of ConfigPlaces.
-    // Null: jobs are not checked.
-    using Places = std::map<std::string, std::string>;
-    std::function<Status(const std::string& schema, const model::MapValue& config, const Places& places)>
-        check_config;
-
-    // What no operator needs to say.
-    Runtime* runtime = nullptr;  // that of this machine; another one outlives the server
-    int64_t eval_nack_timeout_ns = 60 * kSecond;
-    uint32_t eval_delivery_limit = 3;
-    // Some 15 MB, and a log entry may have 64; the rest comes in further plans.
-    int plan_placements_max = 10'000;
-    uint64_t snapshot_threshold = 8192;  // log entries between two snapshots
-};
 
 class Server {
  public:

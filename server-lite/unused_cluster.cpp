@@ -3,7 +3,7 @@
 
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/replica/replica.h"
 
 namespace drover::server {
 namespace {
@@ -27,14 +27,14 @@ bool has_user_data(State state) {
 
 }  // namespace
 
-Status check_unused_cluster(const Core& core) {
-    if (core.config.log().engine() == "etcd")
+Status check_unused_cluster(const Replica& replica) {
+    if (replica.config.log().engine() == "etcd")
         return Error(Code::FailedPrecondition, "its etcd endpoints and prefix determine its cluster");
-    const auto standing = core.log->standing();
-    const auto peers = core.log->peers();
+    const auto standing = replica.log().standing();
+    const auto peers = replica.log().peers();
     if (peers.size() != 1 || peers[0].id != standing.id)
         return Error(Code::FailedPrecondition, "its cluster has other servers");
-    if (has_user_data(*core.store.snapshot()))
+    if (has_user_data(*replica.store.snapshot()))
         return Error(Code::FailedPrecondition, "it holds jobs, variables, ACLs or settings that users wrote");
     return {};
 }

@@ -5,9 +5,9 @@
 
 namespace drover::server {
 
-struct Core;
+class Replica;
 
 // FailedPrecondition, with the reason, unless the server is alone and holds nothing that a user wrote.
-Status check_unused_cluster(const Core& core);
+Status check_unused_cluster(const Replica& replica);
 
 }  // namespace drover::server

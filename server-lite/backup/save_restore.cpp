@@ -5,19 +5,18 @@
 
 #include <future>
 
-#include "base/clock.h"
 #include "base/log.h"
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/backup/key_bundle.h"
+#include "server-lite/fsm/snapshot.h"
 #include "server-lite/keyring/key_exchange.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/replica/replica.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
 
 constexpr size_t kRestoreEntryBytes = 1u << 20;
-constexpr int64_t kFeatureLevelWaitNs = 15 * kSecond;
 
 // Calls `start` with a callback, and blocks until that gets its result.
 template <class T, class Start>
@@ -29,53 +28,35 @@ T await_callback(const Start& start) {
 }
 
 // Adds the keys that `into` lacks from this server's keystore, then from the other servers.
-Status gather_root_keys(Core& core, std::vector<std::string> ids, Keyring& into) {
+Status gather_root_keys(const RestoreTarget& target, std::vector<std::string> ids, Keyring& into) {
     for (const auto& id : ids)
-        if (core.keyring->load(id)) DROVER_CHECK(into.copy_from(*core.keyring, id));
-    const auto own_id = core.log->standing().id;
-    for (const auto& peer : core.log->peers()) {
+        if (target.keyring.load(id)) DROVER_CHECK(into.copy_from(target.keyring, id));
+    const auto own_id = target.replica.log().standing().id;
+    for (const auto& peer : target.replica.log().peers()) {
         std::erase_if(ids, [&](const std::string& id) { return into.has(id); });
-        if (ids.empty() || peer.id == own_id || !core.key_exchange) continue;
+        if (ids.empty() || peer.id == own_id || !target.key_exchange) continue;
         // The keys of an unreachable server count as missing.
         (void)await_callback<Status>(
-            [&](auto done) { core.key_exchange->fetch(peer.address, ids, into, done); });
-    }
-    return {};
-}
-
-// Waits for the cluster to reach `level`. A new cluster raises its feature level only once the leader has
-// probed every server, and a restore is often its first request.
-Status await_feature_level(const Core& core, uint32_t level) {
-    const auto deadline = core.runtime.mono_now() + kFeatureLevelWaitNs;
-    while (state::feature_level(*core.store.snapshot()) < level) {
-        const auto term = core.term();
-        if (!term) return Core::not_leading();
-        // Never Unavailable: the caller would retry with an upload that is already consumed.
-        if (core.runtime.mono_now() > deadline)
-            return Error(Code::FailedPrecondition, term->upgrades.refusal(level, "this snapshot").message());
-        const auto tick = std::make_shared<std::promise<void>>();
-        const auto ticked = tick->get_future();
-        term->after(50 * kMillisecond, [tick] { tick->set_value(); });
-        ticked.wait_for(std::chrono::seconds(1));  // the timer is dropped if the term ends
+            [&](auto done) { target.key_exchange->fetch(peer.address, ids, into, done); });
     }
     return {};
 }
 
 // Reads the whole file and changes nothing. Returns the IDs of the state's root keys that are now in `keys`.
-Result<std::vector<std::string>> check_restorable(Core& core, int fd, const cluster::RestoreRequest& request,
-                                                  Keyring& keys) {
+Result<std::vector<std::string>> check_restorable(const RestoreTarget& target, int fd,
+                                                  const cluster::RestoreRequest& request, Keyring& keys) {
     StateReader reader;
     cmd::KeyBundle bundle;
     DROVER_CHECK(read_archive(fd, "the snapshot", reader, &bundle));
     const auto saved = reader.take();
-    DROVER_CHECK(await_feature_level(core, state::feature_level(saved)));
+    DROVER_CHECK(target.await_feature_level(state::feature_level(saved)));
     const bool has_keys = !bundle.wrapped_key().empty();
     if (has_keys && !request.data_key().empty()) {
         DROVER_TRY(const auto data_key, Key::from(request.data_key()));
         DROVER_CHECK(decrypt_key_bundle(bundle, data_key, keys));
     }
     auto ids = root_key_ids(saved);
-    DROVER_CHECK(gather_root_keys(core, ids, keys));
+    DROVER_CHECK(gather_root_keys(target, ids, keys));
     if (const auto checked = check_root_keys(saved, keys); !checked) {
         const auto& problem = checked.error().message();
         if (!request.force())
@@ -91,14 +72,14 @@ Result<std::vector<std::string>> check_restorable(Core& core, int fd, const clus
     return ids;
 }
 
-Result<uint64_t> replicate_snapshot(Core& core, int fd, uint64_t term, const std::string& request_id) {
+Result<uint64_t> replicate_snapshot(Replica& replica, int fd, uint64_t term, const std::string& request_id) {
     if (::lseek(fd, 0, SEEK_SET) != 0) return Error::from_errno("read the snapshot again");
-    const auto id = core.runtime.new_uuid();
+    const auto id = replica.runtime.new_uuid();
     uint64_t before = 0;
     size_t bytes = 0;
     const auto propose = [&](cmd::Command command) {
         return await_callback<Result<uint64_t>>(
-            [&](auto done) { core.propose(std::move(command), done, term); });
+            [&](auto done) { replica.propose(std::move(command), done, term); });
     };
     const auto step = [&](cmd::Restore::Step kind) {
         cmd::Command command;
@@ -134,39 +115,38 @@ Result<uint64_t> replicate_snapshot(Core& core, int fd, uint64_t term, const std
 
 }  // namespace
 
-Result<ArchiveInfo> save_snapshot(Core& core, const State& state, int fd,
+Result<ArchiveInfo> save_snapshot(const Replica& replica, Keyring& keyring, const State& state, int fd,
                                   const std::optional<DataKey>& data_key) {
     cmd::BackupMeta meta;
     meta.set_index(state.index);
-    meta.set_term(core.log->standing().term);
-    meta.set_created(core.runtime.unix_now());
+    meta.set_term(replica.log().standing().term);
+    meta.set_created(replica.runtime.unix_now());
     cmd::KeyBundle bundle;
     if (data_key) {
-        DROVER_TRY(
-            bundle,
-            encrypt_key_bundle(state, *core.keyring, *data_key).context("read this server's keystore"));
+        DROVER_TRY(bundle,
+                   encrypt_key_bundle(state, keyring, *data_key).context("read this server's keystore"));
     }
     return write_archive(
         fd, std::move(meta), [&](const raft::RecordSink& sink) { return write_state(state, sink); },
         data_key ? &bundle : nullptr);
 }
 
-Result<uint64_t> restore_snapshot(Core& core, int fd, const cluster::RestoreRequest& request) {
-    const auto term = core.term();
-    if (!term) return Core::not_leading();
+Result<uint64_t> restore_snapshot(const RestoreTarget& target, int fd,
+                                  const cluster::RestoreRequest& request) {
     DROVER_TRY(const auto keys, Keyring::open(""));
-    DROVER_TRY(const auto ids, check_restorable(core, fd, request, *keys));
+    DROVER_TRY(const auto ids, check_restorable(target, fd, request, *keys));
     for (const auto& id : ids) {
-        DROVER_CHECK(core.keyring->copy_from(*keys, id));
-        if (!core.key_exchange) continue;
+        DROVER_CHECK(target.keyring.copy_from(*keys, id));
+        if (!target.key_exchange) continue;
         DROVER_CHECK(await_callback<Status>(
-            [&](auto done) { core.key_exchange->distribute(id, KeyExchange::Quorum::Majority, done); }));
+            [&](auto done) { target.key_exchange->distribute(id, KeyExchange::Quorum::Majority, done); }));
     }
-    DROVER_TRY(const auto index, replicate_snapshot(core, fd, term->number(), request.write().request_id()));
+    DROVER_TRY(const auto index,
+               replicate_snapshot(target.replica, fd, target.term, request.write().request_id()));
     // The former state may have removed one of the keys while the records were replicated.
-    const auto restored = core.store.snapshot();
+    const auto restored = target.replica.store.snapshot();
     for (const auto& id : ids)
-        if (restored->root_keys.find(id)) DROVER_CHECK(core.keyring->copy_from(*keys, id));
+        if (restored->root_keys.find(id)) DROVER_CHECK(target.keyring.copy_from(*keys, id));
     return index;
 }
 

@@ -12,15 +12,26 @@ class RestoreRequest;
 
 namespace drover::server {
 
-struct Core;
+class KeyExchange;
+class Keyring;
+class Replica;
 
 // With a data key, includes the root keys and fails if one that `state` uses is missing.
-Result<ArchiveInfo> save_snapshot(Core& core, const State& state, int fd,
+Result<ArchiveInfo> save_snapshot(const Replica& replica, Keyring& keyring, const State& state, int fd,
                                   const std::optional<DataKey>& data_key);
 
+// The leader that a snapshot is restored on.
+struct RestoreTarget {
+    Replica& replica;
+    Keyring& keyring;
+    KeyExchange* key_exchange;  // may be null
+    uint64_t term;  // the restore must finish in this term, because the next one discards pending root keys
+    std::function<Status(uint32_t level)> await_feature_level;
+};
+
 // Validates the snapshot and its root keys, then replicates it; the last log entry switches all servers to
-// the new state. Returns that entry's index. Runs on the leader, and fails if `term` ends, because a new term
-// discards pending root keys. `key_exchange` may be null.
-Result<uint64_t> restore_snapshot(Core& core, int fd, const cluster::RestoreRequest& request);
+// the new state. Returns that entry's index.
+Result<uint64_t> restore_snapshot(const RestoreTarget& target, int fd,
+                                  const cluster::RestoreRequest& request);
 
 }  // namespace drover::server

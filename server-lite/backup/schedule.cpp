@@ -12,7 +12,8 @@
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/backup/save_restore.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/replica/replica.h"
+#include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
 namespace {
@@ -46,13 +47,14 @@ Result<std::map<int64_t, std::string>> list_backups(const std::string& directory
 }  // namespace
 
 void BackupSchedule::start() {
-    if (!core_.config.has_backup()) return;
-    if (core_.config.backup().passphrase_file().empty() && core_.config.backup().vault_transit_key().empty())
+    if (!replica_.config.has_backup()) return;
+    if (replica_.config.backup().passphrase_file().empty() &&
+        replica_.config.backup().vault_transit_key().empty())
         log::warn(
             "server.backup",
             "scheduled backups will not include the root keys: set passphrase_file or vault_transit_key");
-    core_.measures.set_last_backup(core_.runtime.unix_now());
-    thread_ = core_.runtime.pool(1);
+    metrics_.set_last_backup(replica_.runtime.unix_now());
+    thread_ = replica_.runtime.pool(1);
     thread_->post([this] { poll(); });
 }
 
@@ -62,21 +64,21 @@ void BackupSchedule::stop() {
 }
 
 void BackupSchedule::poll() {
-    const auto& config = core_.config.backup();
+    const auto& config = replica_.config.backup();
     const auto interval = config.has_interval() ? config.interval() : kDefaultBackupIntervalNs;
     const auto status = save_if_due(interval);
     if (canceller_.cancelled()) return;
     if (!status)
         log::error("server.backup", "scheduled backup failed", {{"error", status.error().message()}});
-    core_.timers.schedule(
-        core_.runtime.mono_now() + std::min(interval, status ? kBackupPollNs : kBackupRetryNs),
+    replica_.timers.schedule(
+        replica_.runtime.mono_now() + std::min(interval, status ? kBackupPollNs : kBackupRetryNs),
         [this] { thread_->post([this] { poll(); }); });
 }
 
 Status BackupSchedule::save_if_due(int64_t interval) {
-    const auto& config = core_.config.backup();
-    const auto standing = core_.log->standing();
-    const auto current = core_.store.snapshot();
+    const auto& config = replica_.config.backup();
+    const auto standing = replica_.log().standing();
+    const auto current = replica_.store.snapshot();
     // A server that is partitioned, or has only just reconnected, would save stale state as a new backup.
     const bool connected = std::exchange(had_leader_, standing.leader.has_value()) && standing.leader;
     if (current->cluster_id.empty()) return {};
@@ -84,10 +86,10 @@ Status BackupSchedule::save_if_due(int64_t interval) {
     // The cluster and server IDs stop a new, empty cluster from pruning the backups of the one that it
     // replaces.
     const auto prefix = fmt::format("drover-{:.8}-{:.8}-", current->cluster_id, standing.id);
-    const auto now = core_.runtime.unix_now();
+    const auto now = replica_.runtime.unix_now();
     DROVER_CHECK(make_dirs(config.directory()));
     DROVER_TRY(auto backups, list_backups(config.directory(), prefix, now));
-    if (!backups.empty()) core_.measures.set_last_backup(backups.rbegin()->first);
+    if (!backups.empty()) metrics_.set_last_backup(backups.rbegin()->first);
     if (!connected || (!backups.empty() && now - backups.rbegin()->first < interval)) return {};
 
     const auto temporary = join_path(config.directory(), prefix + "partial");
@@ -96,7 +98,7 @@ Status BackupSchedule::save_if_due(int64_t interval) {
         ::unlink(temporary.c_str());
         return std::move(saved).context(path);
     }
-    core_.measures.set_last_backup(now);
+    metrics_.set_last_backup(now);
     log::info("server.backup", "saved a scheduled backup", {{"file", path}, {"index", current->index}});
     const auto retain = config.has_retain() ? config.retain() : kDefaultBackupsRetained;
     for (; std::ssize(backups) >= retain; backups.erase(backups.begin()))
@@ -111,19 +113,19 @@ Status BackupSchedule::save(const State& state, const std::string& temporary, co
     ::unlink(temporary.c_str());  // left by a crash
     const UniqueFd file(::open(temporary.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
     if (!file) return Error::from_errno("create");
-    DROVER_CHECK(save_snapshot(core_, state, file.get(), key));
+    DROVER_CHECK(save_snapshot(replica_, keyring_, state, file.get(), key));
     if (::fsync(file.get()) != 0 || ::lseek(file.get(), 0, SEEK_SET) != 0) return Error::from_errno("write");
     DROVER_CHECK(read_archive(file.get(), temporary, [](std::string_view) { return Status(); }));
     if (::rename(temporary.c_str(), path.c_str()) != 0) return Error::from_errno("rename");
-    const UniqueFd directory(::open(core_.config.backup().directory().c_str(), O_RDONLY | O_CLOEXEC));
+    const UniqueFd directory(::open(replica_.config.backup().directory().c_str(), O_RDONLY | O_CLOEXEC));
     if (!directory || ::fsync(directory.get()) != 0) return Error::from_errno("sync its directory");
     return {};
 }
 
 Result<std::optional<DataKey>> BackupSchedule::data_key() {
-    const auto& config = core_.config.backup();
+    const auto& config = replica_.config.backup();
     KeyProtection protection{config.passphrase_file(), config.vault_transit_key(),
-                             default_vault(*core_.options.config)};
+                             default_vault(*replica_.options.config)};
     if (protection.empty()) return std::optional<DataKey>();
     if (!protection.transit_key.empty()) {
         DROVER_TRY(protection.vault.token, read_secret_file(config.vault_token_file()));

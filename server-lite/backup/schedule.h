@@ -11,12 +11,15 @@
 
 namespace drover::server {
 
-struct Core;
+class Keyring;
+class Replica;
+class ServerMetrics;
 struct State;
 
 class BackupSchedule {
  public:
-    explicit BackupSchedule(Core& core) : core_(core) {}
+    BackupSchedule(const Replica& replica, Keyring& keyring, ServerMetrics& metrics)
+        : replica_(replica), keyring_(keyring), metrics_(metrics) {}
 
     void start();  // does nothing without a backup block
     void stop();   // waits for a snapshot in progress; call before the log stops
@@ -27,7 +30,9 @@ class BackupSchedule {
     Status save(const State& state, const std::string& temporary, const std::string& path);
     Result<std::optional<DataKey>> data_key();
 
-    Core& core_;
+    const Replica& replica_;
+    Keyring& keyring_;
+    ServerMetrics& metrics_;
     http::Canceller canceller_;
     std::unique_ptr<WorkPool> thread_;
     bool had_leader_ = false;  // at the previous poll

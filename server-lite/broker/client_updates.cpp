@@ -2,7 +2,8 @@
 #include "server-lite/broker/client_updates.h"
 
 #include "model/status.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/replica/new_evals.h"
+#include "server-lite/replica/replica.h"
 #include "server-lite/scheduler/reconcile.h"
 
 namespace drover::server {
@@ -49,8 +50,8 @@ void ClientUpdates::write() {
         in_flight_ = !reports->empty();
     }
     if (reports->empty()) return;
-    const auto state = core_.store.snapshot();
-    const int64_t now = core_.runtime.unix_now();
+    const auto state = replica_.store.snapshot();
+    const int64_t now = replica_.runtime.unix_now();
     cmd::Command command;
     auto& entry = *command.mutable_alloc_client_update();
     std::set<JobId> evaluated;
@@ -67,11 +68,11 @@ void ClientUpdates::write() {
         const auto& known = record->brief;
         const auto trigger = trigger_of(*state, *record, *update, now);
         if (!trigger.empty() && evaluated.emplace(known.ns, known.job_id).second)
-            *entry.add_evals() = core_.new_eval(*state->job(known.ns, known.job_id), trigger);
+            *entry.add_evals() = new_eval(replica_.runtime, *state->job(known.ns, known.job_id), trigger);
     });
     if (entry.allocs().empty()) return answer(reports, state->index);
-    core_.propose(std::move(command),
-                  [this, reports](const Result<uint64_t>& index) { answer(reports, index); });
+    replica_.propose(std::move(command),
+                     [this, reports](const Result<uint64_t>& index) { answer(reports, index); });
 }
 
 // Thousands of answers would hold up the thread of the log.
@@ -79,8 +80,8 @@ void ClientUpdates::answer(const Reports& reports, const Result<uint64_t>& index
     const auto tell = [reports, index] {
         for (const auto& report : std::exchange(*reports, {})) report.done(index);
     };
-    if (!core_.pool.post(tell)) tell();
-    if (core_.pool.post([this] { write(); })) return;
+    if (!replica_.pool.post(tell)) tell();
+    if (replica_.pool.post([this] { write(); })) return;
     const std::lock_guard lock(mutex_);
     in_flight_ = false;
 }

@@ -12,13 +12,13 @@
 
 namespace drover::server {
 
-struct Core;
+class Replica;
 
 class ClientUpdates {
  public:
     using Done = std::function<void(Result<uint64_t>)>;  // the log index
     using Request = std::shared_ptr<const cluster::NodeUpdateAllocsRequest>;
-    explicit ClientUpdates(Core& core) : core_(core) {}
+    explicit ClientUpdates(Replica& replica) : replica_(replica) {}
     // Of a node that has proved itself. What it says of allocations that are not its own is left out.
     void add(Request request, Done done);
 
@@ -31,7 +31,7 @@ class ClientUpdates {
     using Reports = std::shared_ptr<std::vector<Report>>;
     void answer(const Reports& reports, const Result<uint64_t>& index);
 
-    Core& core_;
+    Replica& replica_;
     std::mutex mutex_;
     std::deque<Report> waiting_;
     bool in_flight_ = false;

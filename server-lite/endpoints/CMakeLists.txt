@@ -4,7 +4,7 @@ drover_server_module(
     acl/acl_endpoint.cpp
     acl/identity_endpoint.cpp
     acl/login_endpoint.cpp
-    endpoints.cpp
+    common.cpp
     job/alloc_endpoint.cpp
     job/deployment_endpoint.cpp
     job/dispatch_endpoint.cpp
@@ -33,6 +33,7 @@ drover_server_module(
     operator/replication_endpoint.cpp
     operator/search_endpoint.cpp
     operator/snapshot_endpoint.cpp
+    registry.cpp
     variable/variable_admission.cpp
     variable/variable_endpoint.cpp
     volume/csi_controller_endpoint.cpp

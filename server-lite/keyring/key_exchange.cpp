@@ -7,7 +7,7 @@
 #include "proto/cluster/root_keys.pb.h"
 #include "rpc/server_channel.h"
 #include "server-lite/keyring/keyring.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/replica/replica.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
@@ -56,16 +56,16 @@ struct KeyExchange::Push {
 };
 
 void KeyExchange::distribute(const std::string& key_id, Quorum quorum, std::function<void(Status)> done) {
-    const auto peers = core_.log->peers();
+    const auto peers = replica_.log().peers();
     if (quorum == Quorum::All)
-        if (auto all = check_no_server_stopped(*core_.store.snapshot(), peers); !all)
+        if (auto all = check_no_server_stopped(*replica_.store.snapshot(), peers); !all)
             return done(std::move(all));
     auto push = std::make_shared<Push>();
-    if (auto key = core_.keyring->export_key(key_id, push->key); !key) return done(std::move(key).error());
-    push->deadline = core_.runtime.mono_now() + kKeyRpcTimeoutNs;
+    if (auto key = keyring_.export_key(key_id, push->key); !key) return done(std::move(key).error());
+    push->deadline = replica_.runtime.mono_now() + kKeyRpcTimeoutNs;
     push->quorum = quorum;
     push->done = std::move(done);
-    const auto own = core_.log->standing().id;
+    const auto own = replica_.log().standing().id;
     for (const auto& peer : peers) {
         if (peer.voter) ++push->servers;
         peer.id == own ? ++push->have : ++push->open;
@@ -86,7 +86,7 @@ void KeyExchange::push_to(const std::shared_ptr<Push>& push, const std::string& 
               [this, push, address, voter](const Result<std::unique_ptr<Message>>& response) {
                   // Retry, because a busy server can miss the connection timeout.
                   if (!response && response.error().code() == Code::Unavailable &&
-                      core_.runtime.mono_now() < push->deadline) {
+                      replica_.runtime.mono_now() < push->deadline) {
                       const std::lock_guard lock(mutex_);
                       if (!stopped_) {
                           retries_.push_back([this, push, address, voter] { push_to(push, address, voter); });
@@ -106,7 +106,7 @@ void KeyExchange::push_to(const std::shared_ptr<Push>& push, const std::string& 
               });
 }
 
-void KeyExchange::sync() {
+void KeyExchange::sync(bool is_leader) {
     std::vector<std::function<void()>> retries;
     {
         const std::lock_guard lock(mutex_);
@@ -115,20 +115,19 @@ void KeyExchange::sync() {
     for (const auto& retry : retries) retry();
     learn_start_index();
     std::vector<std::string> missing;
-    const bool leads = core_.leader();
-    core_.store.snapshot()->root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
+    replica_.store.snapshot()->root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         const auto& id = key->key_id();
-        if (!core_.keyring->load(id))
+        if (!keyring_.load(id))
             missing.push_back(id);
-        else if (!leads)  // the leader's KeyRotator resolves pending keys, and may be removing this one
-            core_.keyring->settle(id, Keyring::Resolution::Keep);
+        else if (!is_leader)  // the leader's KeyRotator resolves pending keys, and may be removing this one
+            keyring_.settle(id, Keyring::Resolution::Keep);
     });
-    auto others = core_.log->peers();
-    std::erase_if(others, [own = core_.log->standing().id](const auto& peer) { return peer.id == own; });
+    auto others = replica_.log().peers();
+    std::erase_if(others, [own = replica_.log().standing().id](const auto& peer) { return peer.id == own; });
     std::string address;
     {
         const std::lock_guard lock(mutex_);
-        std::erase_if(failed_fetches_, [&](const auto& entry) { return core_.keyring->has(entry.first); });
+        std::erase_if(failed_fetches_, [&](const auto& entry) { return keyring_.has(entry.first); });
         if (missing.empty() || others.empty() || stopped_ || std::exchange(fetching_, true)) return;
         address = others[next_peer_++ % others.size()].address;
         for (const auto& id : missing)
@@ -138,12 +137,12 @@ void KeyExchange::sync() {
                     "a root key is missing on all reachable servers: its variables cannot be decrypted",
                     {{"key", id}});
     }
-    fetch(address, missing, *core_.keyring,
+    fetch(address, missing, keyring_,
           [this, address, missing](const Status& status) { on_fetched(address, missing, status); });
 }
 
 void KeyExchange::learn_start_index() {
-    const auto standing = core_.log->standing();
+    const auto standing = replica_.log().standing();
     if (start_index_ != kUnknownIndex || !standing.leader) return;
     if (standing.leader->id == standing.id) return start_index_.store(standing.last_index);
     call_peer(standing.leader->address, "Operator.Progress", std::make_shared<cluster::StatusRequest>(),
@@ -157,12 +156,12 @@ void KeyExchange::changed(const Changes& changes) {
     for (const auto& change : changes) {
         const auto removed = change.was<RootKeys>();
         if (!removed || change.now<RootKeys>()) continue;
-        const bool replayed = change.index - core_.store.snapshot()->ahead <= start_index_;
-        core_.pool.post([this, replayed, id = removed->key_id()] {
+        const bool replayed = change.index - replica_.store.snapshot()->ahead <= start_index_;
+        replica_.pool.post([this, replayed, id = removed->key_id()] {
             // Since the removal, an operator may have put the file back, or restored a state that uses it.
-            if ((replayed && core_.keyring->was_loaded(id)) || core_.store.snapshot()->root_keys.find(id))
+            if ((replayed && keyring_.was_loaded(id)) || replica_.store.snapshot()->root_keys.find(id))
                 return;
-            core_.keyring->settle(id, Keyring::Resolution::Discard);
+            keyring_.settle(id, Keyring::Resolution::Discard);
         });
     }
 }
@@ -186,8 +185,8 @@ void KeyExchange::fetch(const std::string& address, const std::vector<std::strin
 void KeyExchange::on_fetched(const std::string& address, const std::vector<std::string>& ids,
                              const Status& status) {
     for (const auto& id : ids) {
-        if (!core_.keyring->has(id)) continue;
-        core_.keyring->settle(id, Keyring::Resolution::Keep);
+        if (!keyring_.has(id)) continue;
+        keyring_.settle(id, Keyring::Resolution::Keep);
         log::info("server.keyring", "got a root key from another server",
                   {{"key", id}, {"address", address}});
     }
@@ -208,13 +207,13 @@ void KeyExchange::call_peer(const std::string& address, std::string_view method,
         if (!stopped) in_flight_.insert(cancel);
     }
     if (stopped) return done(Error(Code::Cancelled, "the server is shutting down"));
-    const auto timer =
-        core_.timers.schedule(core_.runtime.mono_now() + kKeyRpcTimeoutNs, [cancel] { cancel->cancel(); });
-    ports::ServerChannel(address, core_.tls, core_.region)
+    const auto timer = replica_.timers.schedule(replica_.runtime.mono_now() + kKeyRpcTimeoutNs,
+                                                [cancel] { cancel->cancel(); });
+    ports::ServerChannel(address, replica_.options.tls, replica_.region)
         .call(
             ports::cluster_method(method), request, 0,
             [this, cancel, timer, done = std::move(done)](Result<std::unique_ptr<Message>> response) {
-                core_.timers.cancel(timer);
+                replica_.timers.cancel(timer);
                 done(std::move(response));
                 // This must come last: once stop() is notified, this object may be destroyed.
                 const std::lock_guard lock(mutex_);

@@ -19,13 +19,13 @@
 
 namespace drover::server {
 
-struct Core;
+class Replica;
 class Keyring;
 
 // Thread-safe.
 class KeyExchange {
  public:
-    explicit KeyExchange(Core& core) : core_(core) {}
+    KeyExchange(const Replica& replica, Keyring& keyring) : replica_(replica), keyring_(keyring) {}
     ~KeyExchange() { stop(); }
 
     enum class Quorum {
@@ -38,7 +38,7 @@ class KeyExchange {
     void fetch(const std::string& address, const std::vector<std::string>& ids, Keyring& into,
                std::function<void(Status)> done);
     // Retries failed pushes, and requests missing keys from one peer. Called periodically.
-    void sync();
+    void sync(bool is_leader);
     // Deletes the local files of keys that were removed from the state. Called on the apply thread.
     void changed(const Changes& changes);
     void stop();  // cancels all RPCs and waits for their callbacks
@@ -54,7 +54,8 @@ class KeyExchange {
 
     static constexpr uint64_t kUnknownIndex = UINT64_MAX;
 
-    Core& core_;
+    const Replica& replica_;
+    Keyring& keyring_;
     // The leader's last log index when this server first reached it. Entries up to it may be a replay.
     std::atomic<uint64_t> start_index_{kUnknownIndex};
     std::mutex mutex_;

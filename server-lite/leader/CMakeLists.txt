@@ -3,7 +3,6 @@ drover_server_module(
   SRCS
     alloc_tracer.cpp
     bootstrapper.cpp
-    core.cpp
     csi_attacher.cpp
     csi_calls.cpp
     deployment_watcher.cpp

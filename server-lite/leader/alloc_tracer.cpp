@@ -2,7 +2,6 @@
 #include "server-lite/leader/alloc_tracer.h"
 
 #include "model/status.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/telemetry/trace_sender.h"
 
 namespace drover::server {
@@ -12,21 +11,20 @@ constexpr int kOriginStepsMax = 64;
 }  // namespace
 
 void AllocTracer::changed(const Effects& effects) {
-    auto& core = term_.core;
     for (const auto& record : effects.placed) {
         const auto& alloc = record->brief;
-        core.measures.observe(ServerMetrics::Latency::Placement,
-                              alloc.create_time - origin_of(*effects.state, alloc).requested);
+        metrics_.observe(ServerMetrics::Latency::Placement,
+                         alloc.create_time - origin_of(*effects.state, alloc).requested);
     }
     std::vector<AllocTrace> batch;
     for (const auto& record : effects.started) {
         const auto& alloc = record->brief;
         const auto& origin = origin_of(*effects.state, alloc);
         if (alloc.client_status != model::kAllocClientFailed)
-            core.measures.observe(ServerMetrics::Latency::Start, alloc.modify_time - origin.requested);
-        if (core.traces) batch.push_back({record, origin});
+            metrics_.observe(ServerMetrics::Latency::Start, alloc.modify_time - origin.requested);
+        if (traces_) batch.push_back({record, origin});
     }
-    if (!batch.empty()) core.traces->send(std::move(batch));
+    if (!batch.empty()) traces_->send(std::move(batch));
 }
 
 // Finds the original trigger by following the chain of blocked evaluations back from the one that placed

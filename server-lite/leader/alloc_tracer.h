@@ -7,18 +7,24 @@
 
 #include "server-lite/leader/duty.h"
 #include "server-lite/telemetry/alloc_trace.h"
+#include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
 
+class TraceSender;
+
 class AllocTracer final : public Duty {
  public:
-    using Duty::Duty;
+    AllocTracer(Term& term, ServerMetrics& metrics, TraceSender* traces)
+        : Duty(term), metrics_(metrics), traces_(traces) {}
     void begin(const State& /*state*/) override {}
     void changed(const Effects& effects) override;
 
  private:
     const Origin& origin_of(const State& state, const AllocBrief& alloc);
 
+    ServerMetrics& metrics_;
+    TraceSender* const traces_;  // null if tracing is disabled
     // A cache by evaluation ID. A large batch job blocks many times, which builds a long chain of
     // evaluations.
     std::unordered_map<std::string, Origin> origins_;

@@ -3,7 +3,6 @@
 
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 
@@ -23,18 +22,18 @@ void Bootstrapper::write_namespaces(const State& state) {
     for (const auto& name : names)
         if (!state.namespaces.get(name)) namespaces.Add()->set_name(name);
     term_.propose_with_retry(std::move(command), "write the first namespaces",
-                             [this] { write_namespaces(*term_.core.store.snapshot()); });
+                             [this] { write_namespaces(*replica_.store.snapshot()); });
 }
 
 void Bootstrapper::begin(const State& state) {
     write_namespaces(state);
     if (state.cluster_id.empty()) {
         cmd::Command command;
-        command.set_cluster_id(term_.core.runtime.new_uuid());
+        command.set_cluster_id(replica_.runtime.new_uuid());
         term_.propose_quietly(std::move(command), "write the cluster ID");
     }
     if (state.autopilot().modify_index() == 0) {
-        const auto& configured = term_.core.options.config->autopilot();
+        const auto& configured = replica_.options.config->autopilot();
         cmd::Command command;
         auto& out = *command.mutable_autopilot_set()->mutable_config();
         out.set_cleanup_dead_servers(configured.cleanup_dead_servers());
@@ -48,7 +47,7 @@ void Bootstrapper::begin(const State& state) {
         term_.propose_quietly(std::move(command), "write the autopilot's configuration");
     }
     if (state.config().modify_index() != 0) return;
-    const auto& wanted = term_.core.config.default_scheduler_config();
+    const auto& wanted = replica_.config.default_scheduler_config();
     cmd::Command command;
     auto& out = *command.mutable_scheduler_config()->mutable_config();
     const std::string& algorithm = wanted.scheduler_algorithm();

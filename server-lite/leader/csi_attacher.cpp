@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/leader/csi_attacher.h"
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/csi.h"
 #include "model/status.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {
 namespace {
 
-constexpr int64_t kAttachPauseNs = 500 * kMillisecond;
-constexpr int64_t kAttachPauseNsMax = 30 * kSecond;
+constexpr int64_t kAttachRetryNs = 500 * kMillisecond;
+constexpr int64_t kAttachRetryMaxNs = 30 * kSecond;
 
 cmd::Command volume_command(const model::CSIVolume& volume) {
     cmd::Command command;
@@ -42,14 +42,14 @@ void CsiAttacher::changed(const Effects& effects) {
 }
 
 void CsiAttacher::reconcile_all() {
-    term_.core.store.snapshot()->csi_volumes.each(
+    replica_.store.snapshot()->csi_volumes.each(
         [this](std::string_view key, const RowPtr<CsiVolumes>& volume) {
             if (!volume->attachments().empty()) reconcile(std::string(key));
         });
 }
 
 void CsiAttacher::reconcile(const std::string& key) {
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto volume = state->csi_volumes.get(key);
     if (!volume) return;
     auto command = volume_command(*volume);
@@ -65,14 +65,14 @@ void CsiAttacher::reconcile(const std::string& key) {
         std::unique_lock lock(mutex_);
         if (!in_flight_.emplace(key, one.node_id()).second) continue;
         lock.unlock();
-        attempt(key, one.node_id(), kAttachPauseNs);
+        attempt(key, one.node_id(), 0);
     }
 }
 
-void CsiAttacher::attempt(const std::string& key, const std::string& node_id, int64_t pause_ns) {
-    // lock before the snapshot, so that it has any change that reconcile() skipped
+void CsiAttacher::attempt(const std::string& key, const std::string& node_id, int64_t retries) {
+    // Lock before the snapshot, so that it has any change that reconcile() skipped.
     std::unique_lock lock(mutex_);
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto volume = state->csi_volumes.get(key);
     const auto* wanted = pending_attachment(volume, node_id);
     if (!wanted) {
@@ -82,21 +82,21 @@ void CsiAttacher::attempt(const std::string& key, const std::string& node_id, in
     lock.unlock();
     auto attachment = *wanted;
     const auto controller = csi_controller(*state, volume->plugin_id());
-    if (!controller) return record_attempt(key, std::move(attachment), controller.error(), pause_ns);
+    if (!controller) return record_attempt(key, std::move(attachment), controller.error(), retries);
     if (!controller->supports_attach_detach()) {
         attachment.set_by_controller(false);
-        return record_attempt(key, std::move(attachment), {}, pause_ns);
+        return record_attempt(key, std::move(attachment), {}, retries);
     }
     if (attachment.state() == model::CSIAttachment::DETACHING) {
         csi::ControllerUnpublishVolumeRequest request;
         request.set_volume_id(volume->external_id());
         request.set_node_id(attachment.external_node_id());
         *request.mutable_secrets() = volume->secrets();
-        return term_.csi_calls.call<csi::Nothing>(
+        return csi_calls_.call<csi::Nothing>(
             volume->plugin_id(), "Controller/ControllerUnpublishVolume", request,
-            [this, key, attachment, pause_ns](const Result<csi::Nothing>& response) {
+            [this, key, attachment, retries](const Result<csi::Nothing>& response) {
                 const bool detached = response || response.error().code() == Code::NotFound;
-                record_attempt(key, attachment, detached ? Status() : Status(response.error()), pause_ns);
+                record_attempt(key, attachment, detached ? Status() : Status(response.error()), retries);
             });
     }
     const auto& claim = *std::ranges::find(volume->claims(), node_id, &model::CSIClaim::node_id);
@@ -109,24 +109,24 @@ void CsiAttacher::attempt(const std::string& key, const std::string& node_id, in
                          model::is_reader_only_mode(claim.mode().access_mode()));
     *request.mutable_secrets() = volume->secrets();
     *request.mutable_volume_context() = volume->context();
-    term_.csi_calls.call<csi::ControllerPublishVolumeResponse>(
+    csi_calls_.call<csi::ControllerPublishVolumeResponse>(
         volume->plugin_id(), "Controller/ControllerPublishVolume", request,
         [this, key, attachment,
-         pause_ns](const Result<csi::ControllerPublishVolumeResponse>& response) mutable {
+         retries](const Result<csi::ControllerPublishVolumeResponse>& response) mutable {
             if (response) *attachment.mutable_publish_context() = response->publish_context();
-            record_attempt(key, attachment, response ? Status() : Status(response.error()), pause_ns);
+            record_attempt(key, attachment, response ? Status() : Status(response.error()), retries);
         });
 }
 
 void CsiAttacher::record_attempt(const std::string& key, model::CSIAttachment attachment,
-                                 const Status& status, int64_t pause_ns) {
+                                 const Status& status, int64_t retries) {
     if (!status && status.error().code() == Code::Cancelled) return;
-    const auto again = [this, key, node_id = attachment.node_id(), pause_ns](bool failed) {
-        if (!failed) return term_.post([=, this] { attempt(key, node_id, kAttachPauseNs); });
-        term_.after(pause_ns,
-                    [=, this] { attempt(key, node_id, std::min(2 * pause_ns, kAttachPauseNsMax)); });
+    const auto again = [this, key, node_id = attachment.node_id(), retries](bool failed) {
+        if (!failed) return term_.post([=, this] { attempt(key, node_id, 0); });
+        term_.after(backoff_delay(kAttachRetryNs, kAttachRetryMaxNs, retries),
+                    [=, this] { attempt(key, node_id, retries + 1); });
     };
-    const auto volume = term_.core.store.snapshot()->csi_volumes.get(key);
+    const auto volume = replica_.store.snapshot()->csi_volumes.get(key);
     const std::string error = status ? "" : status.error().message();
     if (!volume || (!status && error == attachment.error())) return again(!status);
     if (!status)

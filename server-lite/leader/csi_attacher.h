@@ -6,14 +6,14 @@
 #include <mutex>
 #include <string>
 
+#include "server-lite/leader/csi_calls.h"
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
 
 namespace drover::server {
 
 class CsiAttacher final : public Duty {
  public:
-    using Duty::Duty;
+    CsiAttacher(Term& term, CsiCalls& csi_calls) : Duty(term), csi_calls_(csi_calls) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
 
@@ -22,10 +22,11 @@ class CsiAttacher final : public Duty {
     void reconcile(const std::string& key);
     // Only one attempt per volume and node is in flight, because controllers need not support concurrent
     // calls.
-    void attempt(const std::string& key, const std::string& node_id, int64_t pause_ns);
+    void attempt(const std::string& key, const std::string& node_id, int64_t retries);
     void record_attempt(const std::string& key, model::CSIAttachment attachment, const Status& status,
-                        int64_t pause_ns);
+                        int64_t retries);
 
+    CsiCalls& csi_calls_;
     std::mutex mutex_;
     std::set<std::pair<std::string, std::string>> in_flight_;  // (volume key, node ID)
 };

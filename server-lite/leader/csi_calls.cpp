@@ -3,13 +3,12 @@
 
 #include "base/clock.h"
 #include "model/csi.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
 
-constexpr int64_t kCsiPollNs = 20 * kSecond;     // shorter than a client's RPC timeout
-constexpr int64_t kCsiReassignNs = 5 * kSecond;  // an unacknowledged call is reassigned after this time
+constexpr int64_t kCsiPollNs = 20 * kSecond;        // shorter than a client's RPC timeout
+constexpr int64_t kCsiReassignNs = 5 * kSecond;     // an unacknowledged call is reassigned after this time
 constexpr int64_t kCsiAckTimeoutNs = 20 * kSecond;  // an unacknowledged call fails after this time
 constexpr size_t kCsiCallsMax = 10'000;
 
@@ -47,7 +46,7 @@ void CsiCalls::end() {
 }
 
 void CsiCalls::add(cluster::CSICall call, const std::string& node_id, Done done) {
-    const auto id = term_.core.runtime.new_uuid();
+    const auto id = replica_.runtime.new_uuid();
     call.set_id(id);
     with_lock([&](Callbacks& callbacks) {
         if (ended_ || calls_.size() >= kCsiCallsMax) {
@@ -87,7 +86,7 @@ void CsiCalls::schedule_timeout(const std::string& id) {
 }
 
 void CsiCalls::assign_calls(Callbacks& callbacks) {
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     std::map<std::string, cluster::CSICallsResponse> assigned;
     for (auto& entry : calls_) {
         auto& pending = entry.second;

@@ -5,7 +5,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/canaries.h"
 
@@ -54,11 +54,10 @@ JobPtr stable_version(const State& state, const model::Deployment& deployment) {
 
 // Until when the group must have made progress. What its last step became while the server was away or slept,
 // the clients are only about to tell, and the next step has the time that each has.
-int64_t deadline(Core& core, const model::DeploymentState& group) {
+int64_t deadline(const agentconfig::Server& config, int64_t awake, const model::DeploymentState& group) {
     const int64_t due = group.require_progress_by();
-    const int64_t awake = core.awake.since();
     if (due - group.progress_deadline() >= awake) return due;
-    return awake + std::max(core.config.failover_heartbeat_ttl(), group.progress_deadline());
+    return awake + std::max(config.failover_heartbeat_ttl(), group.progress_deadline());
 }
 
 }  // namespace
@@ -76,7 +75,7 @@ void DeploymentWatcher::changed(const Effects& effects) {
 
 void DeploymentWatcher::look(const std::string& deployment_id) {
     std::lock_guard lock(mutex_);
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto deployment = state->deployment(deployment_id);
     if (!deployment || !model::deployment_active(deployment->status())) return forget(deployment_id);
     auto& seen = seen_[deployment_id];
@@ -100,7 +99,7 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
             const auto group = deployment->task_groups().find(alloc.task_group());
             if (group != deployment->task_groups().end() &&
                 (group->second.progress_deadline() == 0 ||
-                 attempts_used_up(*job, alloc, term_.core.runtime.unix_now()))) {
+                 attempts_used_up(*job, alloc, replica_.runtime.unix_now()))) {
                 seen.failing = true;
                 return fail(*state, *deployment, "Failed due to unhealthy allocations", group->first);
             }
@@ -111,7 +110,7 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
         const bool worth = healthy > std::max<int64_t>(0, seen.healthy) || update.reschedule_size() > 0;
         seen.healthy = healthy;
         if (worth) {
-            auto eval = term_.core.new_eval(*job, model::kTriggerDeploymentWatcher);
+            auto eval = new_eval(replica_.runtime, *job, model::kTriggerDeploymentWatcher);
             eval.set_deployment_id(deployment_id);
             *update.mutable_eval() = std::move(eval);
             write(std::move(command), "advance deployment", deployment_id);
@@ -122,7 +121,7 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
         cmd::Command promote;
         auto& promotion = *promote.mutable_deployment_promotion();
         promotion.set_deployment_id(deployment_id);
-        *promotion.mutable_eval() = term_.core.new_eval(*job, model::kTriggerDeploymentWatcher);
+        *promotion.mutable_eval() = new_eval(replica_.runtime, *job, model::kTriggerDeploymentWatcher);
         promotion.mutable_eval()->set_deployment_id(deployment_id);
         write(std::move(promote), "promote canaries", deployment_id);
     }
@@ -133,24 +132,25 @@ void DeploymentWatcher::arm(const State& state, const model::Deployment& deploym
     int64_t due = INT64_MAX;
     for (const auto& [name, group] : deployment.task_groups())
         if (group.require_progress_by() > 0 && !group_done(state, deployment, name, group))
-            due = std::min(due, deadline(term_.core, group));
+            due = std::min(due, deadline(replica_.config, awake_.since(), group));
     if (seen.timer != 0) term_.cancel(seen.timer);
     seen.timer = 0;
     if (due == INT64_MAX || deployment.status() == model::kDeploymentPaused) return;
-    const int64_t left = due - term_.core.runtime.unix_now();
+    const int64_t left = due - replica_.runtime.unix_now();
     seen.timer = term_.after(std::max<int64_t>(0, left), [this, id = deployment.id()] { overdue(id); });
 }
 
 void DeploymentWatcher::overdue(const std::string& id) {
     std::lock_guard lock(mutex_);
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto deployment = state->deployment(id);
     auto found = seen_.find(id);
     if (!deployment || found == seen_.end() || found->second.failing ||
         !model::deployment_active(deployment->status()) || deployment->status() == model::kDeploymentPaused)
         return;
     for (const auto& [name, group] : deployment->task_groups())
-        if (group.require_progress_by() > 0 && deadline(term_.core, group) <= term_.core.runtime.unix_now() &&
+        if (group.require_progress_by() > 0 &&
+            deadline(replica_.config, awake_.since(), group) <= replica_.runtime.unix_now() &&
             !group_done(*state, *deployment, name, group)) {
             found->second.failing = true;
             return fail(*state, *deployment, "Failed due to progress deadline", name);
@@ -158,8 +158,9 @@ void DeploymentWatcher::overdue(const std::string& id) {
     arm(*state, *deployment, found->second);
 }
 
-cmd::DeploymentUpdate failure_of(const Core& core, const State& state, const model::Deployment& deployment,
-                                 std::string description, std::string_view of_group) {
+cmd::DeploymentUpdate failure_of(const Replica& replica, const State& state,
+                                 const model::Deployment& deployment, std::string description,
+                                 std::string_view of_group) {
     const auto job = state.job(deployment.namespace_(), deployment.job_id());
     bool revert = false;
     for (const auto& [name, group] : deployment.task_groups())
@@ -180,7 +181,7 @@ cmd::DeploymentUpdate failure_of(const Core& core, const State& state, const mod
             if (const auto submission = state.submission(job->namespace_(), job->id(), stable->version()))
                 *update.mutable_revert()->mutable_submission() = *submission;
             update.mutable_revert()->set_versions_kept(
-                static_cast<uint32_t>(core.config.job_tracked_versions()));
+                static_cast<uint32_t>(replica.config.job_tracked_versions()));
             update.mutable_revert()->set_enforce_index(true);
             update.mutable_revert()->set_job_modify_index(job->job_modify_index());
         }
@@ -189,7 +190,7 @@ cmd::DeploymentUpdate failure_of(const Core& core, const State& state, const mod
     update.mutable_update()->set_status(std::string(model::kDeploymentFailed));
     update.mutable_update()->set_description(std::move(description));
     if (job) {
-        auto eval = core.new_eval(*job, model::kTriggerDeploymentWatcher);
+        auto eval = new_eval(replica.runtime, *job, model::kTriggerDeploymentWatcher);
         eval.set_deployment_id(deployment.id());
         *update.mutable_eval() = std::move(eval);
     }
@@ -200,7 +201,7 @@ void DeploymentWatcher::fail(const State& state, const model::Deployment& deploy
                              std::string_view group) {
     cmd::Command command;
     *command.mutable_deployment_update() =
-        failure_of(term_.core, state, deployment, std::move(description), group);
+        failure_of(replica_, state, deployment, std::move(description), group);
     write(std::move(command), "fail deployment", deployment.id());
 }
 

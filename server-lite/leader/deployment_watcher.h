@@ -9,20 +9,13 @@
 #include <string>
 
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
-
-namespace drover::cmd {
-class Command;
-class DeploymentUpdate;
-}  // namespace drover::cmd
+#include "server-lite/runtime/suspend_detector.h"
 
 namespace drover::server {
 
-struct Core;
-
 class DeploymentWatcher final : public Duty {
  public:
-    using Duty::Duty;
+    DeploymentWatcher(Term& term, SuspendDetector& awake) : Duty(term), awake_(awake) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
     // On the pool: after something about the deployment changed, and when its progress is due.
@@ -44,13 +37,15 @@ class DeploymentWatcher final : public Duty {
     void forget(const std::string& deployment_id);  // under the lock
     void arm(const State& state, const model::Deployment& deployment, Seen& seen);
 
+    SuspendDetector& awake_;
     std::mutex mutex_;
     std::map<std::string, Seen> seen_;
 };
 
 // What ends the deployment as failed and, when the group whose fault it is has auto_revert, rolls the job
 // back. Without one, any group that has it is enough.
-cmd::DeploymentUpdate failure_of(const Core& core, const State& state, const model::Deployment& deployment,
-                                 std::string description, std::string_view of_group = "");
+cmd::DeploymentUpdate failure_of(const Replica& replica, const State& state,
+                                 const model::Deployment& deployment, std::string description,
+                                 std::string_view of_group = "");
 
 }  // namespace drover::server

@@ -6,7 +6,7 @@
 #include "model/csi.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/replica/new_evals.h"
 
 namespace drover::server {
 namespace {
@@ -38,10 +38,10 @@ int64_t may_leave(const State& state, const model::Allocation& of, const std::st
 // When what is left leaves all the same; 0: never. Through a part of its time the server may have been away
 // or slept, and nothing could move: then the clients have the time to report that they always have, if the
 // drain has as much.
-int64_t deadline(Core& core, const model::DrainStrategy& strategy) {
-    const int64_t due = strategy.force_deadline(), awake = core.awake.since();
+int64_t deadline(const agentconfig::Server& config, int64_t awake, const model::DrainStrategy& strategy) {
+    const int64_t due = strategy.force_deadline();
     if (strategy.deadline() <= 0 || due - strategy.deadline() >= awake) return due;
-    return std::max(due, awake + std::min(strategy.deadline(), core.config.failover_heartbeat_ttl()));
+    return std::max(due, awake + std::min(strategy.deadline(), config.failover_heartbeat_ttl()));
 }
 }  // namespace
 
@@ -59,7 +59,7 @@ void Drainer::changed(const Effects& effects) {
 
 void Drainer::look(const std::string& node_id) {
     std::lock_guard lock(mutex_);
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto node = state->node(node_id);
     if (!node || !node->has_drain_strategy()) {
         ending_.erase(node_id);
@@ -76,10 +76,10 @@ void Drainer::look(const std::string& node_id) {
     bool left = false;
     for (const auto& record : state->node_allocs(node_id))
         left |= !model::client_terminal(*record->alloc) && !is_system(*record);
-    const int64_t end = deadline(term_.core, strategy);
-    const bool late = end > 0 && end <= term_.core.runtime.unix_now();
+    const int64_t end = deadline(replica_.config, awake_.since(), strategy);
+    const bool late = end > 0 && end <= replica_.runtime.unix_now();
     if (left && !late) {
-        const int64_t soon = term_.core.runtime.unix_now() + kSecond;
+        const int64_t soon = replica_.runtime.unix_now() + kSecond;
         arm(node_id, move_some(node_id) && (end <= 0 || soon < end) ? soon : end);
         return;
     }
@@ -91,12 +91,12 @@ void Drainer::look(const std::string& node_id) {
     drain.set_decided_at(state->index);
     drain.mutable_event()->set_message("Node drain complete");
     drain.mutable_event()->set_subsystem("Drain");
-    drain.mutable_event()->set_timestamp(term_.core.runtime.unix_now());
+    drain.mutable_event()->set_timestamp(replica_.runtime.unix_now());
     if (late) (*drain.mutable_event()->mutable_details())["deadline_reached"] = "true";
     for (const auto& record : state->node_allocs(node_id))  // system jobs after all others
         if (stays(*record->alloc) && (!is_system(*record) || !strategy.ignore_system_jobs()))
             drain.add_migrate(record->alloc->id());
-    for (auto& eval : term_.core.node_evals(*state, *node, model::kTriggerNodeDrain))
+    for (auto& eval : node_evals(replica_.runtime, *state, *node, model::kTriggerNodeDrain))
         *drain.add_evals() = std::move(eval);
     term_.propose_with_retry(std::move(command), "end drain", [this, node_id] {
         {
@@ -111,7 +111,7 @@ void Drainer::look(const std::string& node_id) {
 // written.
 bool Drainer::move_some(const std::string& node_id) {
     if (moving_) return true;
-    const auto state = term_.core.store.snapshot();  // has what was moved last
+    const auto state = replica_.store.snapshot();  // has what was moved last
     std::map<std::tuple<std::string, std::string, std::string>, std::vector<AllocPtr>> groups;
     for (const auto& record : state->node_allocs(node_id)) {
         const auto& alloc = *record->alloc;
@@ -133,7 +133,8 @@ bool Drainer::move_some(const std::string& node_id) {
             (*move.mutable_transitions())[alloc.id()].set_migrate(true);
             if (!jobs.insert({alloc.namespace_(), alloc.job_id()}).second) continue;
             const auto job = state->job(alloc.namespace_(), alloc.job_id());
-            *move.add_evals() = term_.core.new_eval(job ? *job : *records[i]->job, model::kTriggerNodeDrain);
+            *move.add_evals() =
+                new_eval(replica_.runtime, job ? *job : *records[i]->job, model::kTriggerNodeDrain);
             move.mutable_evals()->rbegin()->set_node_id(node_id);
         }
     }
@@ -154,7 +155,7 @@ void Drainer::arm(const std::string& node_id, int64_t at) {
     if (timer.id != 0) term_.cancel(timer.id);
     timer = {0, at};
     if (at <= 0) return;
-    timer.id = term_.after(at - term_.core.runtime.unix_now(), [this, node_id, at] {
+    timer.id = term_.after(at - replica_.runtime.unix_now(), [this, node_id, at] {
         {
             std::lock_guard lock(mutex_);
             if (auto timer = timers_.find(node_id); timer != timers_.end() && timer->second.at == at)

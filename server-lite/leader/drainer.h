@@ -8,13 +8,13 @@
 #include <string>
 
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
+#include "server-lite/runtime/suspend_detector.h"
 
 namespace drover::server {
 
 class Drainer final : public Duty {
  public:
-    using Duty::Duty;
+    Drainer(Term& term, SuspendDetector& awake) : Duty(term), awake_(awake) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
     void look(const std::string& node_id);  // on the pool: after the node or its allocations changed
@@ -23,6 +23,7 @@ class Drainer final : public Duty {
     bool move_some(const std::string& node_id);
     void arm(const std::string& node_id, int64_t at);
 
+    SuspendDetector& awake_;
     std::mutex mutex_;
     struct Timer {
         uint64_t id = 0;

@@ -58,7 +58,7 @@ Effects effects_of(const Changes& changes, StatePtr state) {
                 if (before && after && has_started(before->brief, after->brief) && never_started(*before))
                     out.started.push_back(change.now<Allocs>());
             } else if constexpr (std::is_same_v<T, Namespaces>) {
-                // the namespace may have switched quotas
+                // The namespace may have switched quotas.
                 if (before) out.freed_quotas.insert(before->quota());
             } else if constexpr (std::is_same_v<T, Quotas>) {
                 out.freed_quotas.insert(T::key(after ? *after : *before));

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/replica/new_evals.h"
 
 namespace drover::server {
 namespace {
@@ -14,9 +14,8 @@ constexpr int64_t kBatchTurnTimeoutNs = 2 * kSecond;
 
 Evaluations::Evaluations(Term& term)
     : Duty(term),
-      broker(
-          {term.core.options.eval_nack_timeout_ns, term.core.options.eval_delivery_limit, &term.core.runtime},
-          [this] { on_queue_event(); }),
+      broker({replica_.options.eval_nack_timeout_ns, replica_.options.eval_delivery_limit, &replica_.runtime},
+             [this] { on_queue_event(); }),
       blocked(
           [this](std::vector<EvalPtr> evals) {
               for (auto& eval : evals) broker.enqueue(std::move(eval), now());
@@ -24,14 +23,14 @@ Evaluations::Evaluations(Term& term)
           [this] { on_queue_event(); }) {}
 
 Now Evaluations::now() const {
-    auto& runtime = term_.core.runtime;
+    auto& runtime = replica_.runtime;
     return {runtime.mono_now(), runtime.unix_now()};
 }
 
 void Evaluations::begin(const State& state) {
     const bool is_new =
         state.config().modify_index() == 0;  // Bootstrapper has not stored the configuration yet
-    const bool paused = is_new ? term_.core.config.default_scheduler_config().pause_eval_broker()
+    const bool paused = is_new ? replica_.config.default_scheduler_config().pause_eval_broker()
                                : state.config().pause_eval_broker();
     broker.set_enabled(!paused);
     blocked.set_enabled(!paused);
@@ -97,15 +96,15 @@ void Evaluations::block(EvalPtr eval, const State& state) {
 }
 
 void Evaluations::block_again(EvalPtr eval) {
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     block(std::move(eval), *state);
-    serve_batch(*term_.core.store.snapshot());
+    serve_batch(*replica_.store.snapshot());
     release_blocked();
 }
 
 void Evaluations::skip(const std::string& eval_id) {
     batch.finished(eval_id);
-    serve_batch(*term_.core.store.snapshot());
+    serve_batch(*replica_.store.snapshot());
 }
 
 void Evaluations::serve_batch(const State& state) {
@@ -115,21 +114,21 @@ void Evaluations::serve_batch(const State& state) {
     term_.after(kBatchTurnTimeoutNs, [this, turn] {
         batch_watched_ = false;
         for (auto& eval : batch.expire_turn(turn)) broker.enqueue(std::move(eval), now());
-        serve_batch(*term_.core.store.snapshot());
+        serve_batch(*replica_.store.snapshot());
     });
 }
 
 void Evaluations::config_changed(std::function<void()> then) {
     // Term::post() may drop work, but `then` must always run.
-    const bool posted = term_.core.pool.post([this, self = term_.shared_from_this(), then] {
-        const auto state = term_.core.store.snapshot();
+    const bool posted = replica_.pool.post([this, self = term_.shared_from_this(), then] {
+        const auto state = replica_.store.snapshot();
         const bool enable = !state->config().pause_eval_broker();
         if (broker.enabled() != enable) {
             broker.set_enabled(enable);
             blocked.set_enabled(enable);
             batch.clear();
-            // a snapshot taken after enabling misses no evaluation
-            if (enable) restore(*term_.core.store.snapshot());
+            // A snapshot taken after enabling misses no evaluation.
+            if (enable) restore(*replica_.store.snapshot());
         }
         then();
     });
@@ -176,7 +175,7 @@ void Evaluations::rearm() {
 void Evaluations::reap(Dropped dropped) {
     cmd::Command command;
     auto& evals = *command.mutable_eval_upsert();
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     auto cancel = [&](const EvalPtr& eval, std::string description) {
         const auto current = state->eval(eval->id());
         if (!current || model::eval_terminal(current->status())) return;
@@ -194,14 +193,14 @@ void Evaluations::reap(Dropped dropped) {
         auto failed = *current;
         failed.set_status(std::string(model::kEvalStatusFailed));
         failed.set_status_description(
-            fmt::format("evaluation reached delivery limit ({})", term_.core.options.eval_delivery_limit));
+            fmt::format("evaluation reached delivery limit ({})", replica_.options.eval_delivery_limit));
         auto job = state->job(eval->namespace_(), eval->job_id());
         if (!job)  // the job was purged, but its allocations must still be stopped
             job = state->job_of_live_alloc(eval->namespace_(), eval->job_id());
         if (job) {
-            auto next = term_.core.new_eval(*job, model::kTriggerFailedFollowUp);
+            auto next = new_eval(replica_.runtime, *job, model::kTriggerFailedFollowUp);
             next.set_previous_eval(eval->id());
-            const uint64_t spread = term_.core.runtime.random() % static_cast<uint64_t>(5 * kMinute);
+            const uint64_t spread = replica_.runtime.random() % static_cast<uint64_t>(5 * kMinute);
             next.set_wait_until(next.create_time() + kMinute + static_cast<int64_t>(spread));
             failed.set_next_eval(next.id());
             *evals.add_evals() = std::move(next);

@@ -4,9 +4,8 @@
 #include "base/clock.h"
 #include "proto/agent/config.pb.h"
 #include "rpc/server_channel.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/membership/autopilot.h"
-#include "server-lite/membership/members.h"
+#include "server-lite/membership/known_servers.h"
 
 namespace drover::server {
 namespace {
@@ -20,7 +19,7 @@ struct HealthMonitor::Probes {
     bool ended = false;
     std::map<std::string, std::shared_ptr<ports::CancelToken>> in_flight;  // probes in flight, by server ID
     std::map<std::string, cluster::ProgressResponse> responses;
-    // by server ID: the leader's last index when it sent the probe
+    // By server ID: the leader's last index when it sent the probe.
     std::map<std::string, uint64_t> leader_index;
 
     void cancel_probe(const std::string& id) {
@@ -37,11 +36,11 @@ struct HealthMonitor::Probes {
     }
 };
 
-HealthMonitor::HealthMonitor(Term& term) : Duty(term), probes_(std::make_shared<Probes>()) {}
-HealthMonitor::~HealthMonitor() = default;
+HealthMonitor::HealthMonitor(Term& term, const Membership& membership)
+    : Duty(term), membership_(membership), probes_(std::make_shared<Probes>()) {}
 
 void HealthMonitor::begin(const State& /*state*/) {
-    began_ = term_.core.runtime.mono_now();
+    began_ = replica_.runtime.mono_now();
     term_.post([this] { probe_all(); });
 }
 
@@ -57,7 +56,7 @@ void HealthMonitor::end() {
 
 void HealthMonitor::probe_all() {
     const auto health = report();
-    const auto mono = term_.core.runtime.mono_now();
+    const auto mono = replica_.runtime.mono_now();
     {
         const std::lock_guard lock(mutex_);
         std::erase_if(healthy_since_, [&](const auto& known) {
@@ -66,8 +65,7 @@ void HealthMonitor::probe_all() {
             });
         });
         for (const auto& server : health.servers())
-            if (server.healthy())
-                healthy_since_.try_emplace(server.id(), mono, term_.core.runtime.unix_now());
+            if (server.healthy()) healthy_since_.try_emplace(server.id(), mono, replica_.runtime.unix_now());
     }
     for (const auto& server : health.servers())
         if (!server.leader()) probe(server.id(), server.address());
@@ -85,8 +83,8 @@ void HealthMonitor::probe(const std::string& id, const std::string& address) {
     }
     auto& channel = channels_[address];
     if (!channel)
-        channel = std::make_shared<ports::ServerChannel>(address, term_.core.tls, term_.core.region);
-    const auto index = term_.core.log->standing().last_index;
+        channel = std::make_shared<ports::ServerChannel>(address, replica_.options.tls, replica_.region);
+    const auto index = replica_.log().standing().last_index;
     channel->call(
         ports::cluster_method<cluster::StatusRequest, cluster::ProgressResponse>("Operator.Progress"),
         std::make_shared<cluster::StatusRequest>(), 1,
@@ -105,31 +103,28 @@ void HealthMonitor::probe(const std::string& id, const std::string& address) {
 }
 
 void HealthMonitor::fill(cluster::OperatorHealth& out) const {
-    const auto& core = term_.core;
-    const auto standing = core.log->standing();
-    const auto members = server_members(core);
+    const auto standing = replica_.log().standing();
+    const auto members = membership_.members();
     out.set_leader(standing.id);
     // Use the leader's index at probe time. Responses are up to a second old, so against the current index
     // the followers of a busy cluster would always seem to lag.
     auto leader_index = standing.last_index;
-    for (const auto& peer : core.log->peers()) {
+    for (const auto& peer : replica_.log().peers()) {
         auto& server = *out.add_servers();
         server.set_id(peer.id);
         server.set_address(peer.address);
         server.set_voter(peer.voter);
         server.set_leader(peer.id == standing.id);
-        // gossip is optional with etcd
-        if (core.config.log().engine() == "etcd") server.set_serf_status("alive");
+        // Gossip is optional with etcd.
+        if (replica_.config.log().engine() == "etcd") server.set_serf_status("alive");
         for (const auto& member : members.members()) {
-            const auto id = member.tags().find("id");
-            if (id == member.tags().end() || id->second != peer.id) continue;
+            if (member_tag(member, "id") != peer.id) continue;
             server.set_name(member.name());
             server.set_serf_status(member.status());
-            const auto build = member.tags().find("build");
-            if (build != member.tags().end()) server.set_version(build->second);
+            server.set_version(member_tag(member, "build"));
         }
         if (server.leader()) {
-            server.set_address(core.rpc_address());
+            server.set_address(replica_.rpc_address());
             server.set_last_term(standing.term);
             continue;
         }
@@ -148,13 +143,13 @@ void HealthMonitor::fill(cluster::OperatorHealth& out) const {
 cluster::OperatorHealth HealthMonitor::report() const {
     cluster::OperatorHealth out;
     fill(out);
-    auto config = term_.core.store.snapshot()->autopilot();
-    if (term_.core.config.log().engine() == "etcd")
+    auto config = replica_.store.snapshot()->autopilot();
+    if (replica_.config.log().engine() == "etcd")
         config.set_last_contact_threshold(std::max(config.last_contact_threshold(), kEtcdContactNs));
     cluster::ServerHealth leader;
     for (const auto& server : out.servers())
         if (server.leader()) leader = server;
-    const bool log_works = term_.core.log->standing().failure.empty();
+    const bool log_works = replica_.log().standing().failure.empty();
     int64_t healthy_voters = 0;
     bool all = true;
     for (auto& server : *out.mutable_servers()) {
@@ -165,7 +160,7 @@ cluster::OperatorHealth HealthMonitor::report() const {
         const std::lock_guard lock(mutex_);
         const auto since = healthy_since_.find(server.id());
         if (server.healthy())
-            server.set_stable_since(since == healthy_since_.end() ? term_.core.runtime.unix_now()
+            server.set_stable_since(since == healthy_since_.end() ? replica_.runtime.unix_now()
                                                                   : since->second.second);
     }
     out.set_healthy(all);
@@ -181,8 +176,8 @@ std::map<std::string, uint32_t> HealthMonitor::feature_levels() const {
 }
 
 bool HealthMonitor::is_stable(const std::string& server_id) const {
-    const auto now = term_.core.runtime.mono_now();
-    const auto wanted = required_stable_time(term_.core.store.snapshot()->autopilot(), now - began_);
+    const auto now = replica_.runtime.mono_now();
+    const auto wanted = required_stable_time(replica_.store.snapshot()->autopilot(), now - began_);
     if (wanted == 0) return true;
     const std::lock_guard lock(mutex_);
     const auto since = healthy_since_.find(server_id);

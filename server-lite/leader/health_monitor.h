@@ -9,9 +9,9 @@
 
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/leader/duty.h"
+#include "server-lite/membership/members.h"
 
 namespace drover::ports {
-class CancelToken;
 class ServerChannel;
 }  // namespace drover::ports
 
@@ -19,8 +19,7 @@ namespace drover::server {
 
 class HealthMonitor final : public Duty {
  public:
-    explicit HealthMonitor(Term& term);
-    ~HealthMonitor() override;
+    HealthMonitor(Term& term, const Membership& membership);
     void begin(const State& state) override;
     void end() override;
 
@@ -35,12 +34,13 @@ class HealthMonitor final : public Duty {
     void probe(const std::string& id, const std::string& address);
     void fill(cluster::OperatorHealth& out) const;
 
+    const Membership& membership_;
     const std::shared_ptr<Probes> probes_;
-    // by address; used only by probe()
+    // By address; used only by probe().
     std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;
     int64_t began_ = 0;
     mutable std::mutex mutex_;
-    // server ID -> (monotonic time, Unix time)
+    // Server ID -> (monotonic time, Unix time).
     std::map<std::string, std::pair<int64_t, int64_t>> healthy_since_;
 };
 

@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {
@@ -25,10 +25,10 @@ bool awaits_evaluation(const State& state, const model::Allocation& alloc, uint6
 void Heartbeats::begin(const State& state) {
     state.nodes.each([&](std::string_view, const NodePtr& node) {
         if (node->status() != model::kNodeStatusDown)
-            start(node->id(), term_.core.config.failover_heartbeat_ttl());
+            start(node->id(), replica_.config.failover_heartbeat_ttl());
     });
     term_.post([this] {
-        term_.core.store.snapshot()->usage.each(
+        replica_.store.snapshot()->usage.each(
             [&](std::string_view id, const UsagePtr&) { evaluate_lost_allocs(std::string(id)); });
     });
 }
@@ -43,18 +43,18 @@ void Heartbeats::changed(const Effects& effects) {
 }
 
 int64_t Heartbeats::base_ttl() const {
-    return std::max(term_.core.config.min_heartbeat_ttl(),
+    return std::max(replica_.config.min_heartbeat_ttl(),
                     static_cast<int64_t>(static_cast<double>(timers_.size()) /
-                                         term_.core.config.max_heartbeats_per_second() * 1e9));
+                                         replica_.config.max_heartbeats_per_second() * 1e9));
 }
 
 Heartbeats::Contact Heartbeats::contact(const std::string& node_id) const {
     const std::lock_guard lock(mutex_);
     const auto found = timers_.find(node_id);
-    if (found == timers_.end() || found->second.awake != term_.core.awake.since()) return {};
-    const int64_t age = term_.core.runtime.mono_now() - found->second.started;
+    if (found == timers_.end() || found->second.awake != awake_.since()) return {};
+    const int64_t age = replica_.runtime.mono_now() - found->second.started;
     return {.age_ns = found->second.from_heartbeat ? std::optional(age) : std::nullopt,
-            .overdue = age > 2 * base_ttl() + term_.core.config.heartbeat_grace()};
+            .overdue = age > 2 * base_ttl() + replica_.config.heartbeat_grace()};
 }
 
 int64_t Heartbeats::reset(const std::string& node_id) {
@@ -63,9 +63,8 @@ int64_t Heartbeats::reset(const std::string& node_id) {
         std::lock_guard lock(mutex_);
         ttl = base_ttl();
     }
-    ttl +=
-        static_cast<int64_t>(term_.core.runtime.random() % static_cast<uint64_t>(std::max<int64_t>(1, ttl)));
-    start(node_id, ttl + term_.core.config.heartbeat_grace(), /*heard=*/true);
+    ttl += static_cast<int64_t>(replica_.runtime.random() % static_cast<uint64_t>(std::max<int64_t>(1, ttl)));
+    start(node_id, ttl + replica_.config.heartbeat_grace(), /*heard=*/true);
     return ttl;
 }
 
@@ -74,9 +73,9 @@ void Heartbeats::start(const std::string& node_id, int64_t ttl_ns, bool from_hea
     auto& timer = timers_[node_id];
     if (timer.id != 0) term_.cancel(timer.id);
     timer.generation = ++generations_;
-    timer.started = term_.core.runtime.mono_now();
+    timer.started = replica_.runtime.mono_now();
     timer.from_heartbeat = from_heartbeat;
-    timer.awake = term_.core.awake.since();
+    timer.awake = awake_.since();
     timer.id =
         term_.after(ttl_ns, [this, node_id, generation = timer.generation] { expired(node_id, generation); });
 }
@@ -101,21 +100,21 @@ void Heartbeats::expired(const std::string& node_id, uint64_t generation) {
         auto found = timers_.find(node_id);
         // A heartbeat arrived after this timer fired, too late to cancel it.
         if (found == timers_.end() || found->second.generation != generation) return;
-        suspended = found->second.awake != term_.core.awake.since();
+        suspended = found->second.awake != awake_.since();
         if (!suspended) timers_.erase(found);
     }
-    if (suspended) return start(node_id, term_.core.config.failover_heartbeat_ttl());
+    if (suspended) return start(node_id, replica_.config.failover_heartbeat_ttl());
     mark_down(node_id);
 }
 
 void Heartbeats::mark_down(const std::string& node_id) {
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto node = state->node(node_id);
     if (!node || node->status() == model::kNodeStatusDown) return;
     // While any job's disconnect window is open, the node is only marked disconnected, and is checked again
     // later.
-    const bool waited_for = awaits_reconnect(*state, *node, term_.core.runtime.unix_now());
-    if (waited_for) start(node_id, term_.core.config.min_heartbeat_ttl());
+    const bool waited_for = awaits_reconnect(*state, *node, replica_.runtime.unix_now());
+    if (waited_for) start(node_id, replica_.config.min_heartbeat_ttl());
     if (waited_for && node->status() == model::kNodeStatusDisconnected) return;
     log::warn("server.heartbeat", "node TTL expired", {{"node_id", node_id}});
     cmd::Command command;
@@ -125,10 +124,10 @@ void Heartbeats::mark_down(const std::string& node_id) {
     status.set_missed_heartbeat(true);
     status.mutable_event()->set_message("Node heartbeat missed");
     status.mutable_event()->set_subsystem("Cluster");
-    status.mutable_event()->set_timestamp(term_.core.runtime.unix_now());
+    status.mutable_event()->set_timestamp(replica_.runtime.unix_now());
     auto down = *node;
     down.set_status(status.status());
-    for (auto& eval : term_.core.node_evals(*state, down, model::kTriggerNodeUpdate))
+    for (auto& eval : node_evals(replica_.runtime, *state, down, model::kTriggerNodeUpdate))
         *status.add_evals() = std::move(eval);
     term_.propose(std::move(command), [this, node_id](const Result<uint64_t>& index) {
         if (index || index.error().code() == Code::Cancelled || index.error().code() == Code::NotFound)
@@ -140,7 +139,7 @@ void Heartbeats::mark_down(const std::string& node_id) {
 }
 
 void Heartbeats::evaluate_lost_allocs(const std::string& node_id) {
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto node = state->node(node_id);
     if (!is_cut_off(node.get())) return;
     std::set<JobId> seen;
@@ -156,7 +155,7 @@ void Heartbeats::evaluate_lost_allocs(const std::string& node_id) {
             continue;
         const auto job = state->job(alloc.namespace_(), alloc.job_id());
         auto& eval = *evals.add_evals();
-        eval = term_.core.new_eval(job ? *job : *record->job, model::kTriggerNodeUpdate);
+        eval = new_eval(replica_.runtime, job ? *job : *record->job, model::kTriggerNodeUpdate);
         eval.set_node_id(node_id);
         if (node) eval.set_node_modify_index(node->modify_index());
     }

@@ -9,12 +9,13 @@
 #include <unordered_map>
 
 #include "server-lite/leader/duty.h"
+#include "server-lite/runtime/suspend_detector.h"
 
 namespace drover::server {
 
 class Heartbeats final : public Duty {
  public:
-    using Duty::Duty;
+    Heartbeats(Term& term, SuspendDetector& awake) : Duty(term), awake_(awake) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
 
@@ -44,6 +45,7 @@ class Heartbeats final : public Duty {
     // the node's failure in the log, and no other evaluation would then cover the allocation.
     void evaluate_lost_allocs(const std::string& node_id);
 
+    SuspendDetector& awake_;
     mutable std::mutex mutex_;
     std::unordered_map<std::string, Timer> timers_;
     uint64_t generations_ = 0;

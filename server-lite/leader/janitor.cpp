@@ -4,7 +4,6 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/scheduler/handover.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/rollout.h"
@@ -172,7 +171,7 @@ cmd::Reap collectible(const State& state, const GcCutoffs& cutoffs) {
 
 void Janitor::schedule(int64_t interval, std::function<GcCutoffs(int64_t)> cutoffs) {
     term_.after(interval, [this, interval, cutoffs] {
-        auto reap = collectible(*term_.core.store.snapshot(), cutoffs(term_.core.runtime.unix_now()));
+        auto reap = collectible(*replica_.store.snapshot(), cutoffs(replica_.runtime.unix_now()));
         if (reap.ByteSizeLong() > 0) {
             cmd::Command command;
             *command.mutable_reap() = std::move(reap);
@@ -184,12 +183,12 @@ void Janitor::schedule(int64_t interval, std::function<GcCutoffs(int64_t)> cutof
 
 void Janitor::collect_expired_tokens() {
     term_.after(kInterval, [this] {
-        const int64_t cutoff = term_.core.runtime.unix_now() - term_.core.config.acl_token_gc_threshold();
+        const int64_t cutoff = replica_.runtime.unix_now() - replica_.config.acl_token_gc_threshold();
         cmd::Command command;
         auto& removed = *command.mutable_access_change()->mutable_removed_tokens();
-        // elsewhere, replication removes global tokens
-        const bool all = term_.core.authoritative_region == term_.core.region;
-        term_.core.store.snapshot()->access_tokens.each(
+        // Elsewhere, replication removes global tokens.
+        const bool all = replica_.authoritative_region == replica_.region;
+        replica_.store.snapshot()->access_tokens.each(
             [&](std::string_view accessor, const RowPtr<AccessTokens>& token) {
                 if ((all || !token->global()) && token->expiration_time() != 0 &&
                     token->expiration_time() < cutoff && removed.size() < kTokensAtOnce)
@@ -202,7 +201,7 @@ void Janitor::collect_expired_tokens() {
 
 void Janitor::begin(const State& /*state*/) {
     collect_expired_tokens();
-    const auto& config = term_.core.config;  // outlives the timers
+    const auto& config = replica_.config;  // outlives the timers
     schedule(kInterval, [&config](int64_t now) {
         return GcCutoffs{now - config.eval_gc_threshold(), now - config.batch_eval_gc_threshold(), 0, 0, 0};
     });
@@ -218,9 +217,9 @@ void Janitor::begin(const State& /*state*/) {
 }
 
 void Janitor::collect_all(std::function<void(Result<uint64_t>)> done) {
-    const int64_t now = term_.core.runtime.unix_now() - kMillisecond;
-    auto reap = collectible(*term_.core.store.snapshot(), {now, now, now, now, now});
-    if (reap.ByteSizeLong() == 0) return done(term_.core.store.snapshot()->index);
+    const int64_t now = replica_.runtime.unix_now() - kMillisecond;
+    auto reap = collectible(*replica_.store.snapshot(), {now, now, now, now, now});
+    if (reap.ByteSizeLong() == 0) return done(replica_.store.snapshot()->index);
     cmd::Command command;
     *command.mutable_reap() = std::move(reap);
     term_.propose(std::move(command), std::move(done));

@@ -4,9 +4,7 @@
 #pragma once
 #include <functional>
 
-#include "proto/raft/command.pb.h"
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
 
 namespace drover::server {
 

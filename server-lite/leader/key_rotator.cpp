@@ -4,8 +4,6 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/keyring/key_exchange.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
@@ -24,12 +22,11 @@ void log_key_event(std::string_view what, const std::string& key_id, const Statu
 }  // namespace
 
 void KeyRotator::begin(const State& state) {
-    auto& keyring = *term_.core.keyring;
     // Resolve pending key files now, despite the disk I/O, before this term creates new pending files.
-    keyring.settle_all([&](const std::string& id) { return state.root_keys.find(id) != nullptr; });
+    keyring_.settle_all([&](const std::string& id) { return state.root_keys.find(id) != nullptr; });
     state.root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         const auto used = state.variables.in(Variables::ByRootKey, key->key_id()).size();
-        if (!keyring.has(key->key_id()) && is_only_server() && (used > 0 || key->state() == "active"))
+        if (!keyring_.has(key->key_id()) && is_only_server() && (used > 0 || key->state() == "active"))
             log::error("server.keyring", "a root key is missing: its variables cannot be decrypted",
                        {{"key", key->key_id()}, {"variables", used}});
     });
@@ -43,8 +40,8 @@ void KeyRotator::changed(const Effects& effects) {
 void KeyRotator::active(Done then) {
     // Do not create a second key if peers may have the active one: each server could then decrypt only some
     // variables.
-    const auto current = term_.core.store.snapshot()->active_root_key();
-    if (current && !term_.core.keyring->has(current->key_id()) && !is_only_server())
+    const auto current = replica_.store.snapshot()->active_root_key();
+    if (current && !keyring_.has(current->key_id()) && !is_only_server())
         return then(
             make_error(Code::FailedPrecondition,
                        "root key {} is not on the leader, which is fetching it from the other servers",
@@ -52,8 +49,8 @@ void KeyRotator::active(Done then) {
     std::string id;
     {
         std::lock_guard lock(mutex_);
-        const auto key = term_.core.store.snapshot()->active_root_key();
-        if (key && term_.core.keyring->has(key->key_id())) {
+        const auto key = replica_.store.snapshot()->active_root_key();
+        if (key && keyring_.has(key->key_id())) {
             id = key->key_id();
         } else {
             waiting_.push_back(then);
@@ -72,19 +69,19 @@ void KeyRotator::active(Done then) {
 }
 
 bool KeyRotator::is_only_server() const {
-    return term_.core.log->peers().size() <= 1;
+    return replica_.log().peers().size() <= 1;
 }
 
 void KeyRotator::rotate(const Rotation& rotation, Done done) {
-    auto made = term_.core.keyring->make(term_.core.runtime.new_uuid());
+    auto made = keyring_.make(replica_.runtime.new_uuid());
     if (!made) return done(std::move(made).error());
-    if (!term_.core.key_exchange) return propose_new(rotation, *made, std::move(done));
+    if (!key_exchange_) return propose_new(rotation, *made, std::move(done));
     // A rotation can wait for stopped servers. The first key cannot: no variable or identity works without
     // it.
     const bool needs_all =
-        term_.core.config.log().engine() == "etcd" && term_.core.store.snapshot()->active_root_key();
+        replica_.config.log().engine() == "etcd" && replica_.store.snapshot()->active_root_key();
     const auto quorum = needs_all ? KeyExchange::Quorum::All : KeyExchange::Quorum::Majority;
-    term_.core.key_exchange->distribute(
+    key_exchange_->distribute(
         *made, quorum,
         [this, self = term_.shared_from_this(), rotation, id = *made, done = std::move(done)](Status given) {
             if (given) return propose_new(rotation, id, done);
@@ -95,8 +92,8 @@ void KeyRotator::rotate(const Rotation& rotation, Done done) {
 }
 
 void KeyRotator::propose_new(const Rotation& rotation, const std::string& id, Done done) {
-    const auto current = term_.core.store.snapshot()->active_root_key();
-    const int64_t now = term_.core.runtime.unix_now();
+    const auto current = replica_.store.snapshot()->active_root_key();
+    const int64_t now = replica_.runtime.unix_now();
     cmd::Command command;
     auto& set = *command.mutable_root_key_set();
     set.set_replaces(current ? current->key_id() : "");
@@ -116,7 +113,7 @@ void KeyRotator::propose_new(const Rotation& rotation, const std::string& id, Do
 }
 
 void KeyRotator::remove(const std::string& key_id, bool force, std::function<void(Result<uint64_t>)> done) {
-    if (auto retired = term_.core.keyring->retire(key_id); !retired) return done(std::move(retired).error());
+    if (auto retired = keyring_.retire(key_id); !retired) return done(std::move(retired).error());
     cmd::Command command;
     command.mutable_root_key_remove()->set_key_id(key_id);
     command.mutable_root_key_remove()->set_force(force);
@@ -134,16 +131,16 @@ void KeyRotator::resolve_key_file(const std::string& key_id, const Result<uint64
     // Term::post() may drop work, but `then` must always run.
     auto settle = [this, self = term_.shared_from_this(), key_id, unknown, fate = index ? fate : refused,
                    then = std::move(then)] {
-        if (!unknown) term_.core.keyring->settle(key_id, fate);
+        if (!unknown) keyring_.settle(key_id, fate);
         then();
     };
-    if (!term_.core.pool.post(settle)) settle();
+    if (!replica_.pool.post(settle)) settle();
 }
 
 void KeyRotator::reconcile() {
-    const auto state = term_.core.store.snapshot();
-    const int64_t now = term_.core.runtime.unix_now();
-    const int64_t lifetime = term_.core.config.root_key_rotation_threshold();
+    const auto state = replica_.store.snapshot();
+    const int64_t now = replica_.runtime.unix_now();
+    const int64_t lifetime = replica_.config.root_key_rotation_threshold();
     RowPtr<RootKeys> next;
     std::string expired, unused, old_key;
     state->root_keys.each([&](std::string_view id, const RowPtr<RootKeys>& key) {
@@ -151,13 +148,13 @@ void KeyRotator::reconcile() {
         if (key->state() == "prepublished" && (!next || key->publish_time() < next->publish_time()))
             next = key;
         if (key->state() == "active" && age > lifetime) expired = id;
-        if (key->state() == "inactive" && age > lifetime + term_.core.config.root_key_gc_threshold() &&
+        if (key->state() == "inactive" && age > lifetime + replica_.config.root_key_gc_threshold() &&
             state->variables.in(Variables::ByRootKey, id).empty())
             unused = id;
         if (key->state() == "rekeying" && old_key.empty()) old_key = id;
     });
     const bool due = next && next->publish_time() <= now;
-    const int64_t interval = term_.core.config.root_key_gc_interval();
+    const int64_t interval = replica_.config.root_key_gc_interval();
     bool busy;
     {
         std::lock_guard lock(mutex_);
@@ -191,7 +188,7 @@ void KeyRotator::publish(const State& state, const model::RootKeyMeta& key) {
 }
 
 void KeyRotator::reencrypt(const std::string& old_key, const std::string& after) {
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto active = state->active_root_key();
     cmd::Command command;
     auto& batch = *command.mutable_variable_reseal();
@@ -202,9 +199,9 @@ void KeyRotator::reencrypt(const std::string& old_key, const std::string& after)
         const auto aad = Variables::key(*variable);
         if (aad <= after) return true;  // skip variables that an earlier batch failed to decrypt
         last = aad;
-        auto plain = term_.core.keyring->decrypt(old_key, variable->items(), aad);
-        auto ciphertext = plain ? term_.core.keyring->encrypt(active->key_id(), *plain, aad)
-                                : Result<std::string>(plain.error());
+        auto plain = keyring_.decrypt(old_key, variable->items(), aad);
+        auto ciphertext =
+            plain ? keyring_.encrypt(active->key_id(), *plain, aad) : Result<std::string>(plain.error());
         if (plain) wipe(*plain);
         if (!ciphertext) {
             log::error("server.keyring", "cannot re-encrypt a variable; it keeps its old root key",
@@ -232,7 +229,7 @@ void KeyRotator::reencrypt(const std::string& old_key, const std::string& after)
 }
 
 void KeyRotator::finish(const std::string& old_key) {
-    const auto key = term_.core.store.snapshot()->root_keys.get(old_key);
+    const auto key = replica_.store.snapshot()->root_keys.get(old_key);
     if (!key || key->state() != "rekeying") return;
     cmd::Command command;
     *command.mutable_root_key_set()->mutable_key() = *key;

@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
+#include "server-lite/keyring/key_exchange.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
 
 namespace drover::server {
 
@@ -18,13 +18,14 @@ class KeyRotator final : public Duty {
  public:
     using Done = std::function<void(Result<std::string> key_id)>;
 
-    using Duty::Duty;
+    KeyRotator(Term& term, Keyring& keyring, KeyExchange* key_exchange)
+        : Duty(term), keyring_(keyring), key_exchange_(key_exchange) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
     // The following methods and their callbacks run on the worker pool.
     void active(Done then);  // yields the active key's ID, creating a key if needed
     struct Rotation {
-        bool full = false;  // also re-encrypt existing variables, in the background
+        bool full = false;         // also re-encrypt existing variables, in the background
         int64_t publish_time = 0;  // when the key becomes active, in Unix ns; 0: now
     };
     void rotate(const Rotation& rotation, Done done);
@@ -43,6 +44,8 @@ class KeyRotator final : public Duty {
     void reencrypt(const std::string& old_key, const std::string& after);
     void finish(const std::string& old_key);
 
+    Keyring& keyring_;
+    KeyExchange* const key_exchange_;  // null if keys are not shared with other servers
     std::mutex mutex_;
     std::vector<Done> waiting_;  // callers waiting for the first key
     std::string reencrypting_;   // ID of the key whose variables are being re-encrypted

@@ -3,9 +3,8 @@
 
 #include "base/clock.h"
 #include "model/status.h"
-#include "ports/cluster_port.h"
 #include "proto/cluster/rollouts.pb.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/state/canaries.h"
 
@@ -42,14 +41,14 @@ void MultiregionWatcher::poll_later(const std::string& deployment_id) {
 }
 
 void MultiregionWatcher::poll(const std::string& deployment_id) {
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto job = multiregion_job(*state, state->deployment(deployment_id));
     if (!job) {
         const std::lock_guard lock(mutex_);
         watched_.erase(deployment_id);
         return;
     }
-    auto* cluster = term_.core.cluster.load();
+    auto* cluster = cluster_.load();
     if (!cluster) return poll_later(deployment_id);
     const auto& regions = job->multiregion().regions();
     // The deleter runs after the last region has responded.
@@ -64,7 +63,7 @@ void MultiregionWatcher::poll(const std::string& deployment_id) {
     request.set_job_id(job->id());
     request.set_digest(multiregion_digest(*job));
     for (int i = 0; i < regions.size(); ++i) {
-        if (regions[i].name() == term_.core.region) continue;
+        if (regions[i].name() == replica_.region) continue;
         request.mutable_query()->set_region(regions[i].name());
         ports::call<cluster::RolloutProgressResponse>(
             *cluster, "Rollouts.Progress", request,
@@ -75,13 +74,13 @@ void MultiregionWatcher::poll(const std::string& deployment_id) {
 }
 
 void MultiregionWatcher::decide(const std::string& deployment_id, std::vector<std::string> statuses) {
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto deployment = state->deployment(deployment_id);
     const auto job = multiregion_job(*state, deployment);
     if (!job) return poll_later(deployment_id);
     std::string_view step;
     for (int i = 0; i < job->multiregion().regions_size(); ++i) {
-        if (job->multiregion().regions(i).name() != term_.core.region) continue;
+        if (job->multiregion().regions(i).name() != replica_.region) continue;
         statuses[static_cast<size_t>(i)] = deployment->status();
         step = multiregion_step(job->multiregion().strategy(), statuses, static_cast<size_t>(i));
     }
@@ -89,14 +88,14 @@ void MultiregionWatcher::decide(const std::string& deployment_id, std::vector<st
     cmd::Command command;
     auto& update = *command.mutable_deployment_update();
     if (step == model::kDeploymentFailed) {
-        update = failure_of(term_.core, *state, *deployment, "Failed because of an error in peer region");
+        update = failure_of(replica_, *state, *deployment, "Failed because of an error in peer region");
     } else {
         update.mutable_update()->set_deployment_id(deployment_id);
         update.mutable_update()->set_status(std::string(step));
         update.mutable_update()->set_description(step == model::kDeploymentRunning
                                                      ? running_description(*deployment)
                                                      : "Deployment completed successfully");
-        *update.mutable_eval() = term_.core.new_eval(*job, model::kTriggerDeploymentWatcher);
+        *update.mutable_eval() = new_eval(replica_.runtime, *job, model::kTriggerDeploymentWatcher);
         update.mutable_eval()->set_deployment_id(deployment_id);
     }
     term_.propose(std::move(command),

@@ -8,13 +8,15 @@
 #include <string>
 #include <vector>
 
+#include "ports/cluster_port.h"
 #include "server-lite/leader/duty.h"
 
 namespace drover::server {
 
 class MultiregionWatcher final : public Duty {
  public:
-    using Duty::Duty;
+    MultiregionWatcher(Term& term, const std::atomic<ports::ClusterPort*>& cluster)
+        : Duty(term), cluster_(cluster) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
 
@@ -24,6 +26,7 @@ class MultiregionWatcher final : public Duty {
     void decide(const std::string& deployment_id, std::vector<std::string> statuses);
     void poll_later(const std::string& deployment_id);
 
+    const std::atomic<ports::ClusterPort*>& cluster_;  // null until the RPC router starts
     std::mutex mutex_;
     std::set<std::string> watched_;  // deployments with a poll in flight or scheduled
 };

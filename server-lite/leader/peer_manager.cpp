@@ -10,12 +10,8 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/cluster.pb.h"
 #include "rpc/server_channel.h"
-#include "server-lite/keyring/key_exchange.h"
-#include "server-lite/leader/core.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/membership/autopilot.h"
 #include "server-lite/membership/known_servers.h"
-#include "server-lite/membership/members.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
@@ -29,10 +25,13 @@ constexpr size_t kLoggedReasonsMax = 1000;
 
 }  // namespace
 
-PeerManager::PeerManager(Core& core)
-    : core_(core), network_(core.tls, core.region), thread_(core.runtime.pool(1)) {
-    core.key_exchange = std::make_unique<KeyExchange>(core);
-}
+PeerManager::PeerManager(const Replica& replica, const Membership& membership, KeyExchange& key_exchange,
+                         DutyRef<HealthMonitor> current_health)
+    : replica_(replica),
+      membership_(membership),
+      key_exchange_(key_exchange),
+      current_health_(std::move(current_health)),
+      thread_(replica.runtime.pool(1)) {}
 
 PeerManager::~PeerManager() {
     stop();
@@ -44,7 +43,7 @@ void PeerManager::start() {
 
 void PeerManager::leave() {
     run_final_operation(
-        [this](auto done) { core_.log->remove_peer(core_.log->standing().id, std::move(done)); });
+        [this](auto done) { replica_.log().remove_peer(replica_.log().standing().id, std::move(done)); });
 }
 
 void PeerManager::stop() {
@@ -54,30 +53,27 @@ void PeerManager::stop() {
         if (in_flight_) in_flight_->cancel();
     }
     thread_->stop();
-    if (core_.key_exchange) core_.key_exchange->stop();
-    run_final_operation([this](auto done) { core_.log->transfer("", std::move(done)); });
+    key_exchange_.stop();
+    run_final_operation([this](auto done) { replica_.log().transfer("", std::move(done)); });
 }
 
 void PeerManager::run_final_operation(const std::function<void(raft::Consensus::Done)>& operation) {
-    if (!core_.leader() || core_.log->peers().size() < 2) return;
+    if (!is_leader() || replica_.log().peers().size() < 2) return;
     const auto done = std::make_shared<std::promise<void>>();
     operation([done](const Result<uint64_t>&) { done->set_value(); });
     done->get_future().wait_for(std::chrono::nanoseconds(kFinalOperationNs));
 }
 
 void PeerManager::reconcile_later() {
-    core_.timers.schedule(core_.runtime.mono_now() + kPeerReconcileNs,
-                          [this] { thread_->post([this] { reconcile(); }); });
+    replica_.timers.schedule(replica_.runtime.mono_now() + kPeerReconcileNs,
+                             [this] { thread_->post([this] { reconcile(); }); });
 }
 
 PeerManager::Servers PeerManager::servers_in(const model::ServerMembers& members) const {
     Servers out;
     for (const auto& member : members.members()) {
-        const auto tag = [&](const char* name) {
-            const auto found = member.tags().find(name);
-            return found == member.tags().end() ? std::string() : found->second;
-        };
-        if (member.status() == "left" || tag("region") != core_.region || tag("id").empty()) continue;
+        const auto tag = [&](const char* name) { return member_tag(member, name); };
+        if (member.status() == "left" || tag("region") != replica_.region || tag("id").empty()) continue;
         const auto port = static_cast<int64_t>(parse_uint(tag("port")).value_or(0));
         out[tag("id")] = {{tag("id"), join_host_port(tag("rpc_addr"), port), true},
                           member.name(),
@@ -89,22 +85,22 @@ PeerManager::Servers PeerManager::servers_in(const model::ServerMembers& members
 }
 
 void PeerManager::reconcile() {
-    const auto known = servers_in(server_members(core_));
+    const auto known = servers_in(membership_.members());
     for (const auto& [id, server] : known) seen_.insert(id);
-    if (core_.leader())
+    if (is_leader())
         update_peers(known);
-    else if (core_.log->peers().empty())
+    else if (replica_.log().peers().empty())
         try_bootstrap(known);
-    core_.key_exchange->sync();
+    key_exchange_.sync(is_leader());
     std::vector<raft::Peer> alive;
     for (const auto& [id, server] : known)
         if (!server.failed) alive.push_back(server.peer);
-    if (!core_.leader()) core_.log->suggest_addresses(alive);
+    if (!is_leader()) replica_.log().suggest_addresses(alive);
     reconcile_later();
 }
 
 void PeerManager::try_bootstrap(Servers known) {
-    const auto expect = static_cast<size_t>(core_.config.bootstrap_expect());
+    const auto expect = static_cast<size_t>(replica_.config.bootstrap_expect());
     if (expect == 0)
         return log_waiting("a leader to add this server; to create a new cluster, set bootstrap_expect");
     const auto only_joins = [](const auto& entry) { return entry.second.expect == "0"; };
@@ -132,7 +128,7 @@ void PeerManager::try_bootstrap(Servers known) {
         if (server.expect != fmt::format("{}", expect))
             return log_waiting(
                 fmt::format("bootstrap_expect is {} here and {} at {}", expect, server.expect, server.name));
-        if (id == core_.log->standing().id) continue;
+        if (id == replica_.log().standing().id) continue;
         const auto theirs = call_peer<model::ServerMembers>(server, "Cluster.Members");
         if (!theirs) return log_waiting(fmt::format("{}: {}", server.name, theirs.error().message()));
         const auto same = [](const auto& one, const auto& other) { return one.first == other.first; };
@@ -146,28 +142,28 @@ void PeerManager::try_bootstrap(Servers known) {
             return log_waiting(
                 fmt::format("{} is in a cluster: its leader will add this server", server.name));
     }
-    core_.log->bootstrap(std::move(initial_peers), [expect](const Result<uint64_t>& bootstrapped) {
+    replica_.log().bootstrap(std::move(initial_peers), [expect](const Result<uint64_t>& bootstrapped) {
         // Bootstrapping fails harmlessly if a leader has contacted this server in the meantime.
         if (bootstrapped) log::info(kVotersComponent, "bootstrapped the cluster", {{"servers", expect}});
     });
 }
 
 void PeerManager::update_peers(const Servers& known) {
-    const auto peers = core_.log->peers();
-    const auto own = core_.log->standing().id;
+    const auto peers = replica_.log().peers();
+    const auto own = replica_.log().standing().id;
     const auto voters =
         std::count_if(peers.begin(), peers.end(), [](const auto& peer) { return peer.voter; });
     // Use the highest bootstrap_expect: a server that started alone may still be configured with 1.
-    auto expect = core_.config.bootstrap_expect();
+    auto expect = replica_.config.bootstrap_expect();
     for (const auto& [id, server] : known) expect = std::max(expect, parse_int(server.expect).value_or(0));
-    const bool enough = can_remove_voter(core_.store.snapshot()->autopilot(), voters, expect);
-    const auto term = core_.term();
+    const bool enough = can_remove_voter(replica_.store.snapshot()->autopilot(), voters, expect);
+    const auto health = current_health_();
     // Raft accepts one membership change at a time. Later rounds retry the others.
     for (const auto& peer : peers) {
         const auto there = known.find(peer.id);
         const bool gone = there == known.end() ? seen_.contains(peer.id) : there->second.failed && enough;
         if (peer.id == own || !gone) continue;
-        core_.log->remove_peer(peer.id, [peer](const Result<uint64_t>& removed) {
+        replica_.log().remove_peer(peer.id, [peer](const Result<uint64_t>& removed) {
             if (removed)
                 log::info(kVotersComponent, "a server has left the cluster", {{"address", peer.address}});
         });
@@ -180,13 +176,13 @@ void PeerManager::update_peers(const Servers& known) {
         if (found == peers.end() && !fresh.contains(id)) continue;
         const bool votes = found != peers.end();
         if (votes && !found->voter) {
-            if (!term || !term->health.is_stable(id)) continue;
+            if (!health || !health->is_stable(id)) continue;
             // Check that the server is reachable. A new leader assumes that all servers are stable, and
             // gossip takes seconds to detect a failure. Promoting a dead server would cost a one-server
             // cluster its quorum.
             if (!call_peer<cluster::PeersResponse>(server, "Cluster.Peers")) continue;
         }
-        core_.log->set_peer(server.peer, [votes, name = server.name](const Result<uint64_t>& set) {
+        replica_.log().set_peer(server.peer, [votes, name = server.name](const Result<uint64_t>& set) {
             if (set)
                 log::info(kVotersComponent,
                           votes ? "promoted a server to voter" : "added a server as a non-voter",
@@ -203,7 +199,8 @@ std::set<std::string> PeerManager::addable_servers(const Servers& known,
     for (const auto& [id, server] : known) {
         const auto is_peer = [&id = id](const raft::Peer& peer) { return peer.id == id; };
         if (server.failed || std::any_of(peers.begin(), peers.end(), is_peer)) continue;
-        if (const auto level = state::feature_level(*core_.store.snapshot()); server.feature_level < level) {
+        if (const auto level = state::feature_level(*replica_.store.snapshot());
+            server.feature_level < level) {
             log_waiting(
                 fmt::format("{} is refused: it supports feature level {} and the cluster uses {}; upgrade it",
                             server.name, server.feature_level, level));
@@ -237,10 +234,10 @@ Result<Response> PeerManager::call_peer(const Server& server, std::string_view m
         if (stopped_) return Error(Code::Cancelled, "the server is shutting down");
         in_flight_ = cancel;
     }
-    const auto timer =
-        core_.timers.schedule(core_.runtime.mono_now() + kPeerRpcTimeoutNs, [cancel] { cancel->cancel(); });
+    const auto timer = replica_.timers.schedule(replica_.runtime.mono_now() + kPeerRpcTimeoutNs,
+                                                [cancel] { cancel->cancel(); });
     std::promise<Result<std::unique_ptr<google::protobuf::Message>>> promise;
-    ports::ServerChannel(server.peer.address, core_.tls, core_.region)
+    ports::ServerChannel(server.peer.address, replica_.options.tls, replica_.region)
         .call(
             ports::cluster_method<cluster::StatusRequest, Response>(method),
             std::make_shared<cluster::StatusRequest>(), 1,
@@ -249,7 +246,7 @@ Result<Response> PeerManager::call_peer(const Server& server, std::string_view m
             },
             cancel);
     auto result = promise.get_future().get();
-    core_.timers.cancel(timer);
+    replica_.timers.cancel(timer);
     if (!result) return std::move(result).error();
     return std::move(static_cast<Response&>(**result));
 }

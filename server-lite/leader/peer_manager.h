@@ -14,28 +14,16 @@
 #include <set>
 #include <string>
 
-#include "base/result.h"
-#include "server-lite/log/consensus.h"
-#include "server-lite/log/raft_io/network.h"
-
-namespace drover::model {
-class ServerMembers;
-}
-namespace drover::ports {
-class CancelToken;
-}
+#include "server-lite/keyring/key_exchange.h"
+#include "server-lite/leader/health_monitor.h"
 
 namespace drover::server {
 
-struct Core;
-class WorkPool;
-
 class PeerManager {
  public:
-    explicit PeerManager(Core& core);
+    PeerManager(const Replica& replica, const Membership& membership, KeyExchange& key_exchange,
+                DutyRef<HealthMonitor> current_health);
     ~PeerManager();
-    raft::Network& network() { return network_; }
-    grpc::Service& service() { return network_.service(); }
 
     void start();  // call after the log and gossip have started
     void leave();  // on the leader, removes this server from Raft; call after leaving gossip
@@ -52,6 +40,7 @@ class PeerManager {
 
     // Returns this region's servers, except those that have left.
     Servers servers_in(const model::ServerMembers& members) const;
+    bool is_leader() const { return current_health_() != nullptr; }
     void reconcile();
     void reconcile_later();
     void try_bootstrap(Servers known);
@@ -63,8 +52,10 @@ class PeerManager {
     // Runs a last Raft operation if this server is the leader, and waits a few seconds for it.
     void run_final_operation(const std::function<void(raft::Consensus::Done done)>& operation);
 
-    Core& core_;
-    raft::GrpcNetwork network_;
+    const Replica& replica_;
+    const Membership& membership_;
+    KeyExchange& key_exchange_;
+    const DutyRef<HealthMonitor> current_health_;
     const std::unique_ptr<WorkPool> thread_;
 
     std::mutex mutex_;  // guards the next two members
@@ -72,7 +63,7 @@ class PeerManager {
     bool stopped_ = false;
 
     // Accessed only on thread_.
-    std::set<std::string> seen_;  // IDs of all servers ever seen in gossip
+    std::set<std::string> seen_;    // IDs of all servers ever seen in gossip
     std::set<std::string> logged_;  // messages already logged
 };
 

@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "model/next_launch.h"
 #include "model/status.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/replica/new_evals.h"
 
 namespace drover::server {
 namespace {
@@ -15,21 +15,21 @@ constexpr int64_t kLaunchTimerMaxNs = kMinute;
 
 }  // namespace
 
-cmd::JobLaunch periodic_launch(const Core& core, const model::Job& parent, int64_t at) {
+cmd::JobLaunch periodic_launch(Runtime& runtime, const model::Job& parent, int64_t at) {
     cmd::JobLaunch launch;
     auto& child = *launch.mutable_child();
     child = parent;
     child.clear_id();
     child.clear_periodic();
     child.set_parent_id(parent.id());
-    *launch.mutable_eval() = core.new_eval(child, model::kTriggerPeriodicJob);
+    *launch.mutable_eval() = new_eval(runtime, child, model::kTriggerPeriodicJob);
     launch.set_child_at(at);
     return launch;
 }
 
 void PeriodicDispatcher::begin(const State& /*state*/) {
     term_.post([this] {
-        term_.core.store.snapshot()->jobs.each([&](std::string_view, const JobPtr& job) {
+        replica_.store.snapshot()->jobs.each([&](std::string_view, const JobPtr& job) {
             if (model::is_periodic(*job)) reconcile({job->namespace_(), job->id()});
         });
     });
@@ -46,10 +46,10 @@ void PeriodicDispatcher::wait(const JobId& id, int64_t time) {
 void PeriodicDispatcher::reconcile(const JobId& id) {
     const std::lock_guard lock(mutex_);
     if (const auto timer = timers_.extract(id)) term_.cancel(timer.mapped());
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto job = state->job(id.first, id.second);
     if (!job || job->stop() || !model::is_periodic_active(*job)) return;
-    const int64_t now = term_.core.runtime.unix_now();
+    const int64_t now = replica_.runtime.unix_now();
     const auto last = state->periodic_launches.get(Jobs::key(*job));
     cmd::Command command;
     if (!last) {
@@ -68,7 +68,7 @@ void PeriodicDispatcher::reconcile(const JobId& id) {
         const auto following = model::next_launch(job->periodic(), *due);
         const bool missed_several = following && *following != 0 && *following <= now;
         auto& launch = *command.mutable_job_launch();
-        launch = periodic_launch(term_.core, *job, missed_several ? now : *due);
+        launch = periodic_launch(replica_.runtime, *job, missed_several ? now : *due);
         *launch.mutable_last() = *last;
         launch.set_parent_modify_index(job->job_modify_index());
     }

@@ -6,14 +6,11 @@
 #include <mutex>
 
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
 
 namespace drover::server {
 
-struct Core;
-
 // Returns a child job of `parent` for the launch time `at` (Unix ns), with its evaluation.
-cmd::JobLaunch periodic_launch(const Core& core, const model::Job& parent, int64_t at);
+cmd::JobLaunch periodic_launch(Runtime& runtime, const model::Job& parent, int64_t at);
 
 class PeriodicDispatcher final : public Duty {
  public:

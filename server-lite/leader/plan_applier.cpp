@@ -5,7 +5,6 @@
 #include "proto/agent/config.pb.h"
 #include "server-lite/broker/plan_check.h"
 #include "server-lite/fsm/apply.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
@@ -13,7 +12,7 @@ constexpr size_t kBatchMax = 256;
 }
 
 void PlanApplier::begin(const State&) {
-    if (const auto& tracker = term_.core.config.plan_rejection_tracker(); tracker.enabled())
+    if (const auto& tracker = replica_.config.plan_rejection_tracker(); tracker.enabled())
         rejections_.emplace(tracker.node_threshold(), tracker.node_window());
 }
 
@@ -24,7 +23,7 @@ Result<PlanResult> PlanApplier::submit(cmd::Plan plan) {
     if (ended_) return Error(Code::Cancelled, "plan queue is disabled");
     queue_.add(priority, &mine);
     for (;;) {
-        term_.core.runtime.wait(
+        replica_.runtime.wait(
             changed_, lock, [&] { return mine.result || in_flight_ == 0; }, Runtime::kNoLimit);
         if (mine.result) return std::move(*mine.result);
         // No batch is in flight and this plan is still queued, so this worker applies the next batch.
@@ -51,20 +50,19 @@ size_t PlanApplier::depth() const {
 // The next batch starts only after this one is applied, so the snapshot includes all earlier plans. A Pending
 // must not be used after complete(), because its worker then destroys it.
 void PlanApplier::apply(const std::vector<Pending*>& batch) {
-    State working = *term_.core.store.snapshot();
-    auto& core = term_.core;
+    State working = *replica_.store.snapshot();
     for (auto* pending : batch) {
-        const int64_t began = core.runtime.mono_now();
+        const int64_t began = replica_.runtime.mono_now();
         const int requested = pending->plan.placements_size();
         auto checked = check_plan(working, std::move(pending->plan));
-        const int64_t checked_at = core.runtime.mono_now();
-        core.measures.observe(ServerMetrics::Timer::PlanEvaluate, checked_at - began);
-        core.measures.add(ServerMetrics::Count::NodesRejected, checked.refused.size());
+        const int64_t checked_at = replica_.runtime.mono_now();
+        metrics_.observe(ServerMetrics::Timer::PlanEvaluate, checked_at - began);
+        metrics_.add(ServerMetrics::Count::NodesRejected, checked.refused.size());
         for (const auto& [node, reason] : checked.refused)
             log::debug("server.planner", "plan for node rejected",
                        {{"node_id", node}, {"reason", reason}, {"eval_id", checked.accepted.eval_id()}});
         if (rejections_)
-            for (auto& mark : rejections_->count(working, checked, core.runtime.unix_now())) {
+            for (auto& mark : rejections_->count(working, checked, replica_.runtime.unix_now())) {
                 log::warn("server.planner", mark.node_eligibility().event().message(),
                           {{"node_id", mark.node_eligibility().node_id()}});
                 term_.propose_quietly(std::move(mark), "mark a node as ineligible");
@@ -76,12 +74,12 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
             continue;
         }
         cmd::Command command, ahead;
-        command.set_time(term_.core.runtime.unix_now());
+        command.set_time(replica_.runtime.unix_now());
         *command.mutable_plan() = std::move(checked.accepted);
         const bool last = pending == batch.back();
         if (!last) ahead = command;
         term_.propose(std::move(command), [this, pending, result, checked_at](Result<uint64_t> index) {
-            if (index) term_.core.measures.since(ServerMetrics::Timer::PlanApply, checked_at);
+            if (index) metrics_.since(ServerMetrics::Timer::PlanApply, checked_at);
             complete(*pending,
                      index ? Result<PlanResult>(result) : Result<PlanResult>(std::move(index).error()));
         });

@@ -8,10 +8,10 @@
 #include <optional>
 #include <vector>
 
-#include "proto/raft/command.pb.h"
 #include "server-lite/broker/plan_queue.h"
 #include "server-lite/broker/rejection_tracker.h"
 #include "server-lite/leader/duty.h"
+#include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
 
@@ -23,7 +23,7 @@ struct PlanResult {
 
 class PlanApplier final : public Duty {
  public:
-    using Duty::Duty;
+    PlanApplier(Term& term, ServerMetrics& metrics) : Duty(term), metrics_(metrics) {}
     void begin(const State& state) override;
     void end() override;  // fails queued plans with Cancelled
 
@@ -39,12 +39,13 @@ class PlanApplier final : public Duty {
     void apply(const std::vector<Pending*>& batch);
     void complete(Pending& pending, Result<PlanResult> result);
 
+    ServerMetrics& metrics_;
     mutable std::mutex mutex_;
     std::condition_variable changed_;
     PlanQueue<Pending*> queue_;
     size_t in_flight_ = 0;  // plans of the current batch that have no result yet
     bool ended_ = false;
-    // set if plan_rejection_tracker is enabled; used only in apply()
+    // Set if plan_rejection_tracker is enabled; used only in apply().
     std::optional<RejectionTracker> rejections_;
 };
 

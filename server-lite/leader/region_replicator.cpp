@@ -5,16 +5,13 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "ports/cluster_port.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/replication.pb.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
 
 constexpr int64_t kFetchIntervalNs = 100 * kMillisecond;  // minimum time between fetches
-constexpr int64_t kPauseFirstNs = kSecond, kPauseLastNs = 30 * kSecond;
 constexpr int kTokensInEntry = 1000;
 
 template <class Row>
@@ -100,13 +97,13 @@ std::optional<std::vector<cmd::Command>> replication_commands(const State& state
 }
 
 void RegionReplicator::begin(const State& /*state*/) {
-    const auto& core = term_.core;
-    if (core.authoritative_region == core.region) return;
-    if (core.resolver.enabled() && core.options.config->acl().replication_token().empty())
+    if (replica_.authoritative_region == replica_.region) return;
+    if (replica_.options.config->acl().enabled() &&
+        replica_.options.config->acl().replication_token().empty())
         log::warn(
             "server",
             "acl.replication_token is missing: ACL policies and tokens are not replicated to this region",
-            {{"authoritative_region", core.authoritative_region}});
+            {{"authoritative_region", replica_.authoritative_region}});
     else
         term_.post([this] { fetch(0); });
 }
@@ -122,7 +119,7 @@ void RegionReplicator::end() {
 }
 
 void RegionReplicator::fetch(uint64_t since) {
-    auto* cluster = term_.core.cluster.load();
+    auto* cluster = cluster_.load();
     if (!cluster) {  // the RPC router has not started yet
         term_.after(kFetchIntervalNs, [this, since] { fetch(since); });
         return;
@@ -134,8 +131,8 @@ void RegionReplicator::fetch(uint64_t since) {
         in_flight_ = cancel;
     }
     cluster::ListRequest request;
-    request.mutable_query()->set_region(term_.core.authoritative_region);
-    request.mutable_query()->set_auth_token(term_.core.options.config->acl().replication_token());
+    request.mutable_query()->set_region(replica_.authoritative_region);
+    request.mutable_query()->set_auth_token(replica_.options.config->acl().replication_token());
     request.mutable_query()->set_min_index(since);
     ports::call<cluster::ReplicationResponse>(
         *cluster, "Replication.Read", std::move(request),
@@ -148,12 +145,12 @@ void RegionReplicator::fetch(uint64_t since) {
 }
 
 void RegionReplicator::on_response(uint64_t since, const cluster::ReplicationResponse& response) {
-    if (!response.access_control() && term_.core.resolver.enabled())
+    if (!response.access_control() && replica_.options.config->acl().enabled())
         return fail(Error(Code::FailedPrecondition, "ACLs are disabled in the authoritative region"));
     // A lower index means that the source cluster was replaced, so fetch everything again.
     auto commands = response.meta().index() < since
                         ? std::nullopt
-                        : replication_commands(*term_.core.store.snapshot(), response);
+                        : replication_commands(*replica_.store.snapshot(), response);
     const uint64_t next = commands ? response.meta().index() : 0;
     if (!commands) commands.emplace();
     write(std::make_shared<const std::vector<cmd::Command>>(std::move(*commands)), 0, next);
@@ -164,7 +161,7 @@ void RegionReplicator::write(std::shared_ptr<const std::vector<cmd::Command>> co
     if (next == commands->size()) {
         {
             std::lock_guard lock(mutex_);
-            pause_ = 0;
+            backoff_.reset();
         }
         term_.after(kFetchIntervalNs, [this, since] { fetch(since); });
         return;
@@ -178,15 +175,15 @@ void RegionReplicator::write(std::shared_ptr<const std::vector<cmd::Command>> co
 }
 
 void RegionReplicator::fail(const Error& error) {
-    int64_t pause;
+    int64_t delay;
     {
         std::lock_guard lock(mutex_);
         if (ended_) return;
-        pause = pause_ = std::clamp(2 * pause_, kPauseFirstNs, kPauseLastNs);
+        delay = backoff_.next();
     }
     log::warn("server", "cannot replicate from the authoritative region, trying again",
-              {{"region", term_.core.authoritative_region}, {"error", error.message()}});
-    term_.after(pause, [this] { fetch(0); });
+              {{"region", replica_.authoritative_region}, {"error", error.message()}});
+    term_.after(delay, [this] { fetch(0); });
 }
 
 }  // namespace drover::server

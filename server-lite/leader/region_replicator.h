@@ -6,15 +6,12 @@
 #include <memory>
 #include <mutex>
 
-#include "proto/raft/command.pb.h"
+#include "base/backoff.h"
+#include "ports/cluster_port.h"
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
 
 namespace drover::cluster {
 class ReplicationResponse;
-}
-namespace drover::ports {
-class CancelToken;
 }
 
 namespace drover::server {
@@ -26,7 +23,8 @@ std::optional<std::vector<cmd::Command>> replication_commands(const State& state
 
 class RegionReplicator final : public Duty {
  public:
-    using Duty::Duty;
+    RegionReplicator(Term& term, const std::atomic<ports::ClusterPort*>& cluster)
+        : Duty(term), cluster_(cluster) {}
     void begin(const State& state) override;
     void end() override;
 
@@ -36,10 +34,11 @@ class RegionReplicator final : public Duty {
     void write(std::shared_ptr<const std::vector<cmd::Command>> commands, size_t next, uint64_t since);
     void fail(const Error& error);
 
+    const std::atomic<ports::ClusterPort*>& cluster_;  // null until the RPC router starts
     std::mutex mutex_;
     bool ended_ = false;
     std::shared_ptr<ports::CancelToken> in_flight_;
-    int64_t pause_ = 0;
+    Backoff backoff_{kSecond, 30 * kSecond};
 };
 
 }  // namespace drover::server

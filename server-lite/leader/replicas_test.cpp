@@ -4,7 +4,6 @@
 
 #include <deque>
 
-#include "server-lite/keyring/keyring.h"
 #include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/testing/core_fixture.h"
@@ -24,10 +23,7 @@ struct ReplicaServer {
         listener = builder.BuildAndStart();
         ASSERT_TRUE(listener);
         core = std::make_unique<Core>(testing::options());
-        core->set_bound_address(fmt::format("127.0.0.1:{}", port));
-        auto keyring = Keyring::open("");
-        ASSERT_TRUE(keyring);
-        core->keyring = std::move(*keyring);
+        core->replica.set_bound_address(fmt::format("127.0.0.1:{}", port));
         raft::RaftLogOptions options;
         options.dir = dir.path;
         options.bootstraps = false;
@@ -54,7 +50,7 @@ class Replicas : public ::testing::Test {
         std::vector<raft::Peer> peers;
         for (auto& replica : replicas) {
             ASSERT_NO_FATAL_FAILURE(replica.start());
-            peers.push_back({replica.core->log->standing().id, replica.core->rpc_address(), true});
+            peers.push_back({replica.core->log->standing().id, replica.core->replica.rpc_address(), true});
         }
         for (auto& replica : replicas) replica.core->log->bootstrap(peers, [](const Result<uint64_t>&) {});
     }
@@ -69,8 +65,9 @@ class Replicas : public ::testing::Test {
             auto* leads = leader();
             if (!leads) return false;
             std::promise<bool> done;
-            leads->core->propose(command(*leads->core),
-                                 [&](const Result<uint64_t>& index) { done.set_value(index.has_value()); });
+            leads->core->replica.propose(command(*leads->core), [&](const Result<uint64_t>& index) {
+                done.set_value(index.has_value());
+            });
             return done.get_future().get();
         }));
     }
@@ -94,7 +91,8 @@ class Replicas : public ::testing::Test {
         });
         put([&](Core& core) {
             cmd::Command command;
-            *command.mutable_eval_upsert()->add_evals() = core.new_eval(job, model::kTriggerJobRegister);
+            *command.mutable_eval_upsert()->add_evals() =
+                new_eval(core.runtime, job, model::kTriggerJobRegister);
             return command;
         });
     }
@@ -118,16 +116,14 @@ TEST_F(Replicas, OnlyTheLeaderInlinesAllocations) {
     poll.mutable_query()->set_allow_stale(true);
     poll.mutable_query()->set_min_index(replicas[0].core->store.snapshot()->usage_of(node.id()).placed_index);
     run("second");
-    std::deque<RpcRouter> routers;
     for (auto& replica : replicas) {
-        auto& router = routers.emplace_back(*replica.core, nullptr);
+        auto& router = replica.core->start_rpc(nullptr);
         EXPECT_TRUE(eventually([&] {  // the leader may change during the call
             const auto news =
                 testing::ask<cluster::NodeClientAllocsResponse>(router, "Node.GetClientAllocs", poll);
             return news.allocs_size() == 1 && news.changed_size() == (leader() == &replica ? 1 : 0);
         }));
     }
-    for (auto& replica : replicas) replica.core->stop();
 }
 
 TEST_F(Replicas, KeepSchedulingAfterTheLeaderFails) {

@@ -3,7 +3,6 @@
 
 #include "base/clock.h"
 #include "model/status.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
@@ -78,7 +77,7 @@ std::vector<AllocPtr> restart_peers(const State& state, const model::Job& job,
 
 void RollingRestart::begin(const State& /*state*/) {
     const std::lock_guard lock(mutex_);
-    term_start_ = term_.core.runtime.unix_now();
+    term_start_ = replica_.runtime.unix_now();
 }
 
 bool RollingRestart::is_down(const State& state, const model::TaskGroup& group,
@@ -103,14 +102,14 @@ std::string RollingRestart::blocker(const State& state, const model::Job& job, c
 
 void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     std::unique_lock lock(mutex_);
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto record = state->alloc(alloc_id);
     if (!record) return done(make_error(Code::NotFound, "alloc not found"));
     const auto& alloc = *record->alloc;
     const auto group = pair_key(job_key(alloc.namespace_(), alloc.job_id()), alloc.task_group());
     const auto job = state->job(alloc.namespace_(), alloc.job_id());
     const auto* spec = job ? model::find_group(*job, alloc.task_group()) : nullptr;
-    const int64_t now = term_.core.runtime.unix_now();
+    const int64_t now = replica_.runtime.unix_now();
     std::erase_if(settling_, [&](const auto& turn) { return turn.second <= now; });
     std::string blocked_by;
     if (const auto granting = granting_.find(group); granting != granting_.end())
@@ -132,7 +131,7 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
         {
             const std::lock_guard again(mutex_);
             granting_.erase(group);
-            if (index) settling_[alloc_id] = term_.core.runtime.unix_now() + settle;
+            if (index) settling_[alloc_id] = replica_.runtime.unix_now() + settle;
         }
         if (!index) return done(index.error());
         cluster::TakeTurnResponse response;

@@ -29,10 +29,10 @@ class RollingRestart final : public Duty {
                         const model::Allocation& alloc, int64_t now) const;
 
     std::mutex mutex_;
-    int64_t term_start_ = INT64_MAX;            // Unix ns
-    // allocation ID -> until when it counts as down after a restart
+    int64_t term_start_ = INT64_MAX;  // Unix ns
+    // Allocation ID -> until when it counts as down after a restart.
     std::map<std::string, int64_t> settling_;
-    // task group -> allocation whose restart is granted but not yet committed
+    // Task group -> allocation whose restart is granted but not yet committed.
     std::map<std::string, std::string> granting_;
 };
 

@@ -5,8 +5,6 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/auth/node_tokens.h"
-#include "server-lite/keyring/keyring.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 
@@ -23,10 +21,10 @@ void Signer::changed(const Effects& effects) {
 }
 
 void Signer::active(Done then) {
-    term_.keys.active([this, self = term_.shared_from_this(),
-                       then = std::move(then)](const Result<std::string>& root_key) mutable {
+    keys_.active([this, self = term_.shared_from_this(),
+                  then = std::move(then)](const Result<std::string>& root_key) mutable {
         if (!root_key) return then(root_key.error());
-        if (const auto stored = term_.core.store.snapshot()->signing_keys.get(*root_key))
+        if (const auto stored = replica_.store.snapshot()->signing_keys.get(*root_key))
             return then(load(*stored));
         {
             const std::lock_guard lock(mutex_);
@@ -48,7 +46,7 @@ Result<jwt::SigningKey> Signer::load(const cmd::SigningKey& stored) {
     const std::lock_guard lock(mutex_);
     if (const auto known = loaded_.find(stored.key_id()); known != loaded_.end()) return known->second;
     const auto& id = stored.key_id();
-    DROVER_TRY(auto secret, term_.core.keyring->decrypt(id, stored.secret(), signing_key_aad(id)));
+    DROVER_TRY(auto secret, keyring_.decrypt(id, stored.secret(), signing_key_aad(id)));
     auto key = jwt::SigningKey::read(secret);
     wipe(secret);
     if (key) loaded_.emplace(id, *key);
@@ -59,7 +57,7 @@ void Signer::make(const std::string& root_key, std::function<void(Status)> done)
     const auto key = jwt::SigningKey::make(root_key);
     if (!key) return done(key.error());
     auto secret = key->secret();
-    auto ciphertext = term_.core.keyring->encrypt(root_key, secret, signing_key_aad(root_key));
+    auto ciphertext = keyring_.encrypt(root_key, secret, signing_key_aad(root_key));
     wipe(secret);
     if (!ciphertext) return done(std::move(ciphertext).error());
     cmd::Command command;
@@ -70,22 +68,22 @@ void Signer::make(const std::string& root_key, std::function<void(Status)> done)
     term_.propose(std::move(command), [this, self = term_.shared_from_this(),
                                        done = std::move(done)](const Result<uint64_t>& index) {
         auto next = [self, done, status = index ? Status() : Status(index.error())] { done(status); };
-        if (!term_.core.pool.post(next)) next();
+        if (!replica_.pool.post(next)) next();
     });
 }
 
 void Signer::reconcile() {
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     {
         const std::lock_guard lock(mutex_);
         if (timer_ != 0) term_.cancel(timer_);
-        timer_ = term_.after(term_.core.config.root_key_gc_interval(), [this] { reconcile(); });
+        timer_ = term_.after(replica_.config.root_key_gc_interval(), [this] { reconcile(); });
     }
     if (state->signing_keys.size() == 0) return;  // workload identities are not in use
     state->root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         const auto& id = key->key_id();
         const bool signs = key->state() == "active" || key->state() == "prepublished";
-        if (!signs || state->signing_keys.find(id) || !term_.core.keyring->has(id)) return;
+        if (!signs || state->signing_keys.find(id) || !keyring_.has(id)) return;
         make(id, [id](const Status& made) {
             if (!made && made.error().code() != Code::Cancelled)
                 log::warn("server.keyring", "cannot create an identity signing key",
@@ -96,7 +94,7 @@ void Signer::reconcile() {
     state->signing_keys.each([&](std::string_view, const RowPtr<SigningKeys>& key) {
         if (key->ended_index() != 0) ended.push_back(key);
     });
-    if (ended.empty() || nodes_need_old_keys(term_.core, *state)) return;
+    if (ended.empty() || nodes_need_old_keys(replica_, *state)) return;
     uint64_t oldest = state->index;
     state->allocs.each([&](std::string_view, const AllocPtr& record) {
         if (!record->brief.client_terminal) oldest = std::min(oldest, record->brief.create_index);

@@ -10,8 +10,9 @@
 #include <vector>
 
 #include "jwt/keys.h"
+#include "server-lite/keyring/keyring.h"
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
+#include "server-lite/leader/key_rotator.h"
 
 namespace drover::server {
 
@@ -22,7 +23,7 @@ class Signer final : public Duty {
  public:
     using Done = std::function<void(Result<jwt::SigningKey>)>;
 
-    using Duty::Duty;
+    Signer(Term& term, Keyring& keyring, KeyRotator& keys) : Duty(term), keyring_(keyring), keys_(keys) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
     // Yields the active signing key. Both this method and `then` run on the worker pool.
@@ -34,8 +35,10 @@ class Signer final : public Duty {
     // Creates signing keys ahead of their use, so that verifiers know them in time, and removes unused ones.
     void reconcile();
 
+    Keyring& keyring_;
+    KeyRotator& keys_;
     std::mutex mutex_;
-    std::vector<Done> waiting_;                    // callers waiting for a key to be created
+    std::vector<Done> waiting_;                      // callers waiting for a key to be created
     std::map<std::string, jwt::SigningKey> loaded_;  // decrypted keys by ID
     uint64_t timer_ = 0;
 };

@@ -6,45 +6,29 @@
 
 namespace drover::server {
 
-void Term::begin() {
-    const auto state = core.store.snapshot();
-    restored_ = state->restored;
-    for (auto* duty : duties_) duty->begin(*state);
-}
-
-void Term::changed(const Changes& changes) {
-    const auto effects = effects_of(changes, core.store.snapshot());
-    for (auto* duty : duties_) duty->changed(effects);
-}
-
-void Term::end() {
-    ended_ = true;
-    for (auto* duty : duties_) duty->end();
-}
-
 // Checks the log too: leadership can be lost before end() is called.
 bool Term::has_ended() const {
     if (ended_) return true;
-    const auto standing = core.log->standing();
+    const auto standing = replica_.log().standing();
     return standing.role != raft::Role::Leader || standing.term != number_;
 }
 
 void Term::post(std::function<void()> work) {
-    core.pool.post([self = shared_from_this(), work = std::move(work)] {
+    replica_.pool.post([self = shared_from_this(), work = std::move(work)] {
         if (!self->ended_) work();
     });
 }
 
 uint64_t Term::after(int64_t delay, std::function<void()> work) {
-    return core.timers.schedule(core.runtime.mono_now() + delay,
-                                [weak = weak_from_this(), work = std::move(work)]() mutable {
-                                    if (const auto self = weak.lock()) self->post(std::move(work));
-                                });
+    return replica_.timers.schedule(replica_.runtime.mono_now() + delay,
+                                    [weak = weak_from_this(), work = std::move(work)]() mutable {
+                                        if (const auto self = weak.lock()) self->post(std::move(work));
+                                    });
 }
 
 void Term::propose(cmd::Command command, raft::Consensus::Done done) {
     command.set_decided_on(restored_);
-    core.propose(
+    replica_.propose(
         std::move(command),
         [self = shared_from_this(), done = std::move(done)](Result<uint64_t> index) {
             if (!index && self->has_ended())

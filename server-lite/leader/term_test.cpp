@@ -28,7 +28,8 @@ class TermTest : public CoreTest {
     void propose_until_applied(const cmd::Command& command) {
         for (;;) {
             std::promise<Result<uint64_t>> promise;
-            core_->propose(command, [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
+            core_->replica.propose(command,
+                                   [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
             const auto index = testing::await(promise.get_future());
             if (index) return;
             ASSERT_TRUE(index.error().code() == Code::Unavailable || index.error().code() == Code::Cancelled)
@@ -52,8 +53,8 @@ TEST_F(TermTest, RejectsProposalsAfterLosingLeadership) {
     log_->lose();
     EXPECT_FALSE(core_->leader());
     std::promise<Code> refused, of_old_term;
-    core_->propose(register_job_command(),
-                   [&](const Result<uint64_t>& index) { refused.set_value(index.error().code()); });
+    core_->replica.propose(register_job_command(),
+                           [&](const Result<uint64_t>& index) { refused.set_value(index.error().code()); });
     EXPECT_EQ(testing::await(refused.get_future()), Code::Unavailable);
     EXPECT_EQ(old->plans.submit({}).error().code(), Code::Cancelled);
     log_->regain();
@@ -181,7 +182,7 @@ TEST_F(TermTest, IgnoresAnUncommittedRestartGrant) {
     put(register_job_command());
     put(register_node_command());
     put(placement());
-    const auto take = [&](Term& term) {
+    const auto take = [&](Leader& term) {
         std::promise<Result<cluster::TakeTurnResponse>> answer;
         term.restarts.take(alloc_id_, [&](auto result) { answer.set_value(std::move(result)); });
         return testing::await(answer.get_future());
@@ -216,7 +217,7 @@ TEST_F(TermTest, BeginsFromAnInstalledSnapshot) {
     put(register_node_command());
     put(register_job_command());
     cmd::Command asks;
-    *asks.mutable_eval_upsert()->add_evals() = core_->new_eval(job_, model::kTriggerJobRegister);
+    *asks.mutable_eval_upsert()->add_evals() = new_eval(core_->runtime, job_, model::kTriggerJobRegister);
     std::vector<std::string> records;
     {
         State ahead = *core_->store.snapshot();
@@ -262,7 +263,7 @@ TEST_F(ThreadedTermTest, LosesNoWorkAcrossLeaderChangesUnderLoad) {
         cmd::Command command;
         *command.mutable_job_upsert()->mutable_job() = jobs.back();
         *command.mutable_job_upsert()->mutable_eval() =
-            core_->new_eval(jobs.back(), model::kTriggerJobRegister);
+            new_eval(core_->runtime, jobs.back(), model::kTriggerJobRegister);
         propose_until_applied(command);
         if (i != kJobs / 2) continue;
         cmd::Command down;

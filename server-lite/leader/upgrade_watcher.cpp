@@ -8,9 +8,7 @@
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "proto/raft/snapshot.pb.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/membership/known_servers.h"
-#include "server-lite/membership/members.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
@@ -20,8 +18,8 @@ constexpr std::string_view kUpgradeComponent = "server.upgrade";
 constexpr int64_t kUpgradePollNs = kSecond;
 constexpr int64_t kGossipRejoinNs = 10 * kSecond;
 
-bool stores_server_list(const Core& core) {
-    return core.config.log().engine() == "etcd";
+bool stores_server_list(const Replica& replica) {
+    return replica.config.log().engine() == "etcd";
 }
 
 std::string servers_below(uint32_t level, const std::vector<cmd::KnownServer>& servers) {
@@ -46,34 +44,31 @@ model::RequiredLevel level_for_command(const cmd::Command& command) {
 
 void UpgradeWatcher::begin(const State& state) {
     // Until the list is stored, only gossip knows of stopped servers, and this server may have just started.
-    if (stores_server_list(term_.core) && !state.features && !state.cluster_id.empty())
+    if (stores_server_list(replica_) && !state.features && !state.cluster_id.empty())
         term_.after(kGossipRejoinNs, [this] { update(); });
     else
         term_.post([this] { update(); });
 }
 
 std::vector<cmd::KnownServer> UpgradeWatcher::servers(const State& state) const {
-    const auto& core = term_.core;
     ServerSources sources;
     const std::lock_guard lock(mutex_);
     for (const auto& server : state::known_servers(state))
         if (!removing_.contains(server.id())) sources.stored.push_back(server);
-    const auto members = server_members(core);
+    const auto members = membership_.members();
     for (const auto& member : members.members())
-        if (const auto tag = member.tags().find("region");
-            tag != member.tags().end() && tag->second == core.region)
-            sources.members.push_back(member);
-    sources.peers = core.log->peers();
-    sources.probed = term_.health.feature_levels();
+        if (member_tag(member, "region") == replica_.region) sources.members.push_back(member);
+    sources.peers = replica_.log().peers();
+    sources.probed = health_.feature_levels();
     return merge_known_servers(sources);
 }
 
 void UpgradeWatcher::update() {
     const auto poll = [this] { term_.after(kUpgradePollNs, [this] { update(); }); };
     const std::lock_guard lock(mutex_);
-    const auto current = term_.core.store.snapshot();
+    const auto current = replica_.store.snapshot();
     const auto in_use = state::feature_level(*current);
-    if (in_use == model::kFeatureLevel && !stores_server_list(term_.core)) return;
+    if (in_use == model::kFeatureLevel && !stores_server_list(replica_)) return;
 
     const auto known = servers(*current);
     auto level = model::kFeatureLevel;
@@ -82,13 +77,13 @@ void UpgradeWatcher::update() {
     if (std::exchange(logged_blockers_, blockers) != blockers && !blockers.empty())
         log::info(kUpgradeComponent, "new features wait until these servers are upgraded or removed",
                   {{"servers", blockers}});
-    // servers at the base level cannot read the command below
+    // Servers at the base level cannot read the command below.
     if (level == model::kBaseFeatureLevel) return poll();
 
     cmd::Command command;
     auto& next = *command.mutable_feature_level();
     next.set_level(level);
-    if (stores_server_list(term_.core)) next.mutable_servers()->Add(known.begin(), known.end());
+    if (stores_server_list(replica_)) next.mutable_servers()->Add(known.begin(), known.end());
     if (current->features && current->features->SerializeAsString() == next.SerializeAsString())
         return poll();
     term_.propose(std::move(command), [=](const Result<uint64_t>& stored) {
@@ -99,7 +94,7 @@ void UpgradeWatcher::update() {
 }
 
 Error UpgradeWatcher::refusal(uint32_t level, const std::string& feature) const {
-    const auto blockers = servers_below(level, servers(*term_.core.store.snapshot()));
+    const auto blockers = servers_below(level, servers(*replica_.store.snapshot()));
     if (blockers.empty())
         return make_error(Code::Unavailable, "{} needs feature level {}, which is being enabled: try again",
                           feature, level);
@@ -110,7 +105,7 @@ Error UpgradeWatcher::refusal(uint32_t level, const std::string& feature) const 
 
 void UpgradeWatcher::forget(const std::string& server_id, raft::Consensus::Done done) {
     const std::lock_guard lock(mutex_);
-    const auto current = term_.core.store.snapshot();
+    const auto current = replica_.store.snapshot();
     cmd::Command command;
     auto& next = *command.mutable_feature_level();
     next.set_level(state::feature_level(*current));
@@ -130,13 +125,14 @@ void UpgradeWatcher::forget(const std::string& server_id, raft::Consensus::Done 
     });
 }
 
-Status check_feature_level(const Core& core, const cmd::Command& command) {
-    const auto in_use = state::feature_level(*core.store.snapshot());
+Status check_feature_level(const State& current, const DutyRef<UpgradeWatcher>& current_upgrades,
+                           const cmd::Command& command) {
+    const auto in_use = state::feature_level(current);
     if (in_use == model::kFeatureLevel) return {};
     const auto required = level_for_command(command);
     if (required.server <= in_use) return {};
-    const auto term = core.term();
-    return term ? term->upgrades.refusal(required.server, required.feature) : Core::not_leading();
+    const auto upgrades = current_upgrades();
+    return upgrades ? upgrades->refusal(required.server, required.feature) : no_leader_error();
 }
 
 }  // namespace drover::server

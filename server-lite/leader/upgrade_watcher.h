@@ -7,15 +7,16 @@
 #include <string>
 #include <vector>
 
-#include "proto/raft/command.pb.h"
 #include "server-lite/leader/duty.h"
-#include "server-lite/log/consensus.h"
+#include "server-lite/leader/health_monitor.h"
+#include "server-lite/membership/members.h"
 
 namespace drover::server {
 
 class UpgradeWatcher final : public Duty {
  public:
-    using Duty::Duty;
+    UpgradeWatcher(Term& term, const Membership& membership, const HealthMonitor& health)
+        : Duty(term), membership_(membership), health_(health) {}
     void begin(const State& state) override;
 
     // Returns the error for a request that needs `level`, which is not in use yet.
@@ -27,6 +28,8 @@ class UpgradeWatcher final : public Duty {
     std::vector<cmd::KnownServer> servers(const State& state) const;
     void update();
 
+    const Membership& membership_;
+    const HealthMonitor& health_;
     std::string logged_blockers_;  // used only by update()
     // Each command replaces the whole server list, so this is held from reading the list to proposing it.
     // Recursive, because a refused proposal calls back at once.
@@ -34,9 +37,8 @@ class UpgradeWatcher final : public Duty {
     std::set<std::string> removing_;  // IDs whose removal is proposed but not yet applied
 };
 
-struct Core;
-
 // Fails if `command` needs a feature level that the cluster does not use yet.
-Status check_feature_level(const Core& core, const cmd::Command& command);
+Status check_feature_level(const State& current, const DutyRef<UpgradeWatcher>& current_upgrades,
+                           const cmd::Command& command);
 
 }  // namespace drover::server

@@ -42,7 +42,8 @@ class UpgradeWatcherTest : public CoreTest {
             if (step == cmd::Restore::RECORDS) part.mutable_records()->Add(records.begin(), records.end());
             if (step == cmd::Restore::END) part.set_before(records.size());
             std::promise<Result<uint64_t>> applied;
-            core_->propose(command, [&](Result<uint64_t> index) { applied.set_value(std::move(index)); });
+            core_->replica.propose(command,
+                                   [&](Result<uint64_t> index) { applied.set_value(std::move(index)); });
             if (auto index = testing::await(applied.get_future()); !index) return std::move(index).error();
         }
         return {};

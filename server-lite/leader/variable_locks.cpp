@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/leader/variable_locks.h"
 
-#include "server-lite/leader/term.h"
-
 namespace drover::server {
 
 void VariableLocks::begin(const State& state) {
@@ -36,7 +34,7 @@ void VariableLocks::reconcile(const std::string& key, const cmd::StoredVariable*
 void VariableLocks::start(const std::string& key, Timer& timer) {
     if (timer.id != 0) term_.cancel(timer.id);
     timer.generation = ++generations_;
-    timer.awake = term_.core.awake.since();
+    timer.awake = awake_.since();
     timer.id =
         term_.after(timer.length, [this, key, generation = timer.generation] { on_timer(key, generation); });
 }
@@ -56,7 +54,7 @@ void VariableLocks::on_timer(const std::string& key, uint64_t generation) {
         const auto found = timers_.find(key);
         if (found == timers_.end() || found->second.generation != generation)
             return;  // renewed after this timer had fired
-        if (found->second.awake != term_.core.awake.since()) return start(key, found->second);
+        if (found->second.awake != awake_.since()) return start(key, found->second);
         found->second.id = 0;  // reject renewals from now on, even before the expiry is committed
         lock_id = found->second.lock_id;
     }
@@ -64,7 +62,7 @@ void VariableLocks::on_timer(const std::string& key, uint64_t generation) {
 }
 
 void VariableLocks::expire(const std::string& key, const std::string& lock_id) {
-    const auto variable = term_.core.store.snapshot()->variables.get(key);
+    const auto variable = replica_.store.snapshot()->variables.get(key);
     if (!variable || !variable->meta().has_lock() || variable->lock_id() != lock_id) return;
     cmd::Command command;
     auto& change = *command.mutable_variable_change();

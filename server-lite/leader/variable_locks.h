@@ -7,13 +7,13 @@
 #include <unordered_map>
 
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
+#include "server-lite/runtime/suspend_detector.h"
 
 namespace drover::server {
 
 class VariableLocks final : public Duty {
  public:
-    using Duty::Duty;
+    VariableLocks(Term& term, SuspendDetector& awake) : Duty(term), awake_(awake) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
     // Restarts the lock's TTL. Returns false if `lock_id` no longer holds the lock.
@@ -32,6 +32,7 @@ class VariableLocks final : public Duty {
     void on_timer(const std::string& key, uint64_t generation);
     void expire(const std::string& key, const std::string& lock_id);
 
+    SuspendDetector& awake_;
     std::mutex mutex_;
     std::unordered_map<std::string, Timer> timers_;  // by the variable's key
     uint64_t generations_ = 0;

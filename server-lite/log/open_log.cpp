@@ -3,28 +3,29 @@
 
 #include "base/files.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/core.h"
 #include "server-lite/log/etcd/open.h"
 #include "server-lite/log/peers_file.h"
 #include "server-lite/log/raft_io/raft_log.h"
 
 namespace drover::server {
 
-Result<std::unique_ptr<raft::Consensus>> open_log(Core& core, raft::Network* network) {
+Result<std::unique_ptr<raft::Consensus>> open_log(const ServerOptions& server, Runtime& runtime,
+                                                  raft::StateMachine& fsm, raft::Network* network) {
     raft::RaftLogOptions options;
-    if (!core.options.data_dir.empty()) options.dir = join_path(core.options.data_dir, "server");
-    const auto& config = core.config;
+    if (!server.data_dir.empty()) options.dir = join_path(server.data_dir, "server");
+    const auto& config = server.config->server();
     options.snapshot_threshold = config.raft_snapshot_threshold() > 0
                                      ? static_cast<uint64_t>(config.raft_snapshot_threshold())
-                                     : core.options.snapshot_threshold;
-    if (config.log().engine() == "etcd") return etcd::open(core, options.dir, options.snapshot_threshold);
+                                     : server.snapshot_threshold;
+    if (config.log().engine() == "etcd")
+        return etcd::open(server, runtime, fsm, options.dir, options.snapshot_threshold);
     DROVER_CHECK(etcd::check_not_in_etcd(options.dir));
     if (!options.dir.empty()) DROVER_CHECK(use_peers_file(options.dir));
     options.expects_peers = config.bootstrap_expect() != 1;
     if (config.raft_trailing_logs() > 0)
         options.trailing_entries = static_cast<uint64_t>(config.raft_trailing_logs());
     options.bootstraps = config.bootstrap_expect() == 1;
-    DROVER_TRY(auto log, raft::RaftLog::open(std::move(options), core.runtime, network, core.fsm));
+    DROVER_TRY(auto log, raft::RaftLog::open(std::move(options), runtime, network, fsm));
     return std::unique_ptr<raft::Consensus>(std::move(log));
 }
 

@@ -4,16 +4,17 @@
 #include <memory>
 
 #include "server-lite/log/consensus.h"
+#include "server-lite/options.h"
 
 namespace drover::server {
 
-struct Core;
 namespace raft {
 class Network;
 }
 
 // Opens the log and replays its stored entries into `fsm`. `network` must outlive the log; it is null if
 // there are no other servers.
-Result<std::unique_ptr<raft::Consensus>> open_log(Core& core, raft::Network* network = nullptr);
+Result<std::unique_ptr<raft::Consensus>> open_log(const ServerOptions& server, Runtime& runtime,
+                                                  raft::StateMachine& fsm, raft::Network* network = nullptr);
 
 }  // namespace drover::server

@@ -21,9 +21,13 @@ cmd::KnownServer& find_or_add(std::vector<cmd::KnownServer>& servers, const std:
 
 }  // namespace
 
+std::string member_tag(const model::AgentMember& member, const std::string& name) {
+    const auto found = member.tags().find(name);
+    return found == member.tags().end() ? "" : found->second;
+}
+
 uint32_t announced_level(const model::AgentMember& member) {
-    const auto tag = member.tags().find("feature_level");
-    const auto level = tag == member.tags().end() ? 0 : parse_uint(tag->second).value_or(0);
+    const auto level = parse_uint(member_tag(member, "feature_level")).value_or(0);
     return std::max(static_cast<uint32_t>(level), model::kBaseFeatureLevel);
 }
 

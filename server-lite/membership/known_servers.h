@@ -20,6 +20,7 @@ struct ServerSources {
     std::map<std::string, uint32_t> probed;   // levels from the leader's health probes, by server ID
 };
 
+std::string member_tag(const model::AgentMember& member, const std::string& name);  // empty if missing
 uint32_t announced_level(const model::AgentMember& member);
 
 // Returns the servers, oldest first. One that is not a peer is dropped when it has left the gossip pool, when

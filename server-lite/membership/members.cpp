@@ -9,8 +9,8 @@
 #include "base/strings.h"
 #include "base/version.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/core.h"
 #include "server-lite/membership/gossip_io/gossip.h"
+#include "server-lite/replica/replica.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
@@ -19,9 +19,9 @@ namespace {
 using Tags = std::map<std::string, std::string>;
 
 // The tag names match Nomad's, because scripts read them.
-Tags own_tags(const Core& core) {
-    const auto& config = *core.options.config;
-    const std::string address = core.rpc_address();
+Tags own_tags(const Replica& replica) {
+    const auto& config = *replica.options.config;
+    const std::string address = replica.rpc_address();
     const auto rpc = parse_host_port(address.empty() ? "127.0.0.1:4647" : address);
     const int64_t expect = config.server().bootstrap_expect();
     Tags tags = {{"role", "nomad"},
@@ -30,19 +30,19 @@ Tags own_tags(const Core& core) {
                  {"build", std::string(kNomadVersion)},
                  {"drover", std::string(kVersion)},
                  {"feature_level", std::to_string(model::kFeatureLevel)},
-                 {"feature_level_in_use", std::to_string(state::feature_level(*core.store.snapshot()))},
+                 {"feature_level_in_use", std::to_string(state::feature_level(*replica.store.snapshot()))},
                  {"vsn", "1"},
                  {"raft_vsn", "3"},
-                 {"id", core.log->standing().id},
+                 {"id", replica.log().standing().id},
                  {"rpc_addr", rpc ? rpc->host : ""},
                  {"port", rpc ? fmt::format("{}", rpc->port) : ""},
                  {"expect", fmt::format("{}", expect)}};
     if (expect == 1) tags["bootstrap"] = "1";
     if (!build_revision.empty()) tags["drover_revision"] = build_revision;
-    if (core.options.open_http) tags["http"] = "open";
-    if (const auto cluster = core.store.snapshot()->cluster_id; !cluster.empty())
+    if (replica.options.open_http) tags["http"] = "open";
+    if (const auto cluster = replica.store.snapshot()->cluster_id; !cluster.empty())
         tags["cluster"] = cluster;
-    else if (expect == 1 && core.log->peers().size() <= 1)
+    else if (expect == 1 && replica.log().peers().size() <= 1)
         tags["cluster"] = tags["id"];  // this server is about to bootstrap its own cluster
     return tags;
 }
@@ -73,9 +73,8 @@ struct RegionServers {
     std::vector<std::string> gone;   // names of servers that failed or left
 };
 
-std::map<std::string, RegionServers> servers_by_region(const Core& core) {
+std::map<std::string, RegionServers> servers_by_region(const gossip::Gossip* gossip) {
     std::map<std::string, RegionServers> regions;
-    const auto* gossip = core.gossip.load();
     if (!gossip) return regions;
     for (const auto& member : gossip->members()) {
         const auto region = member.tags().find("region"), port = member.tags().find("port");
@@ -92,19 +91,27 @@ std::map<std::string, RegionServers> servers_by_region(const Core& core) {
 
 }  // namespace
 
-Result<std::unique_ptr<gossip::Gossip>> start_gossip(const Core& core) {
-    const auto& config = *core.options.config;
+Membership::Membership(const Replica& replica) : replica_(replica) {}
+Membership::~Membership() = default;
+
+void Membership::stop_gossip() {
+    gossip_ = nullptr;
+    owned_gossip_.reset();
+}
+
+Status Membership::start_gossip() {
+    const auto& config = *replica_.options.config;
     const auto& server = config.server();
     const auto& join = server.server_join();
     gossip::Options o;
-    if (config.addresses().serf().empty()) return std::unique_ptr<gossip::Gossip>();
+    if (config.addresses().serf().empty()) return {};
     o.bind_host = config.addresses().serf();
     o.port = static_cast<uint16_t>(config.ports().serf());
     o.advertise = config.advertise().serf();
     o.name = config.name();
     o.region = config.region();
-    o.tags = [&core] { return own_tags(core); };
-    if (!core.options.data_dir.empty()) o.dir = join_path(core.options.data_dir, "server");
+    o.tags = [this] { return own_tags(replica_); };
+    if (!replica_.options.data_dir.empty()) o.dir = join_path(replica_.options.data_dir, "server");
     o.encrypt = server.encrypt();
     for (const auto* list : {&join.start_join(), &server.start_join()})
         o.start_join.insert(o.start_join.end(), list->begin(), list->end());
@@ -113,51 +120,56 @@ Result<std::unique_ptr<gossip::Gossip>> start_gossip(const Core& core) {
     o.retry_interval_ns = server.has_retry_interval() ? server.retry_interval() : join.retry_interval();
     o.retry_max = server.has_retry_max() ? server.retry_max() : join.retry_max();
     o.rejoin_after_leave = server.rejoin_after_leave();
-    o.give_up = core.options.give_up;
+    o.give_up = replica_.options.give_up;
     const bool alone =
         o.start_join.empty() && o.retry_join.empty() && o.encrypt.empty() && server.bootstrap_expect() == 1;
     auto started = gossip::Gossip::start(std::move(o));
-    if (started || !alone || started.error().code() != Code::AlreadyExists) return started;
+    if (started) {
+        owned_gossip_ = std::move(*started);
+        gossip_ = owned_gossip_.get();
+        return {};
+    }
+    if (!alone || started.error().code() != Code::AlreadyExists) return started.error();
     log::warn("server.gossip",
               "other servers cannot join this one: give it a port of its own (ports { serf })",
               {{"error", started.error().message()}});
-    return std::unique_ptr<gossip::Gossip>();
+    return {};
 }
 
-model::ServerMembers server_members(const Core& core) {
-    const auto& config = *core.options.config;
+model::ServerMembers Membership::members() const {
+    const auto& config = *replica_.options.config;
     model::ServerMembers out;
     out.set_server_name(config.name());
     out.set_server_region(config.region());
     out.set_server_dc(config.datacenter());
     const std::string own = config.name() + "." + config.region();
-    const auto* gossip = core.gossip.load();
+    const auto* gossip = gossip_.load();
     auto& first = *out.add_members();
     if (!gossip) {
         first = agent_member(own, parse_host_port(config.advertise().serf()).value_or(HostPort()), "alive",
-                             own_tags(core));
+                             own_tags(replica_));
         return out;
     }
     for (const auto& member : gossip->members())
         (member.name() == own ? first : *out.add_members()) = agent_member(
             member.name(), {member.host(), static_cast<int>(member.port())}, serf_status(member),
-            member.name() == own ? own_tags(core) : Tags(member.tags().begin(), member.tags().end()));
+            member.name() == own ? own_tags(replica_) : Tags(member.tags().begin(), member.tags().end()));
     return out;
 }
 
-std::vector<std::string> known_regions(const Core& core) {
-    std::set<std::string> regions = {core.region};
-    for (const auto& [name, servers] : servers_by_region(core))
+std::vector<std::string> Membership::regions() const {
+    std::set<std::string> regions = {replica_.region};
+    for (const auto& [name, servers] : servers_by_region(gossip_))
         if (!servers.alive.empty()) regions.insert(name);
     return {regions.begin(), regions.end()};
 }
 
-Result<std::vector<std::string>> servers_of_region(const Core& core, const std::string& region) {
-    const auto regions = servers_by_region(core);
-    const auto found = regions.find(region);
-    if (found == regions.end())
+Result<std::vector<std::string>> Membership::servers_in(const std::string& region) const {
+    const auto by_region = servers_by_region(gossip_);
+    const auto found = by_region.find(region);
+    if (found == by_region.end())
         return make_error(Code::Unknown, "No path to region \"{}\" (known: {})", region,
-                          join(known_regions(core), ", "));
+                          join(regions(), ", "));
     if (!found->second.alive.empty()) return found->second.alive;
     return make_error(Code::Unknown, "No path to region \"{}\": none of its servers is alive ({})", region,
                       join(found->second.gone, ", "));

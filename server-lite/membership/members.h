@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // This server's view of the gossip pool: the tags that it advertises, and the other servers and regions.
 #pragma once
+#include <atomic>
 #include <memory>
 #include <string>
 #include <vector>
@@ -13,21 +14,34 @@ class ServerMembers;
 
 namespace drover::server {
 
-struct Core;
+class Replica;
 namespace gossip {
 class Gossip;
 }
 
-// Call once the cluster RPC is listening. Gossip stays off if addresses.serf is empty, or if its port is in
-// use and this server is configured to run alone.
-Result<std::unique_ptr<gossip::Gossip>> start_gossip(const Core& core);
+class Membership {
+ public:
+    explicit Membership(const Replica& replica);
+    ~Membership();
 
-// Returns the members for `server members`, this server first.
-model::ServerMembers server_members(const Core& core);
-// Returns the regions that have a live server, sorted. Always includes the local region.
-std::vector<std::string> known_regions(const Core& core);
-// Returns the RPC addresses of another region's live servers. The error lists the known regions, or that
-// region's failed servers.
-Result<std::vector<std::string>> servers_of_region(const Core& core, const std::string& region);
+    // Call once the cluster RPC is listening. Gossip stays off if addresses.serf is empty, or if its port is
+    // in use and this server is configured to run alone.
+    Status start_gossip();
+    void stop_gossip();                                 // call only once no other thread uses this object
+    gossip::Gossip* gossip() const { return gossip_; }  // null while gossip is off
+
+    // Returns the members for `server members`, this server first.
+    model::ServerMembers members() const;
+    // Returns the regions that have a live server, sorted. Always includes the local region.
+    std::vector<std::string> regions() const;
+    // Returns the RPC addresses of another region's live servers. The error lists the known regions, or that
+    // region's failed servers.
+    Result<std::vector<std::string>> servers_in(const std::string& region) const;
+
+ private:
+    const Replica& replica_;
+    std::unique_ptr<gossip::Gossip> owned_gossip_;
+    std::atomic<gossip::Gossip*> gossip_ = nullptr;  // read by RPCs while gossip is starting
+};
 
 }  // namespace drover::server

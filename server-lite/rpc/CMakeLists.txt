@@ -2,9 +2,9 @@
 drover_server_module(
   SRCS
     connection_limiter.cpp
+    endpoints.cpp
     grpc_listener.cpp
     page.cpp
     rpc_router.cpp
-    servers.cpp
     tcp_listener.cpp
 )

@@ -22,7 +22,7 @@ class ConnectionLimiter {
  private:
     struct Count {
         int64_t connections = 0;  // the kernel's last count, plus connections accepted since
-        int64_t counted_ns = 0;  // time of the kernel's last count
+        int64_t counted_ns = 0;   // time of the kernel's last count
     };
     Runtime& runtime_;
     const uint16_t port_;

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/rpc/endpoints.h"
 
 #include <optional>
 
 #include "base/clock.h"
 #include "model/server_fields.h"
 #include "proto/cluster/policy.pb.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
@@ -47,57 +46,25 @@ struct Endpoints::Waiting {
     std::mutex mutex;
     bool waiting = false, changed = false, over = false, cancelled = false, finished = false;
     uint64_t watch = 0, timer = 0;
+
+    // Sets one of the flags above. Returns true if the read was waiting, so that the caller must run it.
+    bool wake(bool& reason) {
+        const std::lock_guard lock(mutex);
+        reason = true;
+        return std::exchange(waiting, false);
+    }
 };
 
-Endpoints::Endpoints(Core& core, ports::ClusterPort& cluster) : core_(core), cluster_(cluster) {
-    register_access_endpoints(*this);
-    register_login_endpoints(*this);
-    register_replication_endpoints(*this);
-    register_job_endpoints(*this);
-    register_job_plan_endpoints(*this);
-    register_job_version_endpoints(*this);
-    register_job_status_endpoints(*this);
-    register_volume_endpoints(*this);
-    register_csi_endpoints(*this);
-    register_csi_controller_endpoints(*this);
-    register_csi_node_endpoints(*this);
-    register_dispatch_endpoints(*this);
-    register_eval_endpoints(*this);
-    register_deployment_endpoints(*this);
-    register_scaling_endpoints(*this);
-    register_alloc_endpoints(*this);
-    register_node_endpoints(*this);
-    register_node_eval_endpoints(*this);
-    register_node_identity_endpoints(*this);
-    register_pool_endpoints(*this);
-    register_search_endpoints(*this);
-    register_service_endpoints(*this);
-    register_event_endpoints(*this);
-    register_variable_endpoints(*this);
-    register_keyring_endpoints(*this);
-    register_identity_endpoints(*this);
-    register_namespace_endpoints(*this);
-    register_cluster_endpoints(*this);
-    register_operator_endpoints(*this);
-    register_snapshot_endpoints(*this);
-}
-
-void propose_for_index(Core& core, cmd::Command command,
-                       std::function<void(Result<cluster::WriteMeta>)> done) {
-    core.propose(std::move(command), [done = std::move(done)](Result<uint64_t> index) {
-        if (!index) return done(std::move(index).error());
-        cluster::WriteMeta meta;
-        meta.set_index(*index);
-        done(std::move(meta));
-    });
-}
+Endpoints::Endpoints(Replica& replica, TokenResolver& resolver, WorkPool& read_pool,
+                     ports::ClusterPort& cluster)
+    : replica_(replica), resolver_(resolver), read_pool_(read_pool), cluster_(cluster) {}
 
 const std::string& capability_of(std::string_view method) {
     return ports::cluster_method(method).options().GetExtension(cluster::policy).right();
 }
 
 Result<ListFilter> Endpoints::list_filter(const cluster::QueryOptions& query, std::string_view right) const {
-    DROVER_TRY(auto caller, core_.resolver.resolve(*core_.store.snapshot(), query.auth_token()));
+    DROVER_TRY(auto caller, resolver_.resolve(*replica_.store.snapshot(), query.auth_token()));
     return ListFilter(std::move(caller), acl::RequiredCapability::parse(right).value(), namespace_of(query));
 }
 
@@ -153,32 +120,18 @@ void Endpoints::call(const google::protobuf::MethodDescriptor& method, std::shar
     if (waiting->min_index > 0) {
         int64_t wait = query.max_wait_ns() > 0 ? std::min(query.max_wait_ns(), kWaitMax) : kWaitMax;
         wait += wait / 16 * static_cast<int64_t>(waiting->sequence % 16) / 16;  // spread the herd
-        const auto timer =
-            core_.timers.schedule(core_.runtime.mono_now() + wait, [this, weak = std::weak_ptr(waiting)] {
-                auto w = weak.lock();
-                if (!w) return;
-                bool again;
-                {
-                    std::lock_guard lock(w->mutex);
-                    w->over = true;
-                    again = std::exchange(w->waiting, false);
-                }
-                if (again) w->reader->pool->post([this, w] { run(w); });
-            });
+        const auto timer = replica_.timers.schedule(replica_.runtime.mono_now() + wait,
+                                                    [this, weak = std::weak_ptr(waiting)] {
+                                                        if (const auto w = weak.lock(); w && w->wake(w->over))
+                                                            w->reader->pool->post([this, w] { run(w); });
+                                                    });
         std::lock_guard lock(waiting->mutex);
         waiting->timer = timer;
     }
     if (cancel)
         cancel->on_cancel([this, weak = std::weak_ptr(waiting)] {
-            auto w = weak.lock();
-            if (!w) return;
-            bool again;
-            {
-                std::lock_guard lock(w->mutex);
-                w->cancelled = true;
-                again = std::exchange(w->waiting, false);
-            }
-            if (again && !w->reader->pool->post([this, w] { run(w); })) run(w);
+            const auto w = weak.lock();
+            if (w && w->wake(w->cancelled) && !w->reader->pool->post([this, w] { run(w); })) run(w);
         });
     if (is_small(*waiting->reader, query)) return run(waiting);
     if (!waiting->reader->pool->post([this, waiting] { run(waiting); }))
@@ -189,7 +142,7 @@ void Endpoints::call(const google::protobuf::MethodDescriptor& method, std::shar
 bool Endpoints::is_small(const Reader& reader, const cluster::QueryOptions& query) const {
     if (query.min_index() != 0 || !query.filter().empty()) return false;
     if (reader.one_row || reader.tables.empty()) return reader.one_row;
-    const auto state = core_.store.snapshot();
+    const auto state = replica_.store.snapshot();
     return std::all_of(reader.tables.begin(), reader.tables.end(),
                        [&](TableId table) { return rows(*state, table) <= kFewRows; });
 }
@@ -198,7 +151,7 @@ std::unique_ptr<google::protobuf::Message> Endpoints::again(const google::protob
                                                             const Message& request, uint64_t index) const {
     const auto writer = writers_.find(&method);
     if (writer == writers_.end() || !writer->second.again) return nullptr;
-    return writer->second.again(request, *core_.store.snapshot(), index);
+    return writer->second.again(request, *replica_.store.snapshot(), index);
 }
 
 void Endpoints::run(const std::shared_ptr<Waiting>& w) {
@@ -210,28 +163,21 @@ void Endpoints::run(const std::shared_ptr<Waiting>& w) {
             woken = std::exchange(w->changed, false) && first;
             cancelled = w->cancelled;
             over = w->over || w->min_index == 0;
-            if (w->watch != 0) core_.store.unwatch(std::exchange(w->watch, 0));
+            if (w->watch != 0) replica_.store.unwatch(std::exchange(w->watch, 0));
         }
         if (cancelled) return finish(w, Error(Code::Cancelled, "cancelled"));
         // Watch first, then look: a change in between is not missed. A read that a change has woken nearly
         // always has its answer, so it looks once without watching.
         if (!over && !woken) {
             const auto watch =
-                core_.store.watch(w->reader->keys(*w->request), [this, weak = std::weak_ptr(w)] {
-                    auto waiting = weak.lock();
-                    if (!waiting) return;
-                    bool again;
-                    {
-                        std::lock_guard lock(waiting->mutex);
-                        waiting->changed = true;
-                        again = std::exchange(waiting->waiting, false);
-                    }
-                    if (again) waiting->reader->pool->post([this, waiting] { run(waiting); });
+                replica_.store.watch(w->reader->keys(*w->request), [this, weak = std::weak_ptr(w)] {
+                    if (const auto waiting = weak.lock(); waiting && waiting->wake(waiting->changed))
+                        waiting->reader->pool->post([this, waiting] { run(waiting); });
                 });
             std::lock_guard lock(w->mutex);
             w->watch = watch;
         }
-        const auto state = core_.store.snapshot();
+        const auto state = replica_.store.snapshot();
         const auto& tables = w->reader->tables;
         const bool unmoved = !over && !tables.empty() && index_of(*state, tables) <= w->min_index;
         static const State kNothing;
@@ -239,7 +185,7 @@ void Endpoints::run(const std::shared_ptr<Waiting>& w) {
         auto index = w->reader->answer(*w->request, unmoved ? kNothing : *state, *response);
         if (!index) return finish(w, std::move(index).error());
         if (over || *index > w->min_index) {
-            const auto standing = core_.log->standing();
+            const auto standing = replica_.log().standing();
             auto& meta = w->reader->meta(*response);
             meta.set_index(std::max<uint64_t>(1, *index));
             meta.set_known_leader(standing.leader.has_value());
@@ -261,8 +207,8 @@ void Endpoints::finish(const std::shared_ptr<Waiting>& w, Result<std::unique_ptr
         watch = std::exchange(w->watch, 0);
         timer = std::exchange(w->timer, 0);
     }
-    if (watch != 0) core_.store.unwatch(watch);
-    if (timer != 0) core_.timers.cancel(timer);
+    if (watch != 0) replica_.store.unwatch(watch);
+    if (timer != 0) replica_.timers.cancel(timer);
     {
         std::lock_guard lock(mutex_);
         waiting_.erase(w->sequence);
@@ -272,7 +218,6 @@ void Endpoints::finish(const std::shared_ptr<Waiting>& w, Result<std::unique_ptr
 }
 
 void Endpoints::stop() {
-    if (const auto term = core_.term()) term->csi_calls.end();  // the listener waits for every call
     std::vector<std::shared_ptr<Waiting>> left;
     {
         std::lock_guard lock(mutex_);
@@ -280,38 +225,6 @@ void Endpoints::stop() {
         for (const auto& [sequence, read] : waiting_) left.push_back(read);
     }
     for (auto& w : left) finish(w, Error(Code::Cancelled, "the server is shutting down"));
-}
-
-std::string eval_created_at(uint64_t index, const State& state, const std::string& ns,
-                            const std::string& job_id) {
-    for (const auto& eval : state.job_evals(ns, job_id))
-        if (eval->create_index() == index) return eval->id();
-    return {};
-}
-
-Status check_name(std::string_view what, const std::string& name) {
-    constexpr size_t kNameMax = 128;
-    const auto fits = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) || c == '-'; };
-    if (!name.empty() && name.size() <= kNameMax && std::all_of(name.begin(), name.end(), fits)) return {};
-    return make_error(Code::InvalidArgument,
-                      "{} name \"{}\": 1 to {} letters, digits and dashes are expected", what, name,
-                      kNameMax);
-}
-
-Status check_description(const std::string& description) {
-    constexpr size_t kDescriptionMax = 256;
-    if (description.size() <= kDescriptionMax) return {};
-    return make_error(Code::InvalidArgument, "the description has {} bytes: at most {} are expected",
-                      description.size(), kDescriptionMax);
-}
-
-Status check_id_prefix(const cluster::QueryOptions& query, std::string_view what) {
-    for (const char c : query.prefix())
-        if (c != '-' && !std::isxdigit(static_cast<unsigned char>(c)))
-            return make_error(Code::Internal,
-                              "{} lookup failed: index error: Invalid UUID: encoding/hex: invalid byte: U+{:04X} {:?}",
-                              what, static_cast<unsigned char>(c), c);
-    return {};
 }
 
 }  // namespace drover::server

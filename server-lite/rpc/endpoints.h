@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Endpoints: what every rpc of cluster.proto means, on this server. Which server answers, and when it
-// may, is the door's business (door.h), the only one that calls here. Reads may block until their index
-// moves; writes answer when their log entry is applied, and never wait for reads: those have threads of
-// their own. Each service registers its methods in a file of its own (job_endpoint.cpp, ...).
+// Endpoints: the table of RPC handlers, and the blocking queries that wait on them. RpcRouter is its only
+// caller. Reads may block until their index advances. Writes respond once their log entry is applied, and
+// never wait for reads, which have their own threads. The handlers themselves are in endpoints/.
 #pragma once
 #include <functional>
 #include <memory>
@@ -13,7 +12,7 @@
 #include "proto/cluster/cluster.pb.h"
 #include "server-lite/auth/list_filter.h"
 #include "server-lite/auth/redactor.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/replica/replica.h"
 #include "server-lite/rpc/page.h"
 
 namespace drover::server {
@@ -35,7 +34,7 @@ class Endpoints {
     using Done = ports::ClusterPort::Done;
     using Keys = std::vector<std::string>;
 
-    Endpoints(Core& core, ports::ClusterPort& cluster);
+    Endpoints(Replica& replica, TokenResolver& resolver, WorkPool& read_pool, ports::ClusterPort& cluster);
     ~Endpoints();
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> cancel);
@@ -65,11 +64,11 @@ class Endpoints {
     void poll(std::string_view name, std::function<Keys(const Request&)> keys,
               std::function<Result<uint64_t>(const Request&, const State&, Response&)> answer) {
         read<Request, Response>(name, std::move(keys), std::move(answer));
-        readers_.at(&ports::cluster_method(name)).pool = &core_.pool;
+        readers_.at(&ports::cluster_method(name)).pool = &replica_.pool;
     }
     // A read of whole tables, which is at their index: what is left in a list tells of no removal. `fill` is
     // called when there is something to answer, and before that with an empty state: what is wrong with a
-    // question is said at once. It puts into the list what `sight` sees.
+    // question is said at once. It puts into the list what `scope` sees.
     template <class Request, class Response>
     void list(std::string_view name, std::vector<TableId> tables,
               std::function<Status(const Request&, const State&, const ListFilter& scope, Response&)> fill);
@@ -84,7 +83,7 @@ class Endpoints {
     // What is answered as quickly as a write.
     template <class Request, class Response>
     void answer(std::string_view name, Act<Request, Response> act) {
-        answer_later(&core_.pool, name, std::move(act));
+        answer_later(&replica_.pool, name, std::move(act));
     }
     // A write. What it puts into the log has the request's id (Command.request_id), unless it does no harm
     // twice. `again` answers who sends the same once more, from the index of the entry that did it.
@@ -93,7 +92,7 @@ class Endpoints {
     template <class Request, class Response>
     void write(std::string_view name, Act<Request, Response> act,
                Again<Request, Response> again = only_index<Response>) {
-        answer_later(&core_.pool, name, std::move(act));
+        answer_later(&replica_.pool, name, std::move(act));
         writers_.at(&ports::cluster_method(name)).again = [again = std::move(again)](
                                                               const Message& request, const State& state,
                                                               uint64_t index) -> std::unique_ptr<Message> {
@@ -110,16 +109,24 @@ class Endpoints {
     // What changes nothing and is asked once: figures, a dry run of the scheduler.
     template <class Request, class Response>
     void inquire(std::string_view name, Act<Request, Response> act) {
-        answer_later(&core_.reads, name, std::move(act));
+        answer_later(&read_pool_, name, std::move(act));
     }
 
-    Core& core() { return core_; }
+    // Constructs an object that a service's handlers share. It lives as long as they do.
+    template <class T, class... Args>
+    T& own(Args&&... args) {
+        return *static_cast<T*>(owned_.emplace_back(std::make_shared<T>(std::forward<Args>(args)...)).get());
+    }
+
+    Replica& replica() { return replica_; }
+    TokenResolver& resolver() { return resolver_; }
+    WorkPool& read_pool() { return read_pool_; }
     // For what another server or region has to say about an answer.
     ports::ClusterPort& cluster() { return cluster_; }
     // What the caller of a question sees who needs `right` (cluster/policy.proto) in each namespace.
     Result<ListFilter> list_filter(const cluster::QueryOptions& query, std::string_view right) const;
     Redactor redactor(const cluster::QueryOptions& query, const State& state) const {
-        return {core_.resolver, state, query.auth_token()};
+        return {resolver_, state, query.auth_token()};
     }
 
  private:
@@ -147,8 +154,11 @@ class Endpoints {
     void run(const std::shared_ptr<Waiting>& waiting);
     void finish(const std::shared_ptr<Waiting>& waiting, Result<std::unique_ptr<Message>> result);
 
-    Core& core_;
+    Replica& replica_;
+    TokenResolver& resolver_;
+    WorkPool& read_pool_;
     ports::ClusterPort& cluster_;
+    std::vector<std::shared_ptr<void>> owned_;
     std::unordered_map<const google::protobuf::MethodDescriptor*, Reader> readers_;
     std::unordered_map<const google::protobuf::MethodDescriptor*, Writer> writers_;
     std::mutex mutex_;
@@ -157,76 +167,10 @@ class Endpoints {
     std::unordered_map<uint64_t, std::shared_ptr<Waiting>> waiting_;  // by sequence number
 };
 
-// ---- what the endpoint files share
-
-void register_access_endpoints(Endpoints& endpoints);
-void register_login_endpoints(Endpoints& endpoints);
-void register_replication_endpoints(Endpoints& endpoints);
-void register_job_endpoints(Endpoints& endpoints);
-void register_job_plan_endpoints(Endpoints& endpoints);
-void register_job_version_endpoints(Endpoints& endpoints);
-void register_job_status_endpoints(Endpoints& endpoints);
-void register_volume_endpoints(Endpoints& endpoints);
-void register_csi_endpoints(Endpoints& endpoints);
-void register_csi_controller_endpoints(Endpoints& endpoints);
-void register_csi_node_endpoints(Endpoints& endpoints);
-void register_dispatch_endpoints(Endpoints& endpoints);
-void register_eval_endpoints(Endpoints& endpoints);
-void register_deployment_endpoints(Endpoints& endpoints);
-void register_scaling_endpoints(Endpoints& endpoints);
-void register_alloc_endpoints(Endpoints& endpoints);
-void register_node_endpoints(Endpoints& endpoints);
-void register_node_eval_endpoints(Endpoints& endpoints);
-void register_node_identity_endpoints(Endpoints& endpoints);
-void register_pool_endpoints(Endpoints& endpoints);
-void register_search_endpoints(Endpoints& endpoints);
-void register_service_endpoints(Endpoints& endpoints);
-void register_event_endpoints(Endpoints& endpoints);
-void register_variable_endpoints(Endpoints& endpoints);
-void register_keyring_endpoints(Endpoints& endpoints);
-void register_identity_endpoints(Endpoints& endpoints);
-void register_namespace_endpoints(Endpoints& endpoints);
-void register_cluster_endpoints(Endpoints& endpoints);
-void register_operator_endpoints(Endpoints& endpoints);
-void register_snapshot_endpoints(Endpoints& endpoints);
-
 template <class Options>
 std::string namespace_of(const Options& options) {
     return options.namespace_().empty() ? "default" : options.namespace_();
 }
-
-// The evaluation that the log entry of this index made for a job; empty when it made none.
-std::string eval_created_at(uint64_t index, const State& state, const std::string& ns,
-                            const std::string& job_id);
-
-// For writes whose whole answer is their index.
-void propose_for_index(Core& core, cmd::Command command,
-                       std::function<void(Result<cluster::WriteMeta>)> done);
-
-// In the order in which they were made.
-void add_stubs(std::vector<AllocPtr> records, const Redactor& redactor, cluster::AllocListResponse& out);
-
-// Returns an evaluation as the caller may see it. The leader adds a batch job's position in the queue.
-model::Evaluation redacted_eval(const Core& core, const Redactor& redactor, model::Evaluation eval);
-
-// InvalidArgument for what is too long, or has other characters than names may have. `what`: "policy".
-Status check_name(std::string_view what, const std::string& name);
-Status check_description(const std::string& description);
-
-// Who reads quotas, or sees a namespace that has this one.
-bool can_read_quota(const State& state, const Caller& caller, std::string_view quota);
-
-// PermissionDenied unless it is the one that the node registered with.
-Status check_secret(const model::Node& node, const std::string& secret);
-// The node that proves itself so. NotFound makes it register again.
-Result<NodePtr> authenticate_node(const State& state, const std::string& id, const std::string& secret);
-
-// PermissionDenied unless the token's policies allow plugin:read, which much of CSI takes besides its own
-// right.
-Status may_read_plugins(const Core& core, const std::string& token);
-
-// For lists of what has a UUID: a prefix that none can have is an error, in Nomad's words. `what`: "node".
-Status check_id_prefix(const cluster::QueryOptions& query, std::string_view what);
 
 // Of a method, as cluster.proto says it.
 const std::string& capability_of(std::string_view method);
@@ -246,7 +190,7 @@ void Endpoints::read(std::string_view name, std::function<Keys(const Request&)> 
         return static_cast<const Request&>(m).query();
     };
     reader.meta = [](Message& m) -> cluster::QueryMeta& { return *static_cast<Response&>(m).mutable_meta(); };
-    reader.pool = &core_.reads;
+    reader.pool = &read_pool_;
     readers_.emplace(&ports::cluster_method(name), std::move(reader));
 }
 

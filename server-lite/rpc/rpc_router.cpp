@@ -1,27 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/rpc/rpc_router.h"
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/home.pb.h"
 #include "proto/cluster/policy.pb.h"
 #include "rpc/server_channel.h"
 #include "server-lite/auth/authoritative_region.h"
-#include "server-lite/endpoints/endpoints.h"
-#include "server-lite/leader/core.h"
-#include "server-lite/rpc/servers.h"
+#include "server-lite/rpc/endpoints.h"
 
 namespace drover::server {
 namespace {
 
-// how long a call waits for a leader or an unreachable region
+// How long a call waits for a leader or an unreachable region.
 constexpr int64_t kLeaderlessNs = 5 * kSecond;
 constexpr int64_t kRegionTimeoutNs = 10 * kSecond;  // timeout for a call forwarded to another region
 constexpr int64_t kPollNs = 50 * kMillisecond;      // how often pending calls are checked
 constexpr int64_t kRetryMaxNs = 500 * kMillisecond;
 constexpr size_t kLeaderlessMax = 100'000;
 constexpr int64_t kCheckBlockedNs = kSecond;
-// longer than an election, so that elections do not make clients switch servers
+// Longer than an election, so that elections do not make clients switch servers.
 constexpr int64_t kUnhealthyWaitNs = 3 * kSecond;
 
 template <class Options>
@@ -85,7 +84,8 @@ struct RpcRouter::PendingCall {
     bool any_server = false;  // a follower may serve it
     std::string sent_to;      // address of the last server that it was forwarded to
     int64_t sent_at = 0;
-    int64_t wait_until = 0, try_at = 0, pause = kPollNs;
+    int64_t wait_until = 0, try_at = 0;
+    Backoff backoff{kPollNs, kRetryMaxNs};
     std::optional<Error> error;  // returned if the call times out in the retry queue
 
     // Guards the cancellation state, since the caller can cancel from any thread.
@@ -121,11 +121,14 @@ struct RpcRouter::PendingCall {
     }
 };
 
-RpcRouter::RpcRouter(Core& core, RegionLookup region)
-    : core_(core),
-      endpoints_(std::make_unique<Endpoints>(core, *this)),
-      region_lookup_(std::move(region)),
-      choice_(core.runtime.random()) {
+RpcRouter::RpcRouter(Replica& replica, TokenResolver& resolver, WorkPool& read_pool,
+                     RegionLookup region_lookup, const std::function<void(Endpoints&)>& register_endpoints)
+    : replica_(replica),
+      resolver_(resolver),
+      endpoints_(std::make_unique<Endpoints>(replica, resolver, read_pool, *this)),
+      region_lookup_(std::move(region_lookup)),
+      choice_(replica.runtime.random()) {
+    register_endpoints(*endpoints_);
     for (const auto* method : endpoints_->methods()) authorizers_.emplace(method, *method);
 }
 
@@ -137,16 +140,17 @@ void RpcRouter::call(const google::protobuf::MethodDescriptor& method, std::shar
                      int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel) {
     const auto& policy = method.options().GetExtension(cluster::policy);
     const bool write = policy.answers() == cluster::LEADER && !is_client_rpc(policy);
-    if (write) request = ports::with_request_id(std::move(request), [&] { return core_.runtime.new_uuid(); });
+    if (write)
+        request = ports::with_request_id(std::move(request), [&] { return replica_.runtime.new_uuid(); });
     auto rpc = std::make_shared<PendingCall>(method, std::move(request), hops, std::move(done));
     auto region = region_of(*rpc->request);
     // Without authoritative_region, each region is its own authority. A forwarded request is then served
     // here, whichever region it names.
-    const bool has_authority = hops > 0 || !core_.config.authoritative_region().empty();
+    const bool has_authority = hops > 0 || !replica_.config.authoritative_region().empty();
     if (has_authority && method.options().HasExtension(cluster::home) &&
-        is_for_authoritative(method, *rpc->request, *core_.store.snapshot()))
-        region = core_.authoritative_region;
-    if (region != core_.region && !is_client_rpc(policy)) rpc->region = std::move(region);
+        is_for_authoritative(method, *rpc->request, *replica_.store.snapshot()))
+        region = replica_.authoritative_region;
+    if (region != replica_.region && !is_client_rpc(policy)) rpc->region = std::move(region);
     if (write)
         if (const auto* options = options_of<cluster::WriteOptions>(*rpc->request, "write"))
             rpc->request_id = options->request_id();
@@ -166,22 +170,22 @@ void RpcRouter::route(const CallPtr& rpc) {
         if (rpc->hops > 0)
             return rpc->done(make_error(Code::Unknown,
                                         "this server is in region \"{}\", but the request is for \"{}\"",
-                                        core_.region, rpc->region));
+                                        replica_.region, rpc->region));
         // Stick to one server until it fails, so that repeated reads do not go back in time.
-        const auto choice = rpc->sent_to.empty() ? choice_ : core_.runtime.random();
+        const auto choice = rpc->sent_to.empty() ? choice_ : replica_.runtime.random();
         return forward(rpc, (*servers)[choice % servers->size()]);
     }
-    const auto standing = core_.log->standing();
+    const auto standing = replica_.log().standing();
     // An outdated state could revive a deleted token, so only status requests are answered locally.
     const bool is_status = rpc->policy.answers() == cluster::ANY && rpc->policy.right() == "open";
     // With ACLs off there are no tokens, and the agent's own routes must work without a leader.
     const bool is_trivial_authorization =
-        !standing.leader && !core_.resolver.enabled() && rpc->method.service()->name() == "Access";
+        !standing.leader && !resolver_.enabled() && rpc->method.service()->name() == "Access";
     if (rpc->any_server && (!standing.outdated || is_status || is_trivial_authorization)) return serve(rpc);
     if (standing.role == raft::Role::Leader) {
         const auto* query = options_of<cluster::QueryOptions>(*rpc->request, "query");
         if (!query || !query->consistent()) return serve(rpc);
-        return core_.log->barrier([this, rpc](const Result<uint64_t>& index) {
+        return replica_.log().barrier([this, rpc](const Result<uint64_t>& index) {
             index ? serve(rpc) : on_local_result(rpc, index.error());
         });
     }
@@ -189,11 +193,11 @@ void RpcRouter::route(const CallPtr& rpc) {
     const bool elsewhere =
         standing.leader && standing.leader->id != standing.id && !standing.leader->address.empty();
     if (elsewhere && rpc->hops < kHopsMax) return forward(rpc, standing.leader->address);
-    retry_later(rpc, Error(Code::Unavailable, std::string(ports::kNoLeader)));
+    retry_later(rpc, no_leader_error());
 }
 
 bool RpcRouter::replay_response(const CallPtr& rpc) {
-    const auto index = core_.store.snapshot()->done_at(rpc->request_id);
+    const auto index = replica_.store.snapshot()->done_at(rpc->request_id);
     if (!index) return false;
     auto response = endpoints_->again(rpc->method, *rpc->request, *index);
     if (!response) return false;
@@ -203,11 +207,11 @@ bool RpcRouter::replay_response(const CallPtr& rpc) {
 
 // Authorizes the call against this server's state.
 Status RpcRouter::authorize(const PendingCall& rpc) const {
-    if (!core_.resolver.enabled()) return {};
+    if (!resolver_.enabled()) return {};
     const auto authorizer = authorizers_.find(&rpc.method);
     if (authorizer == authorizers_.end() || authorizer->second.open()) return {};
-    const auto state = core_.store.snapshot();
-    DROVER_TRY(const auto caller, core_.resolver.resolve(*state, authorizer->second.secret(*rpc.request)));
+    const auto state = replica_.store.snapshot();
+    DROVER_TRY(const auto caller, resolver_.resolve(*state, authorizer->second.secret(*rpc.request)));
     return authorizer->second.authorize(*caller, *state, *rpc.request);
 }
 
@@ -227,11 +231,11 @@ void RpcRouter::serve(const CallPtr& rpc) {
 }
 
 uint64_t RpcRouter::add_blocked(const CallPtr& rpc, std::shared_ptr<ports::CancelToken> attempt) {
-    const auto now = core_.runtime.mono_now();
+    const auto now = replica_.runtime.mono_now();
     const std::lock_guard lock(mutex_);
     blocked_[++last_blocked_] = {std::move(attempt), !rpc->any_server, now};
     if (!stopped_ && !std::exchange(checking_blocked_, true))
-        core_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
+        replica_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
     return last_blocked_;
 }
 
@@ -243,9 +247,9 @@ bool RpcRouter::remove_blocked(uint64_t id) {
 
 // Interrupts the queries that wait for a change which this server may never see.
 void RpcRouter::check_blocked() {
-    const bool leads = core_.log->standing().role == raft::Role::Leader;
-    const bool healthy = server_health(core_).has_value();
-    const auto now = core_.runtime.mono_now();
+    const bool leads = replica_.log().standing().role == raft::Role::Leader;
+    const bool healthy = replica_.health().has_value();
+    const auto now = replica_.runtime.mono_now();
     std::vector<std::shared_ptr<ports::CancelToken>> attempts;
     {
         const std::lock_guard lock(mutex_);
@@ -259,7 +263,7 @@ void RpcRouter::check_blocked() {
             return ends;
         });
         checking_blocked_ = !blocked_.empty();
-        if (checking_blocked_) core_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
+        if (checking_blocked_) replica_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
     }
     for (const auto& attempt : attempts) attempt->cancel();
 }
@@ -268,16 +272,16 @@ void RpcRouter::check_blocked() {
 // another server. Other callers get the current state, as if their wait had timed out.
 void RpcRouter::interrupted(const CallPtr& rpc) {
     rpc->wait_until = 0;
-    if (!rpc->any_server && core_.log->standing().role != raft::Role::Leader) return route(rpc);
+    if (!rpc->any_server && replica_.log().standing().role != raft::Role::Leader) return route(rpc);
     if (rpc->any_server && is_client_rpc(rpc->policy))
-        if (auto health = server_health(core_); !health) return rpc->done(std::move(health).error());
+        if (auto health = replica_.health(); !health) return rpc->done(std::move(health).error());
     rpc->request = without_wait(*rpc->request);
     rpc->blocks = false;
     route(rpc);
 }
 
 void RpcRouter::on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result) {
-    if (result && rpc->blocks && !rpc->any_server && core_.log->standing().role != raft::Role::Leader) {
+    if (result && rpc->blocks && !rpc->any_server && replica_.log().standing().role != raft::Role::Leader) {
         // Leadership was lost while the query blocked, so the result may be stale.
         rpc->request = without_wait(*rpc->request);
         rpc->blocks = false;
@@ -291,9 +295,9 @@ void RpcRouter::on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Messa
     // The call failed because this server is no longer, or not yet, the leader. Retrying is safe: the next
     // leader deduplicates writes.
     if (((code == Code::Unavailable || code == Code::Cancelled) &&
-         core_.log->standing().role != raft::Role::Leader) ||
+         replica_.log().standing().role != raft::Role::Leader) ||
         (code == Code::Unavailable && result.error().message() == ports::kNoLeader))
-        return retry_later(rpc, Error(Code::Unavailable, std::string(ports::kNoLeader)));
+        return retry_later(rpc, no_leader_error());
     rpc->done(std::move(result));
 }
 
@@ -304,11 +308,11 @@ void RpcRouter::forward(const CallPtr& rpc, const std::string& address) {
         std::lock_guard lock(mutex_);
         if (!stopped_) {
             auto& known = channels_[address];
-            const auto& region = rpc->region.empty() ? core_.region : rpc->region;
-            if (!known) known = std::make_shared<ports::ServerChannel>(address, core_.tls, region);
+            const auto& region = rpc->region.empty() ? replica_.region : rpc->region;
+            if (!known) known = std::make_shared<ports::ServerChannel>(address, replica_.options.tls, region);
             channel = known;
             rpc->sent_to = address;
-            rpc->sent_at = core_.runtime.mono_now();
+            rpc->sent_at = replica_.runtime.mono_now();
             forwarded_.emplace(cancel, rpc);
             schedule_poll();
         }
@@ -331,23 +335,21 @@ void RpcRouter::on_forward_result(const CallPtr& rpc, Result<std::unique_ptr<Mes
     const bool recalled = result.error().code() == Code::Cancelled;  // canceled by poll_pending()
     if (result.error().code() != Code::Unavailable && !recalled) return rpc->done(std::move(result));
     // A long-running call that has only now lost its server gets a new retry deadline.
-    const auto took = core_.runtime.mono_now() - rpc->sent_at;
+    const auto took = replica_.runtime.mono_now() - rpc->sent_at;
     if (took > kLeaderlessNs && (rpc->region.empty() || rpc->blocks)) rpc->wait_until = 0;
     const auto& text = result.error().message();
     if (!rpc->region.empty())  // not Unavailable, since retrying on another local server would not help
         return retry_later(
             rpc, make_error(Code::Unknown, "region \"{}\" does not answer: {}: {}", rpc->region, rpc->sent_to,
                             took > kRegionTimeoutNs ? "it takes too long" : text));
-    if (recalled || text == ports::kNoLeader)
-        return retry_later(rpc, Error(Code::Unavailable, std::string(ports::kNoLeader)));
+    if (recalled || text == ports::kNoLeader) return retry_later(rpc, no_leader_error());
     retry_later(rpc, make_error(Code::Unavailable, "leader {}: {}", rpc->sent_to, text));
 }
 
 void RpcRouter::retry_later(const CallPtr& rpc, Error error) {
-    const auto now = core_.runtime.mono_now();
+    const auto now = replica_.runtime.mono_now();
     if (rpc->wait_until == 0) rpc->wait_until = now + kLeaderlessNs;
-    rpc->try_at = now + rpc->pause;
-    rpc->pause = std::min(2 * rpc->pause, kRetryMaxNs);
+    rpc->try_at = now + rpc->backoff.next();
     // A forwarded call is retried by the server that first received it.
     if (rpc->hops > 0 || now >= rpc->wait_until) return rpc->done(std::move(error));
     {
@@ -365,15 +367,15 @@ void RpcRouter::retry_later(const CallPtr& rpc, Error error) {
 // Requires mutex_.
 void RpcRouter::schedule_poll() {
     if (std::exchange(poll_scheduled_, true)) return;
-    core_.timers.schedule(core_.runtime.mono_now() + kPollNs, [this] { poll_pending(); });
+    replica_.timers.schedule(replica_.runtime.mono_now() + kPollNs, [this] { poll_pending(); });
 }
 
 // Retries or times out waiting calls. Also cancels and retries forwarded calls whose leader has changed, or
 // whose remote region has not responded in time.
 void RpcRouter::poll_pending() {
-    const auto standing = core_.log->standing();
+    const auto standing = replica_.log().standing();
     const std::string leader = standing.leader ? standing.leader->address : "";
-    const auto now = core_.runtime.mono_now();
+    const auto now = replica_.runtime.mono_now();
     std::vector<CallPtr> ready, timed_out, recall;
     {
         std::lock_guard lock(mutex_);
@@ -401,7 +403,7 @@ void RpcRouter::poll_pending() {
     for (const auto& rpc : recall) rpc->end_attempt();
     for (const auto& rpc : timed_out) rpc->done(std::move(*rpc->error));
     for (const auto& rpc : ready)
-        if (!core_.pool.post([this, rpc] { route(rpc); })) rpc->done(shutting_down());
+        if (!replica_.pool.post([this, rpc] { route(rpc); })) rpc->done(shutting_down());
 }
 
 void RpcRouter::stop() {

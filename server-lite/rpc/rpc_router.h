@@ -20,16 +20,13 @@
 #include "ports/cluster_port.h"
 #include "server-lite/auth/authorizer.h"
 
-namespace drover::cluster {
-class Policy;
-}
 namespace drover::ports {
 class ServerChannel;
 }
 
 namespace drover::server {
 
-struct Core;
+class Replica;
 class Endpoints;
 
 class RpcRouter final : public ports::ClusterPort {
@@ -39,7 +36,8 @@ class RpcRouter final : public ports::ClusterPort {
 
     static constexpr int kHopsMax = 2;  // one hop to another region, and one to its leader
 
-    RpcRouter(Core& core, RegionLookup region);
+    RpcRouter(Replica& replica, TokenResolver& resolver, WorkPool& read_pool, RegionLookup region_lookup,
+              const std::function<void(Endpoints&)>& register_endpoints);
     ~RpcRouter() override;
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> cancel) override {
@@ -76,7 +74,8 @@ class RpcRouter final : public ports::ClusterPort {
     void check_blocked();
     void interrupted(const CallPtr& rpc);
 
-    Core& core_;
+    const Replica& replica_;
+    TokenResolver& resolver_;
     const std::unique_ptr<Endpoints> endpoints_;
     std::unordered_map<const google::protobuf::MethodDescriptor*, Authorizer> authorizers_;
     const RegionLookup region_lookup_;

@@ -11,7 +11,7 @@
 #include "proto/cluster/policy.pb.h"
 #include "proto/cluster/restart.pb.h"
 #include "proto/cluster/root_keys.pb.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/core.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
@@ -82,16 +82,12 @@ class RpcRouterTest : public ::testing::Test {
         log_ = log.get();
         log_->follow(leader_->rpc_address());
         ASSERT_TRUE(core_.start(std::move(log)));
-        router_ = std::make_unique<RpcRouter>(
-            core_, [this](const auto& region) -> Result<std::vector<std::string>> {
-                if (region != "far") return make_error(Code::Unknown, "No path to region \"{}\"", region);
-                return std::vector<std::string>{far_address_};
-            });
+        router_ = &core_.start_rpc([this](const auto& region) -> Result<std::vector<std::string>> {
+            if (region != "far") return make_error(Code::Unknown, "No path to region \"{}\"", region);
+            return std::vector<std::string>{far_address_};
+        });
     }
-    void TearDown() override {
-        router_->stop();
-        core_.stop();
-    }
+    void TearDown() override { core_.stop(); }
     static std::unique_ptr<Server> start_listening(const std::string& region = "global") {
         return testing::start_threaded(testing::options("", [&](auto& config) {
             config.set_region(region);
@@ -129,7 +125,7 @@ class RpcRouterTest : public ::testing::Test {
     std::string far_address_;
     Core core_{testing::options()};
     FakeFollowerLog* log_ = nullptr;
-    std::unique_ptr<RpcRouter> router_;
+    RpcRouter* router_ = nullptr;
 };
 
 TEST(Policy, IsStatedByEveryMethod) {

@@ -40,7 +40,7 @@ model::Handover::Predecessor describe_predecessor(const State& state, const Allo
                                                   const AllocRecord& replacement) {
     model::Handover::Predecessor out;
     out.set_alloc_id(std::string(previous.brief.id));
-    // on one node, the client handles the handover itself
+    // On one node, the client handles the handover itself.
     if (previous.brief.node_id == replacement.brief.node_id) return out;
     const auto node = state.node(previous.brief.node_id);
     const bool reachable = !is_cut_off(node.get());

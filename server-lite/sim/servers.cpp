@@ -2,7 +2,7 @@
 #include "server-lite/sim/servers.h"
 
 #include "base/files.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/core.h"
 #include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/rpc/rpc_router.h"
 
@@ -66,7 +66,7 @@ struct Servers::Instance {
     bool killed = false;
     std::unique_ptr<raft::StateMachine> machine;
     std::unique_ptr<Core> core;  // null while the server is down
-    std::unique_ptr<RpcRouter> router;
+    RpcRouter* router = nullptr;
 };
 
 void Servers::Transport::send(const std::string& address, raft::Message message) {
@@ -117,15 +117,13 @@ Status Servers::revive(size_t which) {
     if (size() > 1) log_options.before_write = [this, &one] { return simulate_write(one); };
     one.killed = false;
     auto core = std::make_unique<Core>(std::move(options));
-    core->set_bound_address(simulated_address(which));
+    core->replica.set_bound_address(simulated_address(which));
     one.machine = std::make_unique<ObservedStateMachine>(core->fsm, which, on_apply_);
     DROVER_TRY(auto log, raft::RaftLog::open(log_options, world_, &one.transport, *one.machine));
     DROVER_CHECK(core->start(std::move(log)));
-    one.router =
-        std::make_unique<RpcRouter>(*core, [](const std::string& region) -> Result<std::vector<std::string>> {
-            return make_error(Code::NotFound, "region {:?} is not simulated", region);
-        });
-    core->cluster = one.router.get();
+    one.router = &core->start_rpc([](const std::string& region) -> Result<std::vector<std::string>> {
+        return make_error(Code::NotFound, "region {:?} is not simulated", region);
+    });
     one.core = std::move(core);
     return {};
 }
@@ -136,9 +134,7 @@ void Servers::kill(size_t which) {
     if (!one.core) return;
     one.killed = true;
     one.transport.stop();
-    one.router->stop();
     one.core->stop();
-    one.router.reset();
     one.core.reset();
 }
 
@@ -198,7 +194,7 @@ void Servers::call(const google::protobuf::MethodDescriptor& method, std::shared
             if (const auto& one = *servers_[(first + i) % size()]; one.leads())
                 return one.router->call(method, request, RpcRouter::kHopsMax, back,
                                         cancel);  // kHopsMax prevents forwarding
-        back(Core::not_leading());
+        back(no_leader_error());
     });
 }
 

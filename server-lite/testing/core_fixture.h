@@ -8,8 +8,10 @@
 
 #include "model/canonicalize.h"
 #include "model/status.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/core.h"
+#include "server-lite/leader/leader.h"
 #include "server-lite/log/open_log.h"
+#include "server-lite/replica/new_evals.h"
 #include "server-lite/testing/faulty_log.h"
 #include "server-lite/testing/server_fixture.h"
 
@@ -25,7 +27,7 @@ class CoreTest : public ::testing::Test {
     void start(ServerOptions options = testing::options()) {
         options.runtime = &runtime_;
         core_ = std::make_unique<Core>(std::move(options));
-        auto opened = open_log(*core_);
+        auto opened = open_log(core_->options, runtime_, core_->fsm);
         ASSERT_TRUE(opened) << opened.error().message();
         auto log = std::make_unique<raft::FaultyLog>(std::move(*opened));
         log_ = log.get();
@@ -42,21 +44,22 @@ class CoreTest : public ::testing::Test {
     }
     void run_due_timers() {
         std::promise<void> passed;
-        core_->timers.schedule(runtime_.mono_now(), [&] { passed.set_value(); });
+        core_->replica.timers.schedule(runtime_.mono_now(), [&] { passed.set_value(); });
         testing::await(passed.get_future());
     }
     // Returns once the entry is applied, before the leader reacts, so that the next step can race with that.
     uint64_t put(cmd::Command command) {
         std::promise<Result<uint64_t>> promise;
-        core_->propose(std::move(command),
-                       [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
+        core_->replica.propose(std::move(command),
+                               [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
         auto index = testing::await(promise.get_future());
         EXPECT_TRUE(index) << index.error().message();
         return index ? *index : 0;
     }
     void evaluate() {
         cmd::Command command;
-        *command.mutable_eval_upsert()->add_evals() = core_->new_eval(job_, model::kTriggerJobRegister);
+        *command.mutable_eval_upsert()->add_evals() =
+            new_eval(core_->runtime, job_, model::kTriggerJobRegister);
         put(std::move(command));
     }
     // Returns true if the job's evaluation is blocked and is not about to be processed.

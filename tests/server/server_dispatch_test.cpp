@@ -173,7 +173,7 @@ class Periodic : public CoreTest {
         const auto job = state->job(job_.namespace_(), job_.id());
         cmd::Command command;
         auto& launch = *command.mutable_job_launch();
-        launch = periodic_launch(*core_, *job, runtime().unix_now() - ago);
+        launch = periodic_launch(runtime_, *job, runtime().unix_now() - ago);
         *launch.mutable_last() = *state->periodic_launches.get(Jobs::key(*job));
         launch.set_parent_modify_index(job->job_modify_index());
         return command;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests which events subscribers receive, and when a subscription is closed.
-#include "server-lite/leader/core.h"
+#include "server-lite/core.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/testing/server_fixture.h"
 
@@ -14,14 +14,11 @@ class EventsTest : public ::testing::Test {
  protected:
     void SetUp() override {
         ASSERT_TRUE(core_.start());
-        router_ = std::make_unique<RpcRouter>(core_, nullptr);
+        router_ = &core_.start_rpc(nullptr);
         // Wait for the new cluster's initial log entries.
         ASSERT_TRUE(eventually([&] { return core_.store.snapshot()->index >= 2; }));
     }
-    void TearDown() override {
-        router_->stop();
-        core_.stop();
-    }
+    void TearDown() override { core_.stop(); }
     static EventListRequest request(const std::vector<std::string>& topics, uint64_t after,
                                     bool resume = true) {
         EventListRequest request;
@@ -60,13 +57,13 @@ class EventsTest : public ::testing::Test {
             eval.set_status("complete");
         }
         std::promise<uint64_t> written;
-        core_.propose(std::move(command),
-                      [&](Result<uint64_t> index) { written.set_value(index.value_or(0)); });
+        core_.replica.propose(std::move(command),
+                              [&](Result<uint64_t> index) { written.set_value(index.value_or(0)); });
         return testing::await(written.get_future());
     }
 
     Core core_{testing::simulated(testing::options())};
-    std::unique_ptr<RpcRouter> router_;
+    RpcRouter* router_ = nullptr;
 };
 
 TEST_F(EventsTest, ReportJobChangesInOrder) {

@@ -3,7 +3,7 @@
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/search.pb.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/core.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/testing/server_fixture.h"
 
@@ -19,7 +19,7 @@ using testing::start;
 TEST(Reads, DoNotDelayWritesOrClients) {
     Core core{testing::options()};
     ASSERT_TRUE(core.start());
-    RpcRouter router(core, nullptr);
+    auto& router = core.start_rpc(nullptr);
     // Block every thread of the read pool.
     std::promise<void> go_on;
     const auto held = go_on.get_future().share();
@@ -43,7 +43,6 @@ TEST(Reads, DoNotDelayWritesOrClients) {
     EXPECT_EQ(answer.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
     go_on.set_value();
     EXPECT_EQ(answer.get()->contexts().at("jobs").ids_size(), 1);
-    router.stop();
     core.stop();
 }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests variables, variable locks and root key rotation through the RPCs.
 #include "base/log.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/core.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
@@ -213,7 +213,8 @@ TEST(Variables, ALockExpiresAfterItsTtlAndDelay) {
     change.mutable_lock()->set_lock_delay(100 * kMillisecond);
     const auto propose = [&](const cmd::Command& command) {
         std::promise<bool> done;
-        core.propose(command, [&](const Result<uint64_t>& index) { done.set_value(index.has_value()); });
+        core.replica.propose(command,
+                             [&](const Result<uint64_t>& index) { done.set_value(index.has_value()); });
         return testing::await(done.get_future());
     };
     ASSERT_TRUE(propose(key));

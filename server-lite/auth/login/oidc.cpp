@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/auth/login/oidc.h"
 
-#include <openssl/sha.h>
-
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/strings.h"
+#include "crypto/digest.h"
 #include "http/url.h"
 #include "proto/cluster/login.pb.h"
 #include "server-lite/keyring/keyring.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
@@ -48,9 +46,6 @@ std::string query_of(const std::vector<std::pair<std::string, std::string>>& fie
 std::string authorization_url(const OidcDiscovery& provider, const model::ACLAuthMethodConfig& config,
                               const cluster::OidcUrlRequest& request, const std::string& verifier,
                               const std::string& state) {
-    std::string digest(SHA256_DIGEST_LENGTH, '\0');
-    SHA256(reinterpret_cast<const unsigned char*>(verifier.data()), verifier.size(),
-           reinterpret_cast<unsigned char*>(digest.data()));
     std::string scopes = "openid";
     for (const auto& scope : config.oidc_scopes())
         if (scope != "openid") scopes += " " + scope;
@@ -61,7 +56,7 @@ std::string authorization_url(const OidcDiscovery& provider, const model::ACLAut
                      {"scope", scopes},
                      {"state", state},
                      {"nonce", request.client_nonce()},
-                     {"code_challenge", base64_url(digest)},
+                     {"code_challenge", base64_url(crypto::sha256(verifier))},
                      {"code_challenge_method", "S256"}});
 }
 
@@ -70,16 +65,17 @@ Error invalid_login_state() {
 }
 
 // Decrypts the `state` parameter and returns its PKCE verifier.
-Result<std::string> decrypt_state(const Core& core, const cluster::OidcCompleteRequest& request) {
+Result<std::string> decrypt_state(Runtime& runtime, const Keyring& keyring,
+                                  const cluster::OidcCompleteRequest& request) {
     const auto dot = request.state().find('.');
     if (dot == std::string::npos) return invalid_login_state();
     const auto ciphertext = from_base64_url(std::string_view(request.state()).substr(dot + 1));
     if (!ciphertext) return invalid_login_state();
-    const auto plain = core.keyring->decrypt(request.state().substr(0, dot), *ciphertext, login_aad(request));
+    const auto plain = keyring.decrypt(request.state().substr(0, dot), *ciphertext, login_aad(request));
     if (!plain) return invalid_login_state();
     const auto blank = plain->find(' ');
     const auto until = parse_int(std::string_view(*plain).substr(0, blank));
-    if (!until || *until < core.runtime.unix_now()) return invalid_login_state();
+    if (!until || *until < runtime.unix_now()) return invalid_login_state();
     return plain->substr(blank + 1);
 }
 
@@ -141,37 +137,37 @@ Status add_user_info(IdentityProviders& providers, const OidcDiscovery& provider
 
 }  // namespace
 
-void oidc_url(Core& core, const AuthMethodPtr& method, const cluster::OidcUrlRequest& request,
-              ResultCallback<std::string> done) {
-    discover(*core.providers, method,
-             [&core, method, request, done = std::move(done)](Result<OidcDiscovery> provider) {
+void oidc_url(Runtime& runtime, const Keyring& keyring, IdentityProviders& providers,
+              const ActiveRootKey& active_key, const AuthMethodPtr& method,
+              const cluster::OidcUrlRequest& request, ResultCallback<std::string> done) {
+    discover(providers, method,
+             [&runtime, &keyring, active_key, method, request,
+              done = std::move(done)](Result<OidcDiscovery> provider) {
                  if (!provider) return done(std::move(provider).error());
                  if (provider->login.empty() || provider->token.empty())
                      return done(make_error(
                          Code::Aborted, "{}: the provider names no authorization_endpoint or token_endpoint",
                          provider->issuer));
-                 const auto term = core.term();
-                 if (!term) return done(Core::not_leading());
-                 term->keys.active(
-                     [&core, method, request, provider = *provider, done](const Result<std::string>& key) {
-                         if (!key) return done(key.error());
-                         const auto verifier = core.runtime.new_uuid() + core.runtime.new_uuid();
-                         const auto until = core.runtime.unix_now() + kLoginTimeoutNs;
-                         const auto ciphertext = core.keyring->encrypt(
-                             *key, fmt::format("{} {}", until, verifier), login_aad(request));
-                         if (!ciphertext) return done(ciphertext.error());
-                         done(authorization_url(provider, method->config(), request, verifier,
-                                                *key + "." + base64_url(*ciphertext)));
-                     });
+                 active_key([&runtime, &keyring, method, request, provider = *provider,
+                             done](const Result<std::string>& key) {
+                     if (!key) return done(key.error());
+                     const auto verifier = runtime.new_uuid() + runtime.new_uuid();
+                     const auto until = runtime.unix_now() + kLoginTimeoutNs;
+                     const auto ciphertext =
+                         keyring.encrypt(*key, fmt::format("{} {}", until, verifier), login_aad(request));
+                     if (!ciphertext) return done(ciphertext.error());
+                     done(authorization_url(provider, method->config(), request, verifier,
+                                            *key + "." + base64_url(*ciphertext)));
+                 });
              });
 }
 
-void oidc_complete(Core& core, const AuthMethodPtr& method, const cluster::OidcCompleteRequest& request,
+void oidc_complete(Runtime& runtime, const Keyring& keyring, IdentityProviders& providers,
+                   const AuthMethodPtr& method, const cluster::OidcCompleteRequest& request,
                    ResultCallback<jwt::Claims> done) {
-    auto verifier = decrypt_state(core, request);
+    auto verifier = decrypt_state(runtime, keyring, request);
     if (!verifier) return done(std::move(verifier).error());
-    auto& providers = *core.providers;
-    const auto exchange = [&core, &providers, method, request, verifier = *verifier,
+    const auto exchange = [&runtime, &providers, method, request, verifier = *verifier,
                            done](const OidcDiscovery& provider) {
         const auto& config = method->config();
         const auto tokens = exchange_code(providers, provider, config, request, verifier);
@@ -185,8 +181,8 @@ void oidc_complete(Core& core, const AuthMethodPtr& method, const cluster::OidcC
             auto more = add_user_info(providers, provider, method->config(), access, *claims);
             more ? done(std::move(claims)) : done(std::move(more).error());
         };
-        verify_jwt(providers, core.runtime, method, string_claim(*tokens, "id_token"),
-                   {config.oidc_client_id()}, then);
+        verify_jwt(providers, runtime, method, string_claim(*tokens, "id_token"), {config.oidc_client_id()},
+                   then);
     };
     discover(providers, method, [&providers, exchange, done](Result<OidcDiscovery> provider) {
         if (!provider) return done(std::move(provider).error());

@@ -4,7 +4,6 @@
 // abandoned logins use no memory.
 #pragma once
 #include "server-lite/auth/login/jwt_verifier.h"
-#include "server-lite/leader/core.h"
 
 namespace drover::cluster {
 class OidcCompleteRequest;
@@ -13,11 +12,18 @@ class OidcUrlRequest;
 
 namespace drover::server {
 
+class Keyring;
+
+// Yields the ID of the root key to encrypt with.
+using ActiveRootKey = std::function<void(ResultCallback<std::string>)>;
+
 // Yields the provider's authorization URL, to which the browser is redirected.
-void oidc_url(Core& core, const AuthMethodPtr& method, const cluster::OidcUrlRequest& request,
-              ResultCallback<std::string> done);
+void oidc_url(Runtime& runtime, const Keyring& keyring, IdentityProviders& providers,
+              const ActiveRootKey& active_key, const AuthMethodPtr& method,
+              const cluster::OidcUrlRequest& request, ResultCallback<std::string> done);
 // Exchanges the authorization code, verifies the ID token and yields the user's claims.
-void oidc_complete(Core& core, const AuthMethodPtr& method, const cluster::OidcCompleteRequest& request,
+void oidc_complete(Runtime& runtime, const Keyring& keyring, IdentityProviders& providers,
+                   const AuthMethodPtr& method, const cluster::OidcCompleteRequest& request,
                    ResultCallback<jwt::Claims> done);
 
 }  // namespace drover::server

@@ -10,12 +10,13 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
-#include "server-lite/endpoints/acl/access_parts.h"
+#include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/fsm/apply_access.h"
 
 namespace drover::server {
 namespace {
 
+constexpr size_t kTokenNameMax = 256;
 constexpr int kAttachedMax = 1000;
 constexpr std::string_view kResetFile = "acl-bootstrap-reset";
 
@@ -29,15 +30,16 @@ cluster::RoleResponse role_at(const State& state, uint64_t index) {
 
 // ---- tokens
 
-void bootstrap(Core& core, const cluster::AccessBootstrapRequest& r, Reply<cluster::TokenResponse> done) {
-    if (auto on = enabled(core); !on) return done(std::move(on).error());
+void bootstrap(Replica& replica, const cluster::AccessBootstrapRequest& r,
+               Reply<cluster::TokenResponse> done) {
+    if (auto on = require_acls(replica); !on) return done(std::move(on).error());
     if (!r.bootstrap_secret().empty() && !is_uuid(r.bootstrap_secret()))
         return done(invalid("invalid acl token: BootstrapSecret is not a UUID"));
     cmd::AccessChange change;
     change.set_bootstrap(true);
-    const auto reset = core.options.data_dir.empty()
+    const auto reset = replica.options.data_dir.empty()
                            ? std::string()
-                           : join_path(join_path(core.options.data_dir, "server"), kResetFile);
+                           : join_path(join_path(replica.options.data_dir, "server"), kResetFile);
     if (const auto text = reset.empty() ? Result<std::string>("") : read_file(reset, 64);
         text && !text->empty()) {
         const auto index = parse_uint(trim(*text));
@@ -45,23 +47,23 @@ void bootstrap(Core& core, const cluster::AccessBootstrapRequest& r, Reply<clust
         change.set_reset_index(*index);
     }
     auto& token = *change.add_tokens();
-    token.set_accessor_id(core.runtime.new_uuid());
-    token.set_secret_id(r.bootstrap_secret().empty() ? core.runtime.new_uuid() : r.bootstrap_secret());
+    token.set_accessor_id(replica.runtime.new_uuid());
+    token.set_secret_id(r.bootstrap_secret().empty() ? replica.runtime.new_uuid() : r.bootstrap_secret());
     token.set_name("Bootstrap Token");
     token.set_type("management");
     token.set_global(true);
-    token.set_create_time(core.runtime.unix_now());
-    if (auto status = check_token_change(*core.store.snapshot(), change); !status)
+    token.set_create_time(replica.runtime.unix_now());
+    if (auto status = check_token_change(*replica.store.snapshot(), change); !status)
         return done(std::move(status).error());
-    propose_change<cluster::TokenResponse>(core, r.write(), std::move(change), std::move(done),
-                                           [&core, reset](uint64_t index) {
+    propose_change<cluster::TokenResponse>(replica, r.write(), std::move(change), std::move(done),
+                                           [reset](const State& state, uint64_t index) {
                                                if (!reset.empty()) static_cast<void>(remove_tree(reset));
-                                               return token_at(*core.store.snapshot(), index);
+                                               return token_at(state, index);
                                            });
 }
 
 // Validates a token and fills in the fields that servers generate.
-Status complete_token(const Core& core, const State& state, ACLToken& token) {
+Status complete_token(const Replica& replica, const State& state, ACLToken& token) {
     const auto before = state.access_tokens.get(token.accessor_id());
     const bool is_new = token.accessor_id().empty() || (!before && !token.secret_id().empty());
     if (!is_new && !before) return invalid("cannot find token " + token.accessor_id());
@@ -95,19 +97,19 @@ Status complete_token(const Core& core, const State& state, ACLToken& token) {
         token.set_create_time(before->create_time());
         return {};
     }
-    const auto now = core.runtime.unix_now();
+    const auto now = replica.runtime.unix_now();
     token.set_create_time(now);
     // A token copied from another cluster may be close to its expiry, or past it.
     const bool is_copy = !token.accessor_id().empty() && token.expiration_time() > 0;
     if (token.accessor_id().empty()) {
-        token.set_accessor_id(core.runtime.new_uuid());
-        token.set_secret_id(core.runtime.new_uuid());
+        token.set_accessor_id(replica.runtime.new_uuid());
+        token.set_secret_id(replica.runtime.new_uuid());
     } else if (!is_uuid(token.accessor_id()) || !is_uuid(token.secret_id())) {
         return invalid("AccessorID and SecretID must be UUIDs");
     }
     if (token.expiration_ttl() != 0) token.set_expiration_time(now + token.expiration_ttl());
     token.clear_expiration_ttl();
-    const auto& limits = core.options.config->acl();
+    const auto& limits = replica.options.config->acl();
     const auto shortest = limits.token_min_expiration_ttl(), longest = limits.token_max_expiration_ttl();
     if (const auto life = token.expiration_time() - now;
         token.expiration_time() != 0 && ((life < shortest && !is_copy) || life > longest))
@@ -116,18 +118,16 @@ Status complete_token(const Core& core, const State& state, ACLToken& token) {
     return {};
 }
 
-void put_token(Core& core, const cluster::PutTokenRequest& r, Reply<cluster::TokenResponse> done) {
-    if (auto on = enabled(core); !on) return done(std::move(on).error());
+void put_token(Replica& replica, const cluster::PutTokenRequest& r, Reply<cluster::TokenResponse> done) {
+    if (auto on = require_acls(replica); !on) return done(std::move(on).error());
     auto token = r.token();
-    if (auto status = complete_token(core, *core.store.snapshot(), token); !status)
+    if (auto status = complete_token(replica, *replica.store.snapshot(), token); !status)
         return done(std::move(status).error());
     cmd::AccessChange change;
     *change.add_tokens() = token;
-    if (auto status = check_token_change(*core.store.snapshot(), change); !status)
+    if (auto status = check_token_change(*replica.store.snapshot(), change); !status)
         return done(std::move(status).error());
-    propose_change<cluster::TokenResponse>(
-        core, r.write(), std::move(change), std::move(done),
-        [&core](uint64_t index) { return token_at(*core.store.snapshot(), index); });
+    propose_change<cluster::TokenResponse>(replica, r.write(), std::move(change), std::move(done), token_at);
 }
 
 // ---- policies and roles
@@ -139,9 +139,9 @@ Status check_attached(const model::JobACL& job) {
     return invalid("JobACL: a namespace is needed; a group also needs a job, and a task needs a group");
 }
 
-void put_policy(Core& core, const cluster::PutPolicyRequest& r, Reply<cluster::WriteMeta> done) {
+void put_policy(Replica& replica, const cluster::PutPolicyRequest& r, Reply<cluster::WriteMeta> done) {
     auto policy = r.policy();
-    auto status = enabled(core);
+    auto status = require_acls(replica);
     if (status) status = check_name("policy", policy.name());
     if (status) status = check_description(policy.description());
     if (status && policy.has_job_acl()) status = check_attached(policy.job_acl());
@@ -156,13 +156,13 @@ void put_policy(Core& core, const cluster::PutPolicyRequest& r, Reply<cluster::W
     *policy.mutable_rules_json() = std::move(*rules);
     cmd::AccessChange change;
     *change.add_policies() = std::move(policy);
-    propose_change(core, r.write(), std::move(change), std::move(done));
+    propose_change(replica, r.write(), std::move(change), std::move(done));
 }
 
-void put_role(Core& core, const cluster::PutRoleRequest& r, Reply<cluster::RoleResponse> done) {
+void put_role(Replica& replica, const cluster::PutRoleRequest& r, Reply<cluster::RoleResponse> done) {
     auto role = r.role();
-    const auto state = core.store.snapshot();
-    auto status = enabled(core);
+    const auto state = replica.store.snapshot();
+    auto status = require_acls(replica);
     if (status) status = check_name("role", role.name());
     if (status) status = check_description(role.description());
     if (status && role.policies().empty()) status = invalid("a role needs a policy");
@@ -173,12 +173,10 @@ void put_role(Core& core, const cluster::PutRoleRequest& r, Reply<cluster::RoleR
     if (status && !role.id().empty() && !state->access_roles.get(role.id()))
         status = Error(Code::NotFound, "ACL role not found");
     if (!status) return done(std::move(status).error());
-    if (role.id().empty()) role.set_id(core.runtime.new_uuid());
+    if (role.id().empty()) role.set_id(replica.runtime.new_uuid());
     cmd::AccessChange change;
     *change.add_roles() = role;
-    propose_change<cluster::RoleResponse>(
-        core, r.write(), std::move(change), std::move(done),
-        [&core](uint64_t index) { return role_at(*core.store.snapshot(), index); });
+    propose_change<cluster::RoleResponse>(replica, r.write(), std::move(change), std::move(done), role_at);
 }
 
 // ---- visibility
@@ -224,13 +222,14 @@ void fill_stub(Stub& stub, const Row& row) {
 
 }  // namespace
 
-void register_access_endpoints(Endpoints& e) {
+void register_acl_endpoints(Endpoints& e) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
-    auto& core = e.core();
-    const auto caller = [&core](const auto& r, const State& s) -> Result<CallerPtr> {
-        DROVER_CHECK(enabled(core));
-        return core.resolver.resolve(s, r.query().auth_token());
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
+    const auto caller = [&replica, &resolver](const auto& r, const State& s) -> Result<CallerPtr> {
+        DROVER_CHECK(require_acls(replica));
+        return resolver.resolve(s, r.query().auth_token());
     };
     const auto node_exec = acl::RequiredCapability::parse("alloc-node-exec").value();
     const auto tokens = [](const auto&) { return Keys{watch::table(TableId::AccessTokens)}; };
@@ -238,7 +237,7 @@ void register_access_endpoints(Endpoints& e) {
     const auto roles = [](const auto&) { return Keys{watch::table(TableId::AccessRoles)}; };
 
     e.write<AccessBootstrapRequest, TokenResponse>(
-        "Access.Bootstrap", [&core](auto r, auto done) { bootstrap(core, *r, std::move(done)); },
+        "Access.Bootstrap", bind_handler(bootstrap, replica),
         [](const auto&, const State& s, uint64_t index) { return token_at(s, index); });
     e.read<ListRequest, TokenResponse>(
         "Access.WhoAmI", tokens, [caller](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
@@ -259,10 +258,10 @@ void register_access_endpoints(Endpoints& e) {
         });
     e.read<JudgeRequest, JudgeResponse>(
         "Access.Judge", [](const auto&) { return Keys{}; },
-        [&core, node_exec](const JudgeRequest& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&resolver, node_exec](const JudgeRequest& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto need = acl::RequiredCapability::parse(r.right());
             if (!need) return invalid(fmt::format("unknown capability \"{}\"", r.right()));
-            DROVER_TRY(const auto who, core.resolver.resolve(s, r.query().auth_token()));
+            DROVER_TRY(const auto who, resolver.resolve(s, r.query().auth_token()));
             auto alloc = s.alloc(r.alloc_id());
             // An allocation in an unreadable namespace must look the same as one that does not exist.
             if (alloc && !who->rights.may(*need, alloc->alloc->namespace_())) alloc = nullptr;
@@ -270,7 +269,7 @@ void register_access_endpoints(Endpoints& e) {
                 runs_unisolated(*alloc, r.task()) && !who->rights.may(node_exec, alloc->alloc->namespace_()))
                 return permission_denied();
             out.set_allowed(alloc || who->rights.may(*need, namespace_of(r.query())));
-            out.set_everything(!core.resolver.enabled());
+            out.set_everything(!resolver.enabled());
             const auto report_namespace = [&](const auto& object) {
                 if (object && !need->open && need->scope == acl::Scope::Namespace &&
                     who->rights.may(*need, object->namespace_()))
@@ -309,12 +308,11 @@ void register_access_endpoints(Endpoints& e) {
             if (const auto policy = s.access_policies.get(r.name())) *out.mutable_policy() = *policy;
             return s.table(TableId::AccessPolicies);
         });
-    e.write<PutPolicyRequest, WriteMeta>(
-        "Access.PutPolicy", [&core](auto r, auto done) { put_policy(core, *r, std::move(done)); });
-    e.write<DeleteByNameRequest, WriteMeta>("Access.DeletePolicy", [&core](auto r, auto done) {
+    e.write<PutPolicyRequest, WriteMeta>("Access.PutPolicy", bind_handler(put_policy, replica));
+    e.write<DeleteByNameRequest, WriteMeta>("Access.DeletePolicy", [&replica](auto r, auto done) {
         cmd::AccessChange change;
         change.add_removed_policies(r->name());
-        propose_change(core, r->write(), std::move(change), std::move(done));
+        propose_change(replica, r->write(), std::move(change), std::move(done));
     });
 
     e.read<ListRequest, TokenListResponse>(
@@ -343,14 +341,14 @@ void register_access_endpoints(Endpoints& e) {
             return s.table(TableId::AccessTokens);
         });
     e.write<PutTokenRequest, TokenResponse>(
-        "Access.PutToken", [&core](auto r, auto done) { put_token(core, *r, std::move(done)); },
+        "Access.PutToken", bind_handler(put_token, replica),
         [](const auto&, const State& s, uint64_t index) { return token_at(s, index); });
-    e.write<DeleteByNameRequest, WriteMeta>("Access.DeleteToken", [&core](auto r, auto done) {
-        if (!core.store.snapshot()->access_tokens.get(r->name()))
+    e.write<DeleteByNameRequest, WriteMeta>("Access.DeleteToken", [&replica](auto r, auto done) {
+        if (!replica.store.snapshot()->access_tokens.get(r->name()))
             return done(invalid("token does not exist: " + r->name()));
         cmd::AccessChange change;
         change.add_removed_tokens(r->name());
-        propose_change(core, r->write(), std::move(change), std::move(done));
+        propose_change(replica, r->write(), std::move(change), std::move(done));
     });
 
     e.read<ListRequest, RoleListResponse>(
@@ -372,14 +370,14 @@ void register_access_endpoints(Endpoints& e) {
             return s.table(TableId::AccessRoles);
         });
     e.write<PutRoleRequest, RoleResponse>(
-        "Access.PutRole", [&core](auto r, auto done) { put_role(core, *r, std::move(done)); },
+        "Access.PutRole", bind_handler(put_role, replica),
         [](const auto&, const State& s, uint64_t index) { return role_at(s, index); });
-    e.write<DeleteByNameRequest, WriteMeta>("Access.DeleteRole", [&core](auto r, auto done) {
-        if (!core.store.snapshot()->access_roles.get(r->name()))
+    e.write<DeleteByNameRequest, WriteMeta>("Access.DeleteRole", [&replica](auto r, auto done) {
+        if (!replica.store.snapshot()->access_roles.get(r->name()))
             return done(Error(Code::NotFound, "ACL role not found"));
         cmd::AccessChange change;
         change.add_removed_roles(r->name());
-        propose_change(core, r->write(), std::move(change), std::move(done));
+        propose_change(replica, r->write(), std::move(change), std::move(done));
     });
 }
 

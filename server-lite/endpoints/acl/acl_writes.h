@@ -3,24 +3,20 @@
 #pragma once
 #include <algorithm>
 
+#include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 
 namespace drover::server {
-
-constexpr size_t kTokenNameMax = 256;
 
 inline Error invalid(std::string text) {
     return Error(Code::InvalidArgument, std::move(text));
 }
 
-inline Status enabled(const Core& core) {
-    if (core.resolver.enabled()) return {};
+inline Status require_acls(const Replica& replica) {
+    if (replica.options.config->acl().enabled()) return {};
     return invalid("ACL support disabled");
 }
-
-template <class Response>
-using Reply = std::function<void(Result<Response>)>;
 
 inline void put_into(cmd::Command& command, cmd::AccessChange change) {
     *command.mutable_access_change() = std::move(change);
@@ -31,29 +27,20 @@ inline void put_into(cmd::Command& command, cmd::LoginChange change) {
 inline void put_into(cmd::Command& command, cmd::NamespaceChange change) {
     *command.mutable_namespace_change() = std::move(change);
 }
-inline cluster::WriteMeta written_meta(uint64_t index) {
-    cluster::WriteMeta meta;
-    meta.set_index(index);
-    return meta;
-}
 
-// Proposes the change, and responds with `then(index)` once it is applied.
+// Proposes the change, and responds with `then(state, index)` once it is applied.
 template <class Response, class Change>
-void propose_change(Core& core, const cluster::WriteOptions& write, Change change, Reply<Response> done,
-                    std::function<Response(uint64_t index)> then) {
-    cmd::Command command;
-    command.set_request_id(write.request_id());
+void propose_change(Replica& replica, const cluster::WriteOptions& write, Change change, Reply<Response> done,
+                    std::function<Response(const State&, uint64_t index)> then) {
+    auto command = command_for(write);
     put_into(command, std::move(change));
-    core.propose(std::move(command),
-                 [done = std::move(done), then = std::move(then)](Result<uint64_t> index) {
-                     if (!index) return done(std::move(index).error());
-                     done(then(*index));
-                 });
+    propose_and_reply(replica, std::move(command), std::move(done), std::move(then));
 }
 template <class Change>
-void propose_change(Core& core, const cluster::WriteOptions& write, Change change,
+void propose_change(Replica& replica, const cluster::WriteOptions& write, Change change,
                     Reply<cluster::WriteMeta> done) {
-    propose_change<cluster::WriteMeta>(core, write, std::move(change), std::move(done), written_meta);
+    propose_change<cluster::WriteMeta>(replica, write, std::move(change), std::move(done),
+                                       [](const State&, uint64_t index) { return written_meta(index); });
 }
 
 // Returns a response with the row that the log entry at `index` wrote.

@@ -5,8 +5,8 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/identities.pb.h"
-#include "server-lite/endpoints/endpoints.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/leader/signer.h"
 
 namespace drover::server {
 namespace {
@@ -114,11 +114,11 @@ std::string interpolate_claim(std::string_view text, const ClaimMap& variables) 
 }
 
 // Returns the variables for claim templates. `vault` is the task's vault block if the identity is for Vault.
-ClaimMap claim_variables(const Core& core, const AllocRecord& record, const model::Node& node,
+ClaimMap claim_variables(const Replica& replica, const AllocRecord& record, const model::Node& node,
                          const std::string& task, const model::Vault* vault) {
     const auto& alloc = *record.alloc;
     const auto& job = *record.job;
-    ClaimMap variables = {{"job.region", core.region},
+    ClaimMap variables = {{"job.region", replica.region},
                           {"job.namespace", alloc.namespace_()},
                           {"job.id", job.parent_id().empty() ? alloc.job_id() : job.parent_id()},
                           {"job.node_pool", job.node_pool()},
@@ -138,7 +138,7 @@ ClaimMap claim_variables(const Core& core, const AllocRecord& record, const mode
 
 // Adds the extra claims that the namespace and the server configuration define. A job can only select among
 // them.
-Status add_extra_claims(const Core& core, const State& state, const SignIdentityRequest& r,
+Status add_extra_claims(const Replica& replica, const State& state, const SignIdentityRequest& r,
                         const AllocRecord& record, const model::Task* task, ResolvedIdentity& found) {
     ClaimMap wanted;
     if (const auto space = state.namespaces.get(record.alloc->namespace_())) {
@@ -149,11 +149,11 @@ Status add_extra_claims(const Core& core, const State& state, const SignIdentity
     }
     const bool for_vault =
         task && task->has_vault() && r.identity() == "vault_" + cluster_or_default(task->vault().cluster());
-    for (const auto& vault : core.options.config->vault())
+    for (const auto& vault : replica.options.config->vault())
         if (for_vault && r.identity() == "vault_" + cluster_or_default(vault.name()))
             for (const auto& [name, text] : vault.default_identity().extra_claims()) wanted[name] = text;
     if (wanted.empty()) return {};
-    const auto variables = claim_variables(core, record, *state.node(r.node_id()), r.task(),
+    const auto variables = claim_variables(replica, record, *state.node(r.node_id()), r.task(),
                                            for_vault ? &task->vault() : nullptr);
     size_t bytes = 0;
     for (const auto& [name, text] : wanted) {
@@ -168,33 +168,33 @@ Status add_extra_claims(const Core& core, const State& state, const SignIdentity
     return {};
 }
 
-jwt::Claims claims_of(const Core& core, const SignIdentityRequest& r, const AllocRecord& record,
+jwt::Claims claims_of(const Replica& replica, const SignIdentityRequest& r, const AllocRecord& record,
                       ResolvedIdentity found) {
     const auto& alloc = *record.alloc;
     const auto& job_id = record.job->parent_id().empty() ? alloc.job_id() : record.job->parent_id();
-    const int64_t now = core.runtime.unix_now() / kSecond;
+    const int64_t now = replica.runtime.unix_now() / kSecond;
     auto claims = std::move(found.claims);
     claims["nomad_namespace"] = alloc.namespace_();
     claims["nomad_job_id"] = job_id;
     claims["nomad_allocation_id"] = alloc.id();
     claims[r.task().empty() ? "nomad_service" : "nomad_task"] = r.task().empty() ? r.service() : r.task();
-    claims["sub"] = fmt::format("{}:{}:{}:{}:{}:{}", core.region, alloc.namespace_(), job_id,
+    claims["sub"] = fmt::format("{}:{}:{}:{}:{}:{}", replica.region, alloc.namespace_(), job_id,
                                 alloc.task_group(), r.task().empty() ? r.service() : r.task(), r.identity());
     const auto& audience = found.identity.audience();
     if (audience.size() == 1)
         claims["aud"] = audience[0];
     else if (!audience.empty())
         claims["aud"] = std::vector<std::string>(audience.begin(), audience.end());
-    if (!core.config.oidc_issuer().empty()) claims["iss"] = core.config.oidc_issuer();
-    claims["jti"] = core.runtime.new_uuid();
+    if (!replica.config.oidc_issuer().empty()) claims["iss"] = replica.config.oidc_issuer();
+    claims["jti"] = replica.runtime.new_uuid();
     claims["iat"] = claims["nbf"] = now;
     if (found.identity.ttl() > 0) claims["exp"] = now + std::max<int64_t>(found.identity.ttl() / kSecond, 1);
     return claims;
 }
 
-void sign_identity(Core& core, const SignIdentityRequest& r,
-                   std::function<void(Result<cluster::SignIdentityResponse>)> done) {
-    const auto state = core.store.snapshot();
+void sign_identity(Replica& replica, const DutyRef<Signer>& current_signer, const SignIdentityRequest& r,
+                   Reply<cluster::SignIdentityResponse> done) {
+    const auto state = replica.store.snapshot();
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::PermissionDenied, "the node is not registered"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
@@ -204,7 +204,7 @@ void sign_identity(Core& core, const SignIdentityRequest& r,
             make_error(Code::PermissionDenied, "allocation {} does not run on this node", r.alloc_id()));
     const auto* group = model::find_group(*record->job, record->alloc->task_group());
     const auto* task = group ? model::find_task(*group, r.task()) : nullptr;
-    const auto& config = *core.options.config;
+    const auto& config = *replica.options.config;
     auto found = task    ? resolve_task_identity(config, *group, *task, r.identity())
                  : group ? resolve_service_identity(config, *group, r.service())
                          : std::nullopt;
@@ -212,13 +212,13 @@ void sign_identity(Core& core, const SignIdentityRequest& r,
         return done(make_error(Code::NotFound, "job \"{}\" has no identity \"{}\" for \"{}\"",
                                record->alloc->job_id(), r.identity(),
                                r.task().empty() ? r.service() : r.task()));
-    if (auto added = add_extra_claims(core, *state, r, *record, task, *found); !added)
+    if (auto added = add_extra_claims(replica, *state, r, *record, task, *found); !added)
         return done(std::move(added).error());
-    const auto term = core.term();
-    if (!term) return done(Core::not_leading());
+    const auto signer = current_signer();
+    if (!signer) return done(no_leader_error());
     const int64_t ttl_ns = std::max<int64_t>(found->identity.ttl(), 0);
-    term->signer.active([claims = claims_of(core, r, *record, std::move(*found)), ttl_ns,
-                         done = std::move(done)](const Result<jwt::SigningKey>& key) {
+    signer->active([claims = claims_of(replica, r, *record, std::move(*found)), ttl_ns,
+                    done = std::move(done)](const Result<jwt::SigningKey>& key) {
         if (!key) return done(key.error());
         auto token = jwt::sign(*key, claims);
         if (!token) return done(std::move(token).error());
@@ -231,26 +231,28 @@ void sign_identity(Core& core, const SignIdentityRequest& r,
 
 }  // namespace
 
-void register_identity_endpoints(Endpoints& e) {
+void register_identity_endpoints(Endpoints& e, const DutyRef<Signer>& current_signer) {
     using namespace cluster;
-    auto& core = e.core();
-    e.answer<SignIdentityRequest, SignIdentityResponse>(
-        "Identities.Sign", [&core](auto r, auto done) { sign_identity(core, *r, std::move(done)); });
-    e.answer<IdentityKeysRequest, IdentityKeysResponse>("Identities.Keys", [&core](auto, auto done) {
-        const auto respond = [&core, done] {
-            IdentityKeysResponse response;
-            response.set_issuer(core.config.oidc_issuer());
-            core.store.snapshot()->signing_keys.each([&](std::string_view, const RowPtr<SigningKeys>& each) {
-                response.add_keys(each->public_key());
-            });
-            done(std::move(response));
-        };
-        if (core.store.snapshot()->signing_keys.size() > 0) return respond();
-        const auto term = core.term();
-        if (!term) return done(Core::not_leading());
-        term->signer.active(
-            [respond, done](const Result<jwt::SigningKey>& key) { key ? respond() : done(key.error()); });
-    });
+    auto& replica = e.replica();
+    e.answer<SignIdentityRequest, SignIdentityResponse>("Identities.Sign",
+                                                        bind_handler(sign_identity, replica, current_signer));
+    e.answer<IdentityKeysRequest, IdentityKeysResponse>(
+        "Identities.Keys", [&replica, current_signer](auto, auto done) {
+            const auto respond = [&replica, done] {
+                IdentityKeysResponse response;
+                response.set_issuer(replica.config.oidc_issuer());
+                replica.store.snapshot()->signing_keys.each(
+                    [&](std::string_view, const RowPtr<SigningKeys>& each) {
+                        response.add_keys(each->public_key());
+                    });
+                done(std::move(response));
+            };
+            if (replica.store.snapshot()->signing_keys.size() > 0) return respond();
+            const auto signer = current_signer();
+            if (!signer) return done(no_leader_error());
+            signer->active(
+                [respond, done](const Result<jwt::SigningKey>& key) { key ? respond() : done(key.error()); });
+        });
 }
 
 }  // namespace drover::server

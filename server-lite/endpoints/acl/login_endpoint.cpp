@@ -8,7 +8,9 @@
 #include "proto/cluster/login.pb.h"
 #include "server-lite/auth/login/claims.h"
 #include "server-lite/auth/login/oidc.h"
-#include "server-lite/endpoints/acl/access_parts.h"
+#include "server-lite/endpoints/acl/acl_writes.h"
+#include "server-lite/keyring/keyring.h"
+#include "server-lite/leader/key_rotator.h"
 
 namespace drover::server {
 namespace {
@@ -88,10 +90,10 @@ void keep_omitted_fields(const model::ACLAuthMethod& before, model::ACLAuthMetho
     method.set_create_time(before.create_time());
 }
 
-Status complete_method(const Core& core, const State& state, model::ACLAuthMethod& method) {
-    DROVER_CHECK(enabled(core));
+Status complete_method(const Replica& replica, const State& state, model::ACLAuthMethod& method) {
+    DROVER_CHECK(require_acls(replica));
     DROVER_CHECK(check_name("auth method", method.name()));
-    method.set_create_time(core.runtime.unix_now());
+    method.set_create_time(replica.runtime.unix_now());
     method.set_modify_time(method.create_time());
     if (const auto before = state.auth_methods.get(method.name())) keep_omitted_fields(*before, method);
     if (method.type() != "OIDC" && method.type() != "JWT")
@@ -99,7 +101,7 @@ Status complete_method(const Core& core, const State& state, model::ACLAuthMetho
     if (method.token_locality() != "local" && method.token_locality() != "global")
         return invalid(
             fmt::format("token locality \"{}\": local or global is expected", method.token_locality()));
-    const auto& limits = core.options.config->acl();
+    const auto& limits = replica.options.config->acl();
     const auto shortest = limits.token_min_expiration_ttl(), longest = limits.token_max_expiration_ttl();
     if (method.max_token_ttl() < shortest || method.max_token_ttl() > longest)
         return invalid(fmt::format("MaxTokenTTL {}: {} to {} are expected",
@@ -111,32 +113,30 @@ Status complete_method(const Core& core, const State& state, model::ACLAuthMetho
     return check_config(method.type(), method.config());
 }
 
-void put_method(Core& core, const cluster::PutAuthMethodRequest& r, Reply<AuthMethodResponse> done) {
+void put_method(Replica& replica, const cluster::PutAuthMethodRequest& r, Reply<AuthMethodResponse> done) {
     cmd::LoginChange change;
     auto& method = *change.add_auth_methods() = r.method();
-    if (auto status = complete_method(core, *core.store.snapshot(), method); !status)
+    if (auto status = complete_method(replica, *replica.store.snapshot(), method); !status)
         return done(std::move(status).error());
-    propose_change<AuthMethodResponse>(
-        core, r.write(), std::move(change), std::move(done),
-        [&core](uint64_t index) { return method_at(*core.store.snapshot(), index); });
+    propose_change<AuthMethodResponse>(replica, r.write(), std::move(change), std::move(done), method_at);
 }
 
-void remove_method(Core& core, const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
-    if (!core.store.snapshot()->auth_methods.get(r.name()))
+void remove_method(Replica& replica, const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
+    if (!replica.store.snapshot()->auth_methods.get(r.name()))
         return done(Error(Code::NotFound, "ACL auth-method not found"));
     cmd::LoginChange change;
     change.add_removed_auth_methods(r.name());
-    propose_change(core, r.write(), std::move(change), std::move(done));
+    propose_change(replica, r.write(), std::move(change), std::move(done));
 }
 
 // ---- binding rules
 
-Status complete_rule(const Core& core, const State& state, model::ACLBindingRule& rule) {
-    DROVER_CHECK(enabled(core));
-    rule.set_modify_time(core.runtime.unix_now());
+Status complete_rule(const Replica& replica, const State& state, model::ACLBindingRule& rule) {
+    DROVER_CHECK(require_acls(replica));
+    rule.set_modify_time(replica.runtime.unix_now());
     rule.set_create_time(rule.modify_time());
     if (rule.id().empty()) {
-        rule.set_id(core.runtime.new_uuid());
+        rule.set_id(replica.runtime.new_uuid());
     } else {
         const auto before = state.binding_rules.get(rule.id());
         if (!before) return Error(Code::NotFound, "ACL binding rule not found");
@@ -160,29 +160,27 @@ Status complete_rule(const Core& core, const State& state, model::ACLBindingRule
     return check_placeholders(rule.bind_name(), false);
 }
 
-void put_rule(Core& core, const cluster::PutBindingRuleRequest& r, Reply<BindingRuleResponse> done) {
+void put_rule(Replica& replica, const cluster::PutBindingRuleRequest& r, Reply<BindingRuleResponse> done) {
     cmd::LoginChange change;
     auto& rule = *change.add_binding_rules() = r.rule();
-    if (auto status = complete_rule(core, *core.store.snapshot(), rule); !status)
+    if (auto status = complete_rule(replica, *replica.store.snapshot(), rule); !status)
         return done(std::move(status).error());
-    propose_change<BindingRuleResponse>(
-        core, r.write(), std::move(change), std::move(done),
-        [&core](uint64_t index) { return rule_at(*core.store.snapshot(), index); });
+    propose_change<BindingRuleResponse>(replica, r.write(), std::move(change), std::move(done), rule_at);
 }
 
-void remove_rule(Core& core, const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
-    if (!core.store.snapshot()->binding_rules.get(r.name()))
+void remove_rule(Replica& replica, const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
+    if (!replica.store.snapshot()->binding_rules.get(r.name()))
         return done(Error(Code::NotFound, "ACL binding rule not found"));
     cmd::LoginChange change;
     change.add_removed_binding_rules(r.name());
-    propose_change(core, r.write(), std::move(change), std::move(done));
+    propose_change(replica, r.write(), std::move(change), std::move(done));
 }
 
 // ---- logins
 
-Result<AuthMethodPtr> method_for(const Core& core, const std::string& name, std::string_view type) {
-    DROVER_CHECK(enabled(core));
-    const auto method = core.store.snapshot()->auth_methods.get(name);
+Result<AuthMethodPtr> method_for(const Replica& replica, const std::string& name, std::string_view type) {
+    DROVER_CHECK(require_acls(replica));
+    const auto method = replica.store.snapshot()->auth_methods.get(name);
     if (!method) return invalid(fmt::format("auth method \"{}\" does not exist", name));
     if (method->type() != type)
         return invalid(fmt::format("auth method \"{}\" is of type {}, not {}", name, method->type(), type));
@@ -190,7 +188,7 @@ Result<AuthMethodPtr> method_for(const Core& core, const std::string& name, std:
 }
 
 // Issues an ACL token for verified claims, according to the binding rules.
-void issue_token(Core& core, const model::ACLAuthMethod& method, const cluster::WriteOptions& write,
+void issue_token(Replica& replica, const model::ACLAuthMethod& method, const cluster::WriteOptions& write,
                  const jwt::Claims& claims, Reply<TokenResponse> done) {
     if (method.config().verbose_logging()) {
         std::vector<std::string> names;
@@ -198,27 +196,26 @@ void issue_token(Core& core, const model::ACLAuthMethod& method, const cluster::
         log::info("server.login", "received login claims",
                   {{"method", method.name()}, {"claims", join(names, " ")}});
     }
-    auto token = token_of_login(*core.store.snapshot(), method, mapped_claims(method.config(), claims));
+    auto token = token_of_login(*replica.store.snapshot(), method, mapped_claims(method.config(), claims));
     if (!token) return done(std::move(token).error());
-    token->set_accessor_id(core.runtime.new_uuid());
-    token->set_secret_id(core.runtime.new_uuid());
-    token->set_create_time(core.runtime.unix_now());
+    token->set_accessor_id(replica.runtime.new_uuid());
+    token->set_secret_id(replica.runtime.new_uuid());
+    token->set_create_time(replica.runtime.unix_now());
     token->set_expiration_time(token->create_time() + method.max_token_ttl());
     cmd::AccessChange change;
     *change.add_tokens() = std::move(*token);
-    propose_change<TokenResponse>(core, write, std::move(change), std::move(done), [&core](uint64_t index) {
-        return token_at(*core.store.snapshot(), index);
-    });
+    propose_change<TokenResponse>(replica, write, std::move(change), std::move(done), token_at);
 }
 
-void jwt_login(Core& core, const cluster::JwtLoginRequest& r, Reply<TokenResponse> done) {
-    const auto method = method_for(core, r.auth_method(), "JWT");
+void jwt_login(Replica& replica, IdentityProviders& providers, const cluster::JwtLoginRequest& r,
+               Reply<TokenResponse> done) {
+    const auto method = method_for(replica, r.auth_method(), "JWT");
     if (!method) return done(method.error());
     if (r.token().empty()) return done(invalid("LoginToken is missing"));
-    verify_jwt(*core.providers, core.runtime, *method, r.token(), {},
-               [&core, method = *method, write = r.write(),
+    verify_jwt(providers, replica.runtime, *method, r.token(), {},
+               [&replica, method = *method, write = r.write(),
                 done = std::move(done)](const Result<jwt::Claims>& claims) {
-                   claims ? issue_token(core, *method, write, *claims, done) : done(claims.error());
+                   claims ? issue_token(replica, *method, write, *claims, done) : done(claims.error());
                });
 }
 
@@ -232,52 +229,62 @@ Status check_redirect(const model::ACLAuthMethod& method, const std::string& uri
                                                : Status();
 }
 
-void begin_oidc(Core& core, const cluster::OidcUrlRequest& r, Reply<cluster::OidcUrlResponse> done) {
-    const auto method = method_for(core, r.auth_method(), "OIDC");
+void begin_oidc(Replica& replica, Keyring& keyring, IdentityProviders& providers,
+                const DutyRef<KeyRotator>& current_keys, const cluster::OidcUrlRequest& r,
+                Reply<cluster::OidcUrlResponse> done) {
+    const auto method = method_for(replica, r.auth_method(), "OIDC");
     if (!method) return done(method.error());
     if (auto good = check_redirect(**method, r.redirect_uri(), r.client_nonce()); !good)
         return done(std::move(good).error());
-    oidc_url(core, *method, r, [done = std::move(done)](Result<std::string> url) {
-        if (!url) return done(std::move(url).error());
-        cluster::OidcUrlResponse response;
-        response.set_url(std::move(*url));
-        done(std::move(response));
-    });
+    const auto active_key = [current_keys](KeyRotator::Done then) {
+        const auto keys = current_keys();
+        keys ? keys->active(std::move(then)) : then(no_leader_error());
+    };
+    oidc_url(replica.runtime, keyring, providers, active_key, *method, r,
+             [done = std::move(done)](Result<std::string> url) {
+                 if (!url) return done(std::move(url).error());
+                 cluster::OidcUrlResponse response;
+                 response.set_url(std::move(*url));
+                 done(std::move(response));
+             });
 }
 
-void complete_oidc(Core& core, const cluster::OidcCompleteRequest& r, Reply<TokenResponse> done) {
-    const auto method = method_for(core, r.auth_method(), "OIDC");
+void complete_oidc(Replica& replica, Keyring& keyring, IdentityProviders& providers,
+                   const cluster::OidcCompleteRequest& r, Reply<TokenResponse> done) {
+    const auto method = method_for(replica, r.auth_method(), "OIDC");
     if (!method) return done(method.error());
     if (auto good = check_redirect(**method, r.redirect_uri(), r.client_nonce()); !good)
         return done(std::move(good).error());
     if (r.code().empty() || r.state().empty()) return done(invalid("Code and State are needed"));
-    oidc_complete(core, *method, r,
-                  [&core, method = *method, write = r.write(),
+    oidc_complete(replica.runtime, keyring, providers, *method, r,
+                  [&replica, method = *method, write = r.write(),
                    done = std::move(done)](const Result<jwt::Claims>& claims) {
-                      claims ? issue_token(core, *method, write, *claims, done) : done(claims.error());
+                      claims ? issue_token(replica, *method, write, *claims, done) : done(claims.error());
                   });
 }
 
 // ---- one-time tokens
 
-void make_one_time(Core& core, const cluster::StatusRequest& r, Reply<cluster::OneTimeTokenResponse> done) {
-    if (auto on = enabled(core); !on) return done(std::move(on).error());
-    const auto caller = core.resolver.resolve(*core.store.snapshot(), r.auth_token());
+void make_one_time(Replica& replica, TokenResolver& resolver, const cluster::StatusRequest& r,
+                   Reply<cluster::OneTimeTokenResponse> done) {
+    if (auto on = require_acls(replica); !on) return done(std::move(on).error());
+    const auto caller = resolver.resolve(*replica.store.snapshot(), r.auth_token());
     if (!caller) return done(caller.error());
     if (!(*caller)->token) return done(permission_denied());
     cmd::LoginChange change;
     auto& token = *change.mutable_one_time_token();
-    token.set_one_time_secret_id(core.runtime.new_uuid());
+    token.set_one_time_secret_id(replica.runtime.new_uuid());
     token.set_accessor_id((*caller)->token->accessor_id());
-    token.set_expires_at(core.runtime.unix_now() + kOneTimeNs);
-    propose_change<cluster::OneTimeTokenResponse>(core, {}, change, std::move(done), [token](uint64_t index) {
-        cluster::OneTimeTokenResponse response;
-        response.mutable_meta()->set_index(index);
-        *response.mutable_token() = token;
-        response.mutable_token()->set_create_index(index);
-        response.mutable_token()->set_modify_index(index);
-        return response;
-    });
+    token.set_expires_at(replica.runtime.unix_now() + kOneTimeNs);
+    propose_change<cluster::OneTimeTokenResponse>(replica, {}, change, std::move(done),
+                                                  [token](const State&, uint64_t index) {
+                                                      cluster::OneTimeTokenResponse response;
+                                                      response.mutable_meta()->set_index(index);
+                                                      *response.mutable_token() = token;
+                                                      response.mutable_token()->set_create_index(index);
+                                                      response.mutable_token()->set_modify_index(index);
+                                                      return response;
+                                                  });
 }
 
 TokenResponse exchanged(const State& state, const std::string& secret, uint64_t index) {
@@ -289,29 +296,26 @@ TokenResponse exchanged(const State& state, const std::string& secret, uint64_t 
     return response;
 }
 
-void exchange_one_time(Core& core, const cluster::OneTimeExchangeRequest& r, Reply<TokenResponse> done) {
-    if (auto on = enabled(core); !on) return done(std::move(on).error());
+void exchange_one_time(Replica& replica, const cluster::OneTimeExchangeRequest& r,
+                       Reply<TokenResponse> done) {
+    if (auto on = require_acls(replica); !on) return done(std::move(on).error());
     if (r.secret().empty()) return done(invalid("OneTimeSecretID is missing"));
     cmd::LoginChange change;
     change.set_exchanged(r.secret());
-    propose_change<TokenResponse>(core, r.write(), std::move(change), std::move(done),
-                                  [&core, secret = r.secret()](uint64_t index) {
-                                      return exchanged(*core.store.snapshot(), secret, index);
+    propose_change<TokenResponse>(replica, r.write(), std::move(change), std::move(done),
+                                  [secret = r.secret()](const State& state, uint64_t index) {
+                                      return exchanged(state, secret, index);
                                   });
-}
-
-template <class Stub, class Row>
-void begin_stub(Stub& stub, const Row& row) {
-    stub.set_create_index(row.create_index());
-    stub.set_modify_index(row.modify_index());
 }
 
 }  // namespace
 
-void register_login_endpoints(Endpoints& e) {
+void register_login_endpoints(Endpoints& e, Keyring& keyring, IdentityProviders& providers,
+                              const DutyRef<KeyRotator>& current_keys) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
-    auto& core = e.core();
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
     const auto methods = [](const auto&) { return Keys{watch::table(TableId::AuthMethods)}; };
     const auto rules = [](const auto&) { return Keys{watch::table(TableId::BindingRules)}; };
     const auto again = [](const auto&, const State& s, uint64_t index) { return token_at(s, index); };
@@ -321,7 +325,8 @@ void register_login_endpoints(Endpoints& e) {
             s.auth_methods.each([&](std::string_view, const RowPtr<AuthMethods>& method) {
                 if (!method->name().starts_with(r.query().prefix())) return;
                 auto& stub = *out.add_methods();
-                begin_stub(stub, *method);
+                stub.set_create_index(method->create_index());
+                stub.set_modify_index(method->modify_index());
                 stub.set_name(method->name());
                 stub.set_type(method->type());
                 stub.set_default_(method->default_());
@@ -335,17 +340,17 @@ void register_login_endpoints(Endpoints& e) {
                                                 return s.table(TableId::AuthMethods);
                                             });
     e.write<PutAuthMethodRequest, AuthMethodResponse>(
-        "Login.PutAuthMethod", [&core](auto r, auto done) { put_method(core, *r, std::move(done)); },
+        "Login.PutAuthMethod", bind_handler(put_method, replica),
         [](const auto&, const State& s, uint64_t index) { return method_at(s, index); });
-    e.write<DeleteByNameRequest, WriteMeta>(
-        "Login.DeleteAuthMethod", [&core](auto r, auto done) { remove_method(core, *r, std::move(done)); });
+    e.write<DeleteByNameRequest, WriteMeta>("Login.DeleteAuthMethod", bind_handler(remove_method, replica));
 
     e.read<ListRequest, BindingRuleListResponse>(
         "Login.BindingRules", rules, [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             s.binding_rules.each([&](std::string_view, const RowPtr<BindingRules>& rule) {
                 if (!rule->id().starts_with(r.query().prefix())) return;
                 auto& stub = *out.add_rules();
-                begin_stub(stub, *rule);
+                stub.set_create_index(rule->create_index());
+                stub.set_modify_index(rule->modify_index());
                 stub.set_id(rule->id());
                 stub.set_description(rule->description());
                 stub.set_auth_method(rule->auth_method());
@@ -358,23 +363,20 @@ void register_login_endpoints(Endpoints& e) {
             return s.table(TableId::BindingRules);
         });
     e.write<PutBindingRuleRequest, BindingRuleResponse>(
-        "Login.PutBindingRule", [&core](auto r, auto done) { put_rule(core, *r, std::move(done)); },
+        "Login.PutBindingRule", bind_handler(put_rule, replica),
         [](const auto&, const State& s, uint64_t index) { return rule_at(s, index); });
-    e.write<DeleteByNameRequest, WriteMeta>(
-        "Login.DeleteBindingRule", [&core](auto r, auto done) { remove_rule(core, *r, std::move(done)); });
+    e.write<DeleteByNameRequest, WriteMeta>("Login.DeleteBindingRule", bind_handler(remove_rule, replica));
 
-    e.write<JwtLoginRequest, TokenResponse>(
-        "Login.WithJwt", [&core](auto r, auto done) { jwt_login(core, *r, std::move(done)); }, again);
+    e.write<JwtLoginRequest, TokenResponse>("Login.WithJwt", bind_handler(jwt_login, replica, providers),
+                                            again);
     e.answer<OidcUrlRequest, OidcUrlResponse>(
-        "Login.OidcUrl", [&core](auto r, auto done) { begin_oidc(core, *r, std::move(done)); });
+        "Login.OidcUrl", bind_handler(begin_oidc, replica, keyring, providers, current_keys));
     e.write<OidcCompleteRequest, TokenResponse>(
-        "Login.OidcComplete", [&core](auto r, auto done) { complete_oidc(core, *r, std::move(done)); },
-        again);
-    e.answer<StatusRequest, OneTimeTokenResponse>(
-        "Login.MakeOneTimeToken", [&core](auto r, auto done) { make_one_time(core, *r, std::move(done)); });
+        "Login.OidcComplete", bind_handler(complete_oidc, replica, keyring, providers), again);
+    e.answer<StatusRequest, OneTimeTokenResponse>("Login.MakeOneTimeToken",
+                                                  bind_handler(make_one_time, replica, resolver));
     e.write<OneTimeExchangeRequest, TokenResponse>(
-        "Login.ExchangeOneTimeToken",
-        [&core](auto r, auto done) { exchange_one_time(core, *r, std::move(done)); },
+        "Login.ExchangeOneTimeToken", bind_handler(exchange_one_time, replica),
         [](const auto& r, const State& s, uint64_t index) { return exchanged(s, r.secret(), index); });
 }
 

@@ -2,9 +2,9 @@
 // The Alloc service, and the question whose turn it is to restart.
 #include "model/status.h"
 #include "proto/cluster/restart.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/client_allocs.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/leader/rolling_restart.h"
 #include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {
@@ -38,36 +38,37 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const List
     return walked ? page.status() : walked;
 }
 
-void alloc_stop(Core& core, const cluster::AllocStopRequest& r,
-                std::function<void(Result<cluster::AllocStopResponse>)> done) {
-    const auto state = core.store.snapshot();
+void alloc_stop(Replica& replica, const cluster::AllocStopRequest& r,
+                Reply<cluster::AllocStopResponse> done) {
+    const auto state = replica.store.snapshot();
     const auto record = state->alloc(r.alloc_id());
     if (!record) return done(make_error(Code::NotFound, "alloc not found"));
     const auto job = state->job(record->alloc->namespace_(), record->alloc->job_id());
-    cmd::Command command;
-    command.set_request_id(r.write().request_id());
+    auto command = command_for(r.write());
     auto& transition = *command.mutable_alloc_transition();
     auto& wanted = (*transition.mutable_transitions())[r.alloc_id()];
     wanted.set_migrate(true);
     if (r.no_shutdown_delay()) wanted.set_no_shutdown_delay(true);
     if (r.reschedule()) wanted.set_reschedule(true);
     auto& eval = *transition.add_evals();
-    eval = core.new_eval(job ? *job : *record->job, model::kTriggerAllocStop);
-    core.propose(std::move(command), [eval_id = eval.id(), done = std::move(done)](Result<uint64_t> index) {
-        if (!index) return done(std::move(index).error());
-        cluster::AllocStopResponse response;
-        response.mutable_meta()->set_index(*index);
-        response.set_eval_id(eval_id);
-        done(std::move(response));
-    });
+    eval = new_eval(replica.runtime, job ? *job : *record->job, model::kTriggerAllocStop);
+    replica.propose(std::move(command),
+                    [eval_id = eval.id(), done = std::move(done)](Result<uint64_t> index) {
+                        if (!index) return done(std::move(index).error());
+                        cluster::AllocStopResponse response;
+                        response.mutable_meta()->set_index(*index);
+                        response.set_eval_id(eval_id);
+                        done(std::move(response));
+                    });
 }
 
 }  // namespace
 
-void register_alloc_endpoints(Endpoints& e) {
+void register_alloc_endpoints(Endpoints& e, const DutyRef<RollingRestart>& current_restarts) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
-    auto& core = e.core();
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
     e.look_up<AllocGetRequest, AllocGetResponse>(
         "Alloc.Get", [](const auto& r) { return Keys{watch::row<Allocs>(r.alloc_id())}; },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
@@ -88,8 +89,8 @@ void register_alloc_endpoints(Endpoints& e) {
             for (const auto& id : r.alloc_ids()) keys.push_back(watch::row<Allocs>(id));
             return keys;
         },
-        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            DROVER_TRY(const auto caller, core.resolver.resolve(s, r.query().auth_token()));
+        [&resolver](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            DROVER_TRY(const auto caller, resolver.resolve(s, r.query().auth_token()));
             const auto askers = s.nodes.in(Nodes::BySecret, r.query().auth_token());
             const std::string asker = askers.empty() ? "" : askers[0]->id();
             uint64_t index = 0;
@@ -109,21 +110,20 @@ void register_alloc_endpoints(Endpoints& e) {
                 }
             return index != 0 ? index : s.table(TableId::Allocs);
         });
-    e.write<TakeTurnRequest, TakeTurnResponse>("Restarts.TakeTurn", [&core](auto r, auto done) {
-        const auto state = core.store.snapshot();
-        const auto node = state->node(r->node_id());
-        if (!node) return done(make_error(Code::NotFound, "node not found"));
-        if (auto status = check_secret(*node, r->secret_id()); !status)
-            return done(std::move(status).error());
+    e.write<TakeTurnRequest, TakeTurnResponse>("Restarts.TakeTurn", [&replica, current_restarts](auto r,
+                                                                                                 auto done) {
+        const auto state = replica.store.snapshot();
+        if (const auto node = authenticate_node(*state, r->node_id(), r->secret_id()); !node)
+            return done(node.error());
         const auto record = state->alloc(r->alloc_id());
         if (!record || record->alloc->node_id() != r->node_id())
             return done(
                 make_error(Code::PermissionDenied, "allocation {} does not run on this node", r->alloc_id()));
-        const auto term = core.term();
-        term ? term->restarts.take(r->alloc_id(), std::move(done)) : done(Core::not_leading());
+        const auto restarts = current_restarts();
+        restarts ? restarts->take(r->alloc_id(), std::move(done)) : done(no_leader_error());
     });
     e.write<AllocStopRequest, AllocStopResponse>(
-        "Alloc.Stop", [&core](auto r, auto done) { alloc_stop(core, *r, done); },
+        "Alloc.Stop", bind_handler(alloc_stop, replica),
         [](const AllocStopRequest& r, const State& s, uint64_t index) {
             AllocStopResponse response;
             response.mutable_meta()->set_index(index);

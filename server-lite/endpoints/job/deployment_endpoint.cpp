@@ -3,8 +3,8 @@
 // are in eval_endpoint.cpp.
 #include "model/status.h"
 #include "proto/cluster/rollouts.pb.h"
-#include "server-lite/endpoints/endpoints.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/leader/deployment_watcher.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/state/canaries.h"
 
@@ -12,7 +12,7 @@ namespace drover::server {
 namespace {
 
 using cluster::DeploymentUpdateResponse;
-using DeploymentDone = std::function<void(Result<DeploymentUpdateResponse>)>;
+using DeploymentDone = Reply<DeploymentUpdateResponse>;
 
 // Returns the deployment if it is active. `what` names the action in the error, for example "pause".
 Result<DeploymentPtr> active_deployment(const State& state, const std::string& id, std::string_view what) {
@@ -24,39 +24,39 @@ Result<DeploymentPtr> active_deployment(const State& state, const std::string& i
     return deployment;
 }
 
-model::Evaluation eval_for(const Core& core, const State& state, const model::Deployment& deployment) {
+model::Evaluation eval_for(Runtime& runtime, const State& state, const model::Deployment& deployment) {
     const auto job = state.job(deployment.namespace_(), deployment.job_id());
     if (!job) return {};
-    auto eval = core.new_eval(*job, model::kTriggerDeploymentWatcher);
+    auto eval = new_eval(runtime, *job, model::kTriggerDeploymentWatcher);
     eval.set_deployment_id(deployment.id());
     return eval;
 }
 
-void propose_update(Core& core, cmd::Command command, const std::string& request_id,
+void propose_update(Replica& replica, cmd::Command command, const std::string& request_id,
                     DeploymentUpdateResponse response, DeploymentDone done) {
     command.set_request_id(request_id);
-    core.propose(std::move(command),
-                 [response = std::move(response), done = std::move(done)](Result<uint64_t> index) mutable {
-                     if (!index) return done(std::move(index).error());
-                     response.mutable_meta()->set_index(*index);
-                     if (!response.eval_id().empty()) response.set_eval_create_index(*index);
-                     response.set_deployment_modify_index(*index);
-                     done(std::move(response));
-                 });
+    replica.propose(std::move(command),
+                    [response = std::move(response), done = std::move(done)](Result<uint64_t> index) mutable {
+                        if (!index) return done(std::move(index).error());
+                        response.mutable_meta()->set_index(*index);
+                        if (!response.eval_id().empty()) response.set_eval_create_index(*index);
+                        response.set_deployment_modify_index(*index);
+                        done(std::move(response));
+                    });
 }
 
-void propose_update(Core& core, cmd::DeploymentUpdate update, const std::string& request_id,
+void propose_update(Replica& replica, cmd::DeploymentUpdate update, const std::string& request_id,
                     DeploymentDone done) {
     DeploymentUpdateResponse response;
     response.set_eval_id(update.eval().id());
     if (update.has_revert()) response.set_reverted_job_version(update.revert().job().version());
     cmd::Command command;
     *command.mutable_deployment_update() = std::move(update);
-    propose_update(core, std::move(command), request_id, std::move(response), std::move(done));
+    propose_update(replica, std::move(command), request_id, std::move(response), std::move(done));
 }
 
-void promote_canaries(Core& core, const cluster::DeploymentPromoteRequest& r, DeploymentDone done) {
-    const auto state = core.store.snapshot();
+void promote_canaries(Replica& replica, const cluster::DeploymentPromoteRequest& r, DeploymentDone done) {
+    const auto state = replica.store.snapshot();
     const auto deployment = active_deployment(*state, r.deployment_id(), "promote");
     if (!deployment) return done(deployment.error());
     if (!r.all() && r.groups().empty())
@@ -66,15 +66,15 @@ void promote_canaries(Core& core, const cluster::DeploymentPromoteRequest& r, De
     promotion.set_deployment_id(r.deployment_id());
     if (!r.all()) *promotion.mutable_groups() = r.groups();
     DeploymentUpdateResponse response;
-    if (auto eval = eval_for(core, *state, **deployment); !eval.id().empty()) {
+    if (auto eval = eval_for(replica.runtime, *state, **deployment); !eval.id().empty()) {
         response.set_eval_id(eval.id());
         *promotion.mutable_eval() = std::move(eval);
     }
-    propose_update(core, std::move(command), r.write().request_id(), std::move(response), std::move(done));
+    propose_update(replica, std::move(command), r.write().request_id(), std::move(response), std::move(done));
 }
 
-void pause_rollout(Core& core, const cluster::DeploymentPauseRequest& r, DeploymentDone done) {
-    const auto state = core.store.snapshot();
+void pause_rollout(Replica& replica, const cluster::DeploymentPauseRequest& r, DeploymentDone done) {
+    const auto state = replica.store.snapshot();
     const auto deployment = active_deployment(*state, r.deployment_id(), r.pause() ? "pause" : "resume");
     if (!deployment) return done(deployment.error());
     cmd::DeploymentUpdate update;
@@ -84,21 +84,21 @@ void pause_rollout(Core& core, const cluster::DeploymentPauseRequest& r, Deploym
     update.mutable_update()->set_description(r.pause() ? "Deployment is paused"
                                                        : running_description(**deployment));
     if (!r.pause())
-        if (auto eval = eval_for(core, *state, **deployment); !eval.id().empty())
+        if (auto eval = eval_for(replica.runtime, *state, **deployment); !eval.id().empty())
             *update.mutable_eval() = std::move(eval);
-    propose_update(core, std::move(update), r.write().request_id(), std::move(done));
+    propose_update(replica, std::move(update), r.write().request_id(), std::move(done));
 }
 
-void fail_rollout(Core& core, const cluster::DeploymentFailRequest& r, DeploymentDone done) {
-    const auto state = core.store.snapshot();
+void fail_rollout(Replica& replica, const cluster::DeploymentFailRequest& r, DeploymentDone done) {
+    const auto state = replica.store.snapshot();
     const auto deployment = active_deployment(*state, r.deployment_id(), "fail");
     if (!deployment) return done(deployment.error());
-    propose_update(core, failure_of(core, *state, **deployment, "Deployment marked as failed"),
+    propose_update(replica, failure_of(replica, *state, **deployment, "Deployment marked as failed"),
                    r.write().request_id(), std::move(done));
 }
 
-void unblock_rollout(Core& core, const cluster::DeploymentFailRequest& r, DeploymentDone done) {
-    const auto deployment = active_deployment(*core.store.snapshot(), r.deployment_id(), "unblock");
+void unblock_rollout(Replica& replica, const cluster::DeploymentFailRequest& r, DeploymentDone done) {
+    const auto deployment = active_deployment(*replica.store.snapshot(), r.deployment_id(), "unblock");
     if (!deployment) return done(deployment.error());
     if ((*deployment)->status() != model::kDeploymentBlocked)
         return done(make_error(Code::FailedPrecondition,
@@ -108,11 +108,11 @@ void unblock_rollout(Core& core, const cluster::DeploymentFailRequest& r, Deploy
     update.mutable_update()->set_deployment_id(r.deployment_id());
     update.mutable_update()->set_status(std::string(model::kDeploymentSuccessful));
     update.mutable_update()->set_description("Deployment completed successfully");
-    propose_update(core, std::move(update), r.write().request_id(), std::move(done));
+    propose_update(replica, std::move(update), r.write().request_id(), std::move(done));
 }
 
-void set_alloc_health(Core& core, const cluster::DeploymentAllocHealthRequest& r, DeploymentDone done) {
-    const auto state = core.store.snapshot();
+void set_alloc_health(Replica& replica, const cluster::DeploymentAllocHealthRequest& r, DeploymentDone done) {
+    const auto state = replica.store.snapshot();
     const auto deployment = state->deployment(r.deployment_id());
     if (!deployment) return done(make_error(Code::NotFound, "deployment not found"));
     if (!model::deployment_active(deployment->status()))
@@ -123,9 +123,9 @@ void set_alloc_health(Core& core, const cluster::DeploymentAllocHealthRequest& r
         return done(make_error(Code::InvalidArgument, "no healthy or unhealthy allocation ID is given"));
     cmd::DeploymentUpdate update;
     if (!r.unhealthy().empty())
-        update = failure_of(core, *state, *deployment, "Failed due to unhealthy allocations");
+        update = failure_of(replica, *state, *deployment, "Failed due to unhealthy allocations");
     else if (const auto job = state->job(deployment->namespace_(), deployment->job_id()))
-        *update.mutable_eval() = core.new_eval(*job, model::kTriggerDeploymentWatcher);
+        *update.mutable_eval() = new_eval(replica.runtime, *job, model::kTriggerDeploymentWatcher);
     for (const auto* ids : {&r.healthy(), &r.unhealthy()})
         for (const auto& id : *ids) {
             const auto record = state->alloc(id);
@@ -135,7 +135,7 @@ void set_alloc_health(Core& core, const cluster::DeploymentAllocHealthRequest& r
                                        deployment->id()));
             (*update.mutable_health())[id] = ids == &r.healthy();
         }
-    propose_update(core, std::move(update), r.write().request_id(), std::move(done));
+    propose_update(replica, std::move(update), r.write().request_id(), std::move(done));
 }
 
 // Rebuilds the response for a duplicate request that was applied at `index`.
@@ -152,10 +152,9 @@ DeploymentUpdateResponse replayed_update(const Request& r, const State& s, uint6
 
 template <class Request>
 void add_deployment_action(Endpoints& e, std::string_view name,
-                           void (*act)(Core&, const Request&, DeploymentDone)) {
-    e.write<Request, DeploymentUpdateResponse>(
-        name, [&core = e.core(), act](auto r, auto done) { act(core, *r, std::move(done)); },
-        replayed_update<Request>);
+                           void (*act)(Replica&, const Request&, DeploymentDone)) {
+    e.write<Request, DeploymentUpdateResponse>(name, bind_handler(act, e.replica()),
+                                               replayed_update<Request>);
 }
 
 }  // namespace
@@ -167,9 +166,9 @@ void register_deployment_endpoints(Endpoints& e) {
     add_deployment_action(e, "Rollouts.Unblock", unblock_rollout);
     add_deployment_action(e, "Deployment.SetAllocHealth", set_alloc_health);
     e.inquire<cluster::RolloutProgressRequest, cluster::RolloutProgressResponse>(
-        "Rollouts.Progress", [&core = e.core()](auto r, auto done) {
+        "Rollouts.Progress", [&replica = e.replica()](auto r, auto done) {
             cluster::RolloutProgressResponse response;
-            response.set_status(multiregion_progress(*core.store.snapshot(), namespace_of(r->query()),
+            response.set_status(multiregion_progress(*replica.store.snapshot(), namespace_of(r->query()),
                                                      r->job_id(), r->digest()));
             done(std::move(response));
         });

@@ -5,7 +5,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/dispatch.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/leader/periodic_dispatcher.h"
 
 namespace drover::server {
@@ -96,8 +96,9 @@ Status check_parameters(const Job& job, const JobDispatchRequest& request) {
     return {};
 }
 
-Result<cmd::JobLaunch> launch_of(const Core& core, const Job& parent, const JobDispatchRequest& request) {
-    const int64_t most = core.config.job_max_priority();
+Result<cmd::JobLaunch> launch_of(const Replica& replica, const Job& parent,
+                                 const JobDispatchRequest& request) {
+    const int64_t most = replica.config.job_max_priority();
     if (request.priority() < 0 || request.priority() > most)
         return make_error(Code::InvalidArgument, "priority {} is out of range: 1 to {} are allowed",
                           request.priority(), most);
@@ -112,7 +113,7 @@ Result<cmd::JobLaunch> launch_of(const Core& core, const Job& parent, const JobD
     auto& child = *launch.mutable_child();
     child = parent;
     child.set_id(fmt::format("{}/dispatch-{}{}{}-{}", parent.id(), prefix, prefix.empty() ? "" : "-",
-                             core.runtime.unix_now() / kSecond, core.runtime.new_uuid().substr(0, 8)));
+                             replica.runtime.unix_now() / kSecond, replica.runtime.new_uuid().substr(0, 8)));
     child.set_name(child.id());
     child.set_parent_id(parent.id());
     child.set_dispatched(true);
@@ -122,22 +123,22 @@ Result<cmd::JobLaunch> launch_of(const Core& core, const Job& parent, const JobD
     for (const auto& [key, value] : request.meta()) (*child.mutable_meta())[key] = value;
     for (const auto& key : parent.parameterized_job().meta_optional())
         (*child.mutable_meta())[key];  // optional keys default to ""
-    *launch.mutable_eval() = core.new_eval(child, model::kTriggerJobRegister);
+    *launch.mutable_eval() = new_eval(replica.runtime, child, model::kTriggerJobRegister);
     return launch;
 }
 
-void dispatch_job(Core& core, const std::shared_ptr<const JobDispatchRequest>& request,
-                  std::function<void(Result<JobDispatchResponse>)> done) {
-    const auto parent = launchable_parent(*core.store.snapshot(), *request);
+void dispatch_job(Replica& replica, const std::shared_ptr<const JobDispatchRequest>& request,
+                  Reply<JobDispatchResponse> done) {
+    const auto parent = launchable_parent(*replica.store.snapshot(), *request);
     if (!parent) return done(parent.error());
     if (!model::is_parameterized(**parent))
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not parameterized: run it instead",
                                request->job_id()));
     if (auto fits = check_parameters(**parent, *request); !fits) return done(std::move(fits).error());
     // Responds with the job already dispatched under this idempotency token. Returns false if there is none.
-    const auto respond_if_duplicate = [&core, request, done] {
+    const auto respond_if_duplicate = [&replica, request, done] {
         if (request->idempotency_token().empty()) return false;
-        const auto state = core.store.snapshot();
+        const auto state = replica.store.snapshot();
         for (const auto& child : state->job_children(namespace_of(request->write()), request->job_id())) {
             if (child->dispatch_idempotency_token() != request->idempotency_token()) continue;
             JobDispatchResponse response;
@@ -150,27 +151,26 @@ void dispatch_job(Core& core, const std::shared_ptr<const JobDispatchRequest>& r
         return false;
     };
     if (respond_if_duplicate()) return;
-    auto launch = launch_of(core, **parent, *request);
+    auto launch = launch_of(replica, **parent, *request);
     if (!launch) return done(std::move(launch).error());
-    cmd::Command command;
-    command.set_request_id(request->write().request_id());
+    auto command = command_for(request->write());
     const auto id = launch->child().id();
     *command.mutable_job_launch() = std::move(*launch);
-    core.propose(std::move(command),
-                 [&core, request, id, done, respond_if_duplicate](const Result<uint64_t>& index) {
-                     if (!index) {
-                         // a concurrent request with the same idempotency token may have won
-                         if (!respond_if_duplicate()) done(index.error());
-                         return;
-                     }
-                     const auto state = core.store.snapshot();
-                     done(dispatched(state->job(namespace_of(request->write()), id), *state, *index));
-                 });
+    replica.propose(std::move(command),
+                    [&replica, request, id, done, respond_if_duplicate](const Result<uint64_t>& index) {
+                        if (!index) {
+                            // A concurrent request with the same idempotency token may have won.
+                            if (!respond_if_duplicate()) done(index.error());
+                            return;
+                        }
+                        const auto state = replica.store.snapshot();
+                        done(dispatched(state->job(namespace_of(request->write()), id), *state, *index));
+                    });
 }
 
-void force_periodic(Core& core, const std::shared_ptr<const PeriodicForceRequest>& request,
-                    std::function<void(Result<PeriodicForceResponse>)> done) {
-    const auto parent = launchable_parent(*core.store.snapshot(), *request);
+void force_periodic(Replica& replica, const std::shared_ptr<const PeriodicForceRequest>& request,
+                    Reply<PeriodicForceResponse> done) {
+    const auto parent = launchable_parent(*replica.store.snapshot(), *request);
     if (!parent) return done(parent.error());
     if (!model::is_periodic(**parent))
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not periodic", request->job_id()));
@@ -178,23 +178,20 @@ void force_periodic(Core& core, const std::shared_ptr<const PeriodicForceRequest
         return done(make_error(Code::InvalidArgument,
                                "job \"{}\" is disabled: its periodic block has enabled = false",
                                request->job_id()));
-    cmd::Command command;
-    command.set_request_id(request->write().request_id());
-    *command.mutable_job_launch() = periodic_launch(core, **parent, core.runtime.unix_now());
-    core.propose(std::move(command), [&core, request, done = std::move(done)](const Result<uint64_t>& index) {
-        if (!index) return done(index.error());
-        done(forced_at(*request, *core.store.snapshot(), *index));
-    });
+    auto command = command_for(request->write());
+    *command.mutable_job_launch() = periodic_launch(replica.runtime, **parent, replica.runtime.unix_now());
+    propose_and_reply(replica, std::move(command), std::move(done), std::bind_front(forced_at, *request));
 }
 
 }  // namespace
 
 void register_dispatch_endpoints(Endpoints& e) {
-    auto& core = e.core();
+    auto& replica = e.replica();
     e.write<JobDispatchRequest, JobDispatchResponse>(
-        "Dispatch.Job", [&core](auto r, auto done) { dispatch_job(core, r, done); }, dispatched_at);
+        "Dispatch.Job", [&replica](auto r, auto done) { dispatch_job(replica, r, done); }, dispatched_at);
     e.write<PeriodicForceRequest, PeriodicForceResponse>(
-        "Dispatch.ForcePeriodic", [&core](auto r, auto done) { force_periodic(core, r, done); }, forced_at);
+        "Dispatch.ForcePeriodic", [&replica](auto r, auto done) { force_periodic(replica, r, done); },
+        forced_at);
 }
 
 }  // namespace drover::server

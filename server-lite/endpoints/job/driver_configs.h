@@ -8,14 +8,14 @@
 #include <string>
 #include <vector>
 
-#include "server-lite/server.h"
+#include "server-lite/options.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
 
 class DriverConfigs {
  public:
-    // config path -> position in the job file
+    // Config path -> position in the job file.
     using Places = google::protobuf::Map<std::string, std::string>;
 
     explicit DriverConfigs(const ServerOptions& options) : options_(options) {}

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Eval service, and reading deployments.
 #include "model/status.h"
-#include "server-lite/endpoints/endpoints.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/leader/evaluations.h"
 
 namespace drover::server {
 namespace {
@@ -119,23 +119,23 @@ Result<std::vector<std::string>> evals_to_delete(const cluster::EvalDeleteReques
 }
 
 // Some thousands in each entry of the log, one entry after the other. The last has the request's id.
-void delete_evals(Core& core, const std::string& request_id,
+void delete_evals(Replica& replica, const std::string& request_id,
                   const std::shared_ptr<const std::vector<std::string>>& ids, size_t from,
-                  std::function<void(Result<cluster::EvalDeleteResponse>)> done) {
+                  Reply<cluster::EvalDeleteResponse> done) {
     const size_t to = std::min(ids->size(), from + kEvalsDeletedAtOnce);
     cmd::Command command;
     if (to == ids->size()) command.set_request_id(request_id);
     auto& evals = *command.mutable_reap()->mutable_evals();
     for (size_t i = from; i < to; ++i) evals.Add(std::string((*ids)[i]));
-    core.propose(std::move(command),
-                 [&core, request_id, ids, to, done = std::move(done)](Result<uint64_t> index) {
-                     if (!index) return done(std::move(index).error());
-                     if (to < ids->size()) return delete_evals(core, request_id, ids, to, done);
-                     cluster::EvalDeleteResponse response;
-                     response.mutable_meta()->set_index(*index);
-                     response.set_count(std::ssize(*ids));
-                     done(std::move(response));
-                 });
+    replica.propose(std::move(command),
+                    [&replica, request_id, ids, to, done = std::move(done)](Result<uint64_t> index) {
+                        if (!index) return done(std::move(index).error());
+                        if (to < ids->size()) return delete_evals(replica, request_id, ids, to, done);
+                        cluster::EvalDeleteResponse response;
+                        response.mutable_meta()->set_index(*index);
+                        response.set_count(std::ssize(*ids));
+                        done(std::move(response));
+                    });
 }
 
 Status deployment_list(const cluster::ListRequest& r, const State& s, const ListFilter& scope,
@@ -155,28 +155,29 @@ void add_stubs(std::vector<AllocPtr> records, const Redactor& redactor, cluster:
     for (const auto& record : records) *out.add_allocs() = redactor.redact(alloc_stub(*record));
 }
 
-model::Evaluation redacted_eval(const Core& core, const Redactor& redactor, model::Evaluation eval) {
+model::Evaluation redacted_eval(const DutyRef<Evaluations>& current_evaluations, const Redactor& redactor,
+                                model::Evaluation eval) {
     redactor.redact_nodes(eval);
-    const auto term = eval.status() == model::kEvalStatusBlocked ? core.term() : nullptr;
-    if (!term) return eval;
+    const auto evaluations = eval.status() == model::kEvalStatusBlocked ? current_evaluations() : nullptr;
+    if (!evaluations) return eval;
     std::map<std::string, bool> seen;  // it is asked for each waiting job, under the queue's lock
-    term->evaluations.batch.set_queue_position(eval, [&](const std::string& ns) {
+    evaluations->batch.set_queue_position(eval, [&](const std::string& ns) {
         const auto [known, fresh] = seen.try_emplace(ns);
         return fresh ? known->second = redactor.can_read_jobs(ns) : known->second;
     });
     return eval;
 }
 
-void register_eval_endpoints(Endpoints& e) {
+void register_eval_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_evaluations) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
-    auto& core = e.core();
+    auto& replica = e.replica();
     e.look_up<EvalGetRequest, EvalGetResponse>(
         "Eval.Get", [](const auto& r) { return Keys{watch::row<Evals>(r.eval_id())}; },
-        [&e, &core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&e, current_evaluations](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto eval = s.eval(r.eval_id());
             if (!eval) return s.table(TableId::Evals);
-            *out.mutable_eval() = redacted_eval(core, e.redactor(r.query(), s), *eval);
+            *out.mutable_eval() = redacted_eval(current_evaluations, e.redactor(r.query(), s), *eval);
             if (r.related()) add_related(s, *out.mutable_eval());
             return eval->modify_index();
         });
@@ -186,10 +187,10 @@ void register_eval_endpoints(Endpoints& e) {
                                                std::bind_front(eval_count, std::cref(e)));
     e.write<EvalDeleteRequest, EvalDeleteResponse>(
         "Eval.Delete",
-        [&core](const auto& r, auto done) {
-            auto ids = evals_to_delete(*r, *core.store.snapshot());
+        [&replica](const auto& r, auto done) {
+            auto ids = evals_to_delete(*r, *replica.store.snapshot());
             if (!ids) return done(std::move(ids).error());
-            delete_evals(core, r->write().request_id(),
+            delete_evals(replica, r->write().request_id(),
                          std::make_shared<const std::vector<std::string>>(std::move(*ids)), 0,
                          std::move(done));
         },

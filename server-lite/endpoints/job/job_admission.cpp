@@ -6,7 +6,7 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
@@ -21,9 +21,10 @@ constexpr size_t kJobIdBytesMax = 2048;  // it stands in the path of URLs, with 
 
 }  // namespace
 
-model::CanonicalizeOptions defaults_of(const Core& core, const State& state, const std::string& ns) {
+model::CanonicalizeOptions defaults_of(const agentconfig::Server& config, const State& state,
+                                       const std::string& ns) {
     model::CanonicalizeOptions out;
-    out.priority_default = core.config.job_default_priority();
+    out.priority_default = config.job_default_priority();
     if (const auto of = state.namespaces.get(ns))
         if (const auto& pool = of->node_pool_configuration().default_(); !pool.empty()) out.node_pool = pool;
     return out;
@@ -62,17 +63,17 @@ Status may_follow(const Job& existing, const Job& job) {
     return {};
 }
 
-Status admit_schedule(const Core& core, const Job& job) {
+Status admit_schedule(Runtime& runtime, const Job& job) {
     if (!model::is_periodic_active(job)) return {};
-    DROVER_TRY(const auto due, model::next_launch(job.periodic(), core.runtime.unix_now()));
+    DROVER_TRY(const auto due, model::next_launch(job.periodic(), runtime.unix_now()));
     if (due != 0) return {};
     return make_error(Code::InvalidArgument,
                       "the job would never run: all times that its crons name are over");
 }
 
-Status may_mount(const Core& core, const State& state, const std::string& token, const Job& job) {
-    if (!core.resolver.enabled()) return {};
-    DROVER_TRY(const auto caller, core.resolver.resolve(state, token));
+Status may_mount(TokenResolver& resolver, const State& state, const std::string& token, const Job& job) {
+    if (!resolver.enabled()) return {};
+    DROVER_TRY(const auto caller, resolver.resolve(state, token));
     const auto write = *acl::capability(acl::Scope::HostVolume, "mount-readwrite");
     const auto read = *acl::capability(acl::Scope::HostVolume, "mount-readonly") | write;
     const auto may = [&](std::string_view right) {
@@ -96,22 +97,23 @@ Status may_mount(const Core& core, const State& state, const std::string& token,
     return {};
 }
 
-Status admit(Core& core, const State& state, Job& job, const cluster::WriteOptions& write,
-             const DriverConfigs::Places& places, std::string& warnings) {
+Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs, const State& state,
+             Job& job, const cluster::WriteOptions& write, const DriverConfigs::Places& places,
+             std::string& warnings) {
     if (job.id().empty() && job.name().empty() && job.task_groups().empty())
         return make_error(Code::InvalidArgument, "missing job for registration");
     DROVER_CHECK(model::check_size(job));
     if (job.namespace_().empty()) job.set_namespace_(namespace_of(write));
     keep_parent(state, job);
-    DROVER_CHECK(fit_to_region(job, core.region));
+    DROVER_CHECK(fit_to_region(job, replica.region));
     // "global" is also what Nomad's clients write into jobs that name no region.
-    if (job.region().empty() || job.region() == "global") job.set_region(core.region);
-    if (job.region() != core.region)
+    if (job.region().empty() || job.region() == "global") job.set_region(replica.region);
+    if (job.region() != replica.region)
         return make_error(Code::InvalidArgument, "job \"{}\" is of region \"{}\", this is region \"{}\"",
-                          job.id(), job.region(), core.region);
+                          job.id(), job.region(), replica.region);
     auto notes = model::job_warnings(job);
-    model::canonicalize(job, defaults_of(core, state, job.namespace_()));
-    note_unmet_requirements(state, job, Redactor(core.resolver, state, write.auth_token()).can_read_nodes(),
+    model::canonicalize(job, defaults_of(replica.config, state, job.namespace_()));
+    note_unmet_requirements(state, job, Redactor(resolver, state, write.auth_token()).can_read_nodes(),
                             notes);
     warnings = notes.empty() ? "" : model::format_warnings(notes);
     if (job.id().size() > kJobIdBytesMax)
@@ -119,10 +121,10 @@ Status admit(Core& core, const State& state, Job& job, const cluster::WriteOptio
                           job.id().size(), kJobIdBytesMax);
     if (job.id().find('\0') != std::string::npos)
         return make_error(Code::InvalidArgument, "job ID contains a null character");
-    DROVER_CHECK(model::validate(job, {core.config.job_max_priority(), core.config.job_max_count()}));
-    DROVER_CHECK(admit_schedule(core, job));
+    DROVER_CHECK(model::validate(job, {replica.config.job_max_priority(), replica.config.job_max_count()}));
+    DROVER_CHECK(admit_schedule(replica.runtime, job));
     if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
-    if (const auto errors = core.driver_configs.validate(state, job, places); !errors.empty())
+    if (const auto errors = driver_configs.validate(state, job, places); !errors.empty())
         return Error(Code::InvalidArgument, model::format_errors(errors));
     DROVER_CHECK(admit_to_namespace(state, job));
     if (job.node_pool() != model::kNodePoolDefault && job.node_pool() != model::kNodePoolAll) {

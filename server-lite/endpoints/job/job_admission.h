@@ -6,13 +6,16 @@
 
 #include "model/canonicalize.h"
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/auth/token_resolver.h"
+#include "server-lite/endpoints/job/driver_configs.h"
+#include "server-lite/replica/replica.h"
 
 namespace drover::server {
 
 // Everything that must be said about a job before it may be stored. Fills in what was left out, and `warnings`.
-Status admit(Core& core, const State& state, model::Job& job, const cluster::WriteOptions& write,
-             const DriverConfigs::Places& places, std::string& warnings);
+Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs, const State& state,
+             model::Job& job, const cluster::WriteOptions& write, const DriverConfigs::Places& places,
+             std::string& warnings);
 
 // Sets the fields that tie a dispatched or periodic child to its parent from the stored job with the same ID,
 // so that an update cannot add, change or remove them.
@@ -20,14 +23,16 @@ void keep_parent(const State& state, model::Job& job);
 
 // PermissionDenied unless the token's policies let it mount each volume of the job as the job wants to, and
 // run its storage plugins.
-Status may_mount(const Core& core, const State& state, const std::string& token, const model::Job& job);
+Status may_mount(TokenResolver& resolver, const State& state, const std::string& token,
+                 const model::Job& job);
 
 // Whether a periodic job, which is valid otherwise, will be launched: its time zone exists, and there is a
 // time left.
-Status admit_schedule(const Core& core, const model::Job& job);
+Status admit_schedule(Runtime& runtime, const model::Job& job);
 
 // What a job of the namespace gets that does not say it.
-model::CanonicalizeOptions defaults_of(const Core& core, const State& state, const std::string& ns);
+model::CanonicalizeOptions defaults_of(const agentconfig::Server& config, const State& state,
+                                       const std::string& ns);
 
 // A job's type stays. Whether it is launched by itself may only change while it is stopped: nothing would end
 // what it has started.

@@ -10,9 +10,10 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
+#include "server-lite/leader/evaluations.h"
 #include "server-lite/state/job_health.h"
 
 namespace drover::server {
@@ -59,30 +60,31 @@ Response changed_before(const Request& request, const State& state, uint64_t ind
                                 eval_created_at(index, state, ns, request.job_id()));
 }
 
-void put_job(Core& core, cmd::JobUpsert upsert, const std::string& request_id, std::string warnings,
-             std::function<void(Result<JobRegisterResponse>)> done) {
+void put_job(Replica& replica, cmd::JobUpsert upsert, const std::string& request_id, std::string warnings,
+             Reply<JobRegisterResponse> done) {
     const std::string ns = upsert.job().namespace_(), id = upsert.job().id(), eval_id = upsert.eval().id();
     upsert.set_is_launched(true);
-    upsert.set_versions_kept(static_cast<uint32_t>(core.config.job_tracked_versions()));
+    upsert.set_versions_kept(static_cast<uint32_t>(replica.config.job_tracked_versions()));
     cmd::Command command;
     command.set_request_id(request_id);
     command.set_in_namespace(ns);
     *command.mutable_job_upsert() = std::move(upsert);
-    core.propose(std::move(command), [&core, ns, id, eval_id, warnings = std::move(warnings),
-                                      done = std::move(done)](Result<uint64_t> index) {
+    replica.propose(std::move(command), [&replica, ns, id, eval_id, warnings = std::move(warnings),
+                                         done = std::move(done)](Result<uint64_t> index) {
         if (!index) return done(std::move(index).error());
-        auto response = changed_at<JobRegisterResponse>(*index, *core.store.snapshot(), ns, id, eval_id);
+        auto response = changed_at<JobRegisterResponse>(*index, *replica.store.snapshot(), ns, id, eval_id);
         response.set_warnings(warnings);
         done(std::move(response));
     });
 }
 
-uint64_t source_bytes_max(const Core& core) {
-    return parse_bytes(core.config.job_max_source_size()).value_or(0);
+uint64_t source_bytes_max(const agentconfig::Server& config) {
+    return parse_bytes(config.job_max_source_size()).value_or(0);
 }
 
-bool keeps_source(const Core& core, const model::JobSubmission& submission, std::string& warnings) {
-    const auto limit = source_bytes_max(core);
+bool keeps_source(const agentconfig::Server& config, const model::JobSubmission& submission,
+                  std::string& warnings) {
+    const auto limit = source_bytes_max(config);
     if (limit == 0) return false;
     size_t bytes = submission.source().size() + submission.variables().size();
     for (const auto& [name, value] : submission.variable_flags()) bytes += name.size() + value.size();
@@ -93,35 +95,38 @@ bool keeps_source(const Core& core, const model::JobSubmission& submission, std:
     return false;
 }
 
-void job_register(Core& core, const cluster::JobRegisterRequest& request,
-                  std::function<void(Result<JobRegisterResponse>)> done) {
-    const auto state = core.store.snapshot();
+void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs,
+                  const cluster::JobRegisterRequest& request, Reply<JobRegisterResponse> done) {
+    const auto state = replica.store.snapshot();
     if (state->config().reject_job_registration())
         return done(make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled"));
     Job job = request.job();
     std::string warnings;
-    if (auto status = admit(core, *state, job, request.write(), request.config_places(), warnings); !status)
+    if (auto status = admit(replica, resolver, driver_configs, *state, job, request.write(),
+                            request.config_places(), warnings);
+        !status)
         return done(std::move(status).error());
-    if (auto may = may_mount(core, *state, request.write().auth_token(), job); !may) return done(may.error());
+    if (auto may = may_mount(resolver, *state, request.write().auth_token(), job); !may)
+        return done(may.error());
     preserve(job, state->job(job.namespace_(), job.id()).get(), request);
     cmd::JobUpsert upsert;
     if (wants_eval(job)) {
-        *upsert.mutable_eval() = core.new_eval(job, model::kTriggerJobRegister);
+        *upsert.mutable_eval() = new_eval(replica.runtime, job, model::kTriggerJobRegister);
         if (request.eval_priority() > 0) upsert.mutable_eval()->set_priority(request.eval_priority());
     }
     upsert.set_enforce_index(request.enforce_index());
     upsert.set_job_modify_index(request.job_modify_index());
-    if (request.has_submission() && keeps_source(core, request.submission(), warnings))
+    if (request.has_submission() && keeps_source(replica.config, request.submission(), warnings))
         *upsert.mutable_submission() = request.submission();
     *upsert.mutable_job() = std::move(job);
-    put_job(core, std::move(upsert), request.write().request_id(), std::move(warnings), std::move(done));
+    put_job(replica, std::move(upsert), request.write().request_id(), std::move(warnings), std::move(done));
 }
 
-void job_deregister(Core& core, const cluster::JobDeregisterRequest& request,
-                    std::function<void(Result<cluster::JobDeregisterResponse>)> done) {
+void job_deregister(Replica& replica, const cluster::JobDeregisterRequest& request,
+                    Reply<cluster::JobDeregisterResponse> done) {
     if (request.job_id().empty())
         return done(make_error(Code::InvalidArgument, "missing job ID for deregistering"));
-    const auto state = core.store.snapshot();
+    const auto state = replica.store.snapshot();
     const auto ns = namespace_of(request.write());
     const auto job = state->job(ns, request.job_id());
     if (!job) {  // nothing to do, and no error
@@ -129,8 +134,7 @@ void job_deregister(Core& core, const cluster::JobDeregisterRequest& request,
         response.mutable_meta()->set_index(state->index);
         return done(std::move(response));
     }
-    cmd::Command command;
-    command.set_request_id(request.write().request_id());
+    auto command = command_for(request.write());
     auto& deregister = *command.mutable_job_deregister();
     deregister.set_namespace_(ns);
     deregister.set_job_id(request.job_id());
@@ -140,20 +144,20 @@ void job_deregister(Core& core, const cluster::JobDeregisterRequest& request,
     // What an earlier version of it started is stopped too.
     if (wants_eval(*job) || state->job_of_live_alloc(ns, job->id())) {
         auto& eval = *deregister.mutable_eval();
-        eval = core.new_eval(*job, model::kTriggerJobDeregister);
+        eval = new_eval(replica.runtime, *job, model::kTriggerJobDeregister);
         if (request.eval_priority() > 0) eval.set_priority(request.eval_priority());
         eval_id = eval.id();
     }
-    core.propose(std::move(command), [&core, ns, id = job->id(), eval_id,
-                                      done = std::move(done)](Result<uint64_t> index) {
+    replica.propose(std::move(command), [&replica, ns, id = job->id(), eval_id,
+                                         done = std::move(done)](Result<uint64_t> index) {
         if (!index) return done(std::move(index).error());
-        done(changed_at<cluster::JobDeregisterResponse>(*index, *core.store.snapshot(), ns, id, eval_id));
+        done(changed_at<cluster::JobDeregisterResponse>(*index, *replica.store.snapshot(), ns, id, eval_id));
     });
 }
 
-void job_evaluate(Core& core, const cluster::JobEvaluateRequest& request,
-                  std::function<void(Result<JobRegisterResponse>)> done) {
-    const auto state = core.store.snapshot();
+void job_evaluate(Replica& replica, const cluster::JobEvaluateRequest& request,
+                  Reply<JobRegisterResponse> done) {
+    const auto state = replica.store.snapshot();
     const auto ns = namespace_of(request.write());
     const auto job = state->job(ns, request.job_id());
     if (!job) return done(make_error(Code::NotFound, "job not found"));
@@ -161,8 +165,7 @@ void job_evaluate(Core& core, const cluster::JobEvaluateRequest& request,
         return done(make_error(Code::InvalidArgument, "can't evaluate periodic job"));
     if (model::is_parameterized(*job))
         return done(make_error(Code::InvalidArgument, "can't evaluate parameterized job"));
-    cmd::Command command;
-    command.set_request_id(request.write().request_id());
+    auto command = command_for(request.write());
     auto& transition = *command.mutable_alloc_transition();
     if (request.force_reschedule() || request.eval_options().force_reschedule())
         for (const auto& record : state->job_allocs(ns, job->id()))
@@ -170,17 +173,17 @@ void job_evaluate(Core& core, const cluster::JobEvaluateRequest& request,
                 record->alloc->next_allocation().empty())
                 (*transition.mutable_transitions())[record->alloc->id()].set_force_reschedule(true);
     auto& eval = *transition.add_evals();
-    eval = core.new_eval(*job, model::kTriggerJobRegister);
-    core.propose(std::move(command), [&core, ns, id = job->id(), eval_id = eval.id(),
-                                      done = std::move(done)](Result<uint64_t> index) {
+    eval = new_eval(replica.runtime, *job, model::kTriggerJobRegister);
+    replica.propose(std::move(command), [&replica, ns, id = job->id(), eval_id = eval.id(),
+                                         done = std::move(done)](Result<uint64_t> index) {
         if (!index) return done(std::move(index).error());
-        done(changed_at<JobRegisterResponse>(*index, *core.store.snapshot(), ns, id, eval_id));
+        done(changed_at<JobRegisterResponse>(*index, *replica.store.snapshot(), ns, id, eval_id));
     });
 }
 
-void job_revert(Core& core, const cluster::JobRevertRequest& request,
-                std::function<void(Result<JobRegisterResponse>)> done) {
-    const auto state = core.store.snapshot();
+void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRevertRequest& request,
+                Reply<JobRegisterResponse> done) {
+    const auto state = replica.store.snapshot();
     const auto ns = namespace_of(request.write());
     const auto current = state->job(ns, request.job_id());
     if (!current) return done(make_error(Code::NotFound, "job not found"));
@@ -195,20 +198,21 @@ void job_revert(Core& core, const cluster::JobRevertRequest& request,
                                request.job_id(), ns, request.job_version()));
     if (auto may = may_follow(*current, *wanted); !may) return done(std::move(may).error());
     if (auto may = admit_to_namespace(*state, *wanted); !may) return done(std::move(may).error());
-    if (auto may = may_mount(core, *state, request.write().auth_token(), *wanted); !may)
+    if (auto may = may_mount(resolver, *state, request.write().auth_token(), *wanted); !may)
         return done(may.error());
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = *wanted;
     upsert.mutable_job()->set_stop(false);
     keep_parent(*state, *upsert.mutable_job());
-    if (wants_eval(upsert.job())) *upsert.mutable_eval() = core.new_eval(*wanted, model::kTriggerJobRegister);
+    if (wants_eval(upsert.job()))
+        *upsert.mutable_eval() = new_eval(replica.runtime, *wanted, model::kTriggerJobRegister);
     auto submission = state->submission(ns, request.job_id(), wanted->version());
     if (!submission && wanted->stop() && wanted->version() > 0)  // stopping creates a version without one
         submission = state->submission(ns, request.job_id(), wanted->version() - 1);
     if (submission) *upsert.mutable_submission() = *submission;
     upsert.set_enforce_index(true);
     upsert.set_job_modify_index(current->job_modify_index());
-    put_job(core, std::move(upsert), request.write().request_id(), "", std::move(done));
+    put_job(replica, std::move(upsert), request.write().request_id(), "", std::move(done));
 }
 
 model::JobListStub stub_of(const State& state, const Job& job) {
@@ -324,15 +328,23 @@ std::string key_of(const Request& r) {
 
 }  // namespace
 
-void register_job_endpoints(Endpoints& e) {
+void register_job_plan_endpoints(Endpoints& e, DriverConfigs& driver_configs);  // in job_plan_endpoint.cpp
+
+void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_evaluations) {
     using namespace cluster;
-    auto& core = e.core();
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
+    auto& driver_configs = e.own<DriverConfigs>(replica.options);
+    register_job_plan_endpoints(e, driver_configs);
     e.write_at_once<JobRegisterRequest, JobRegisterResponse>(
         "Job.Register",
-        [&core](auto r, auto done) {
+        [&replica, &resolver, &driver_configs](auto r, auto done) {
             // The calling thread may be one that serves connections.
-            if (!model::has_expressions(r->job())) return job_register(core, *r, done);
-            if (!core.pool.post([&core, r, done] { job_register(core, *r, done); }))
+            if (!model::has_expressions(r->job()))
+                return job_register(replica, resolver, driver_configs, *r, done);
+            if (!replica.pool.post([&replica, &resolver, &driver_configs, r, done] {
+                    job_register(replica, resolver, driver_configs, *r, done);
+                }))
                 done(Error(Code::Cancelled, "the server is shutting down"));
         },
         [](const JobRegisterRequest& r, const State& s, uint64_t index) {
@@ -341,14 +353,12 @@ void register_job_endpoints(Endpoints& e) {
             return changed_at<JobRegisterResponse>(index, s, ns, id, eval_created_at(index, s, ns, id));
         });
     e.write<JobDeregisterRequest, JobDeregisterResponse>(
-        "Job.Deregister", [&core](auto r, auto done) { job_deregister(core, *r, done); },
+        "Job.Deregister", bind_handler(job_deregister, replica),
         changed_before<JobDeregisterResponse, JobDeregisterRequest>);
-    e.write<JobEvaluateRequest, JobRegisterResponse>(
-        "Job.Evaluate", [&core](auto r, auto done) { job_evaluate(core, *r, done); },
-        changed_before<JobRegisterResponse, JobEvaluateRequest>);
-    e.write<JobRevertRequest, JobRegisterResponse>(
-        "Job.Revert", [&core](auto r, auto done) { job_revert(core, *r, done); },
-        changed_before<JobRegisterResponse, JobRevertRequest>);
+    e.write<JobEvaluateRequest, JobRegisterResponse>("Job.Evaluate", bind_handler(job_evaluate, replica),
+                                                     changed_before<JobRegisterResponse, JobEvaluateRequest>);
+    e.write<JobRevertRequest, JobRegisterResponse>("Job.Revert", bind_handler(job_revert, replica, resolver),
+                                                   changed_before<JobRegisterResponse, JobRevertRequest>);
 
     e.look_up<JobGetRequest, JobGetResponse>(
         "Job.Get", [](const auto& r) { return Endpoints::Keys{watch::row<Jobs>(key_of(r))}; },
@@ -373,9 +383,9 @@ void register_job_endpoints(Endpoints& e) {
             return Endpoints::Keys{
                 watch::row<Submissions>(version_key(namespace_of(r.query()), r.job_id(), r.version()))};
         },
-        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&replica](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto found = s.submission(namespace_of(r.query()), r.job_id(), r.version());
-            if (found && source_bytes_max(core) > 0) *out.mutable_submission() = *found;
+            if (found && source_bytes_max(replica.config) > 0) *out.mutable_submission() = *found;
             return s.table(TableId::Submissions);
         });
     e.look_up<JobGetRequest, JobSummaryResponse>(
@@ -395,13 +405,14 @@ void register_job_endpoints(Endpoints& e) {
     e.read<JobGetRequest, EvalListResponse>(
         "Job.Evaluations",
         [](const auto& r) { return Endpoints::Keys{watch::group<Evals>(Evals::ByJob, key_of(r))}; },
-        [&e, &core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&e, current_evaluations](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             auto evals = s.job_evals(ns_of(r), r.job_id());
             std::sort(evals.begin(), evals.end(), [](const EvalPtr& a, const EvalPtr& b) {
                 return std::pair(a->create_index(), a->id()) < std::pair(b->create_index(), b->id());
             });
             const auto redactor = e.redactor(r.query(), s);
-            for (const auto& eval : evals) *out.add_evals() = redacted_eval(core, redactor, *eval);
+            for (const auto& eval : evals)
+                *out.add_evals() = redacted_eval(current_evaluations, redactor, *eval);
             return s.table(TableId::Evals);
         });
     e.read<JobAllocationsRequest, DeploymentListResponse>(

@@ -6,7 +6,7 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/fsm/apply.h"
@@ -49,13 +49,13 @@ void explain_placements(const State& state, const Redactor& redactor, const cmd:
 }
 
 // Registers the job in a private copy of the state, runs the scheduler on it and reports the plan.
-void job_plan(Core& core, const cluster::JobPlanRequest& request,
-              std::function<void(Result<cluster::JobPlanResponse>)> done) {
-    auto copy = std::make_shared<State>(*core.store.snapshot());
+void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs,
+              const cluster::JobPlanRequest& request, Reply<cluster::JobPlanResponse> done) {
+    auto copy = std::make_shared<State>(*replica.store.snapshot());
     Job job = request.job();
     cluster::JobPlanResponse response;
-    if (auto status =
-            admit(core, *copy, job, request.write(), request.config_places(), *response.mutable_warnings());
+    if (auto status = admit(replica, resolver, driver_configs, *copy, job, request.write(),
+                            request.config_places(), *response.mutable_warnings());
         !status)
         return done(std::move(status).error());
     const auto existing = copy->job(job.namespace_(), job.id());
@@ -63,20 +63,20 @@ void job_plan(Core& core, const cluster::JobPlanRequest& request,
     response.set_index(response.job_modify_index());
     if (model::is_periodic_active(job))
         response.set_next_periodic_launch(
-            model::next_launch(job.periodic(), core.runtime.unix_now()).value_or(0));
+            model::next_launch(job.periodic(), replica.runtime.unix_now()).value_or(0));
     cmd::Command command;
-    command.set_time(core.runtime.unix_now());
+    command.set_time(replica.runtime.unix_now());
     auto& upsert = *command.mutable_job_upsert();
     *upsert.mutable_job() = job;
-    *upsert.mutable_eval() = core.new_eval(job, model::kTriggerJobRegister);
+    *upsert.mutable_eval() = new_eval(replica.runtime, job, model::kTriggerJobRegister);
     upsert.mutable_eval()->set_annotate_plan(true);
     Changes ignored;
     if (auto status = apply_command(*copy, copy->index + 1, command, ignored); !status)
         return done(std::move(status).error());
     // Periodic and parameterized jobs are planned as if launched, because Nomad's CLI needs the annotations.
     const auto eval = copy->eval(upsert.eval().id());
-    auto decision = schedule({copy, eval, core.runtime.unix_now(), std::hash<std::string>()(eval->id())});
-    const Redactor redactor(core.resolver, *copy, request.write().auth_token());
+    auto decision = schedule({copy, eval, replica.runtime.unix_now(), std::hash<std::string>()(eval->id())});
+    const Redactor redactor(resolver, *copy, request.write().auth_token());
     redactor.redact_nodes(decision.eval);
     *response.mutable_annotations() = decision.eval.plan_annotations();
     *response.mutable_failed_tg_allocs() = decision.eval.failed_tg_allocs();
@@ -93,28 +93,28 @@ void job_plan(Core& core, const cluster::JobPlanRequest& request,
     done(std::move(response));
 }
 
-void job_validate(Core& core, const cluster::JobValidateRequest& request,
-                  std::function<void(Result<cluster::JobValidateResponse>)> done) {
+void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs,
+                  const cluster::JobValidateRequest& request, Reply<cluster::JobValidateResponse> done) {
     if (auto status = model::check_size(request.job()); !status) return done(std::move(status).error());
     Job job = request.job();
     if (job.namespace_().empty()) job.set_namespace_(namespace_of(request.write()));
-    if (auto fitted = fit_to_region(job, core.region); !fitted) return done(std::move(fitted).error());
-    const auto state = core.store.snapshot();
+    if (auto fitted = fit_to_region(job, replica.region); !fitted) return done(std::move(fitted).error());
+    const auto state = replica.store.snapshot();
     keep_parent(*state, job);
     auto notes = model::job_warnings(job);
-    model::canonicalize(job, defaults_of(core, *state, job.namespace_()));
-    note_unmet_requirements(
-        *state, job, Redactor(core.resolver, *state, request.write().auth_token()).can_read_nodes(), notes);
+    model::canonicalize(job, defaults_of(replica.config, *state, job.namespace_()));
+    note_unmet_requirements(*state, job,
+                            Redactor(resolver, *state, request.write().auth_token()).can_read_nodes(), notes);
     cluster::JobValidateResponse response;
     response.set_driver_config_validated(true);
     auto errors =
-        model::validation_errors(job, {core.config.job_max_priority(), core.config.job_max_count()});
+        model::validation_errors(job, {replica.config.job_max_priority(), replica.config.job_max_count()});
     if (auto may = admit_to_namespace(*state, job); !may) errors.push_back(may.error().message());
     if (errors.empty())
-        if (auto may = admit_schedule(core, job); !may) errors.push_back(may.error().message());
+        if (auto may = admit_schedule(replica.runtime, job); !may) errors.push_back(may.error().message());
     if (errors.empty())
         if (auto known = scheduler_of(job); !known) errors.push_back(known.error().message());
-    if (errors.empty()) errors = core.driver_configs.validate(*state, job, request.config_places());
+    if (errors.empty()) errors = driver_configs.validate(*state, job, request.config_places());
     for (const auto& error : errors) response.add_validation_errors(error);
     if (!errors.empty()) response.set_error(model::format_errors(errors));
     if (!notes.empty()) response.set_warnings(model::format_warnings(notes));
@@ -123,13 +123,14 @@ void job_validate(Core& core, const cluster::JobValidateRequest& request,
 
 }  // namespace
 
-void register_job_plan_endpoints(Endpoints& e) {
+void register_job_plan_endpoints(Endpoints& e, DriverConfigs& driver_configs) {
     using namespace cluster;
-    auto& core = e.core();
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
     e.inquire<JobPlanRequest, JobPlanResponse>("Job.Plan",
-                                               [&core](auto r, auto done) { job_plan(core, *r, done); });
+                                               bind_handler(job_plan, replica, resolver, driver_configs));
     e.inquire<JobValidateRequest, JobValidateResponse>(
-        "Job.Validate", [&core](auto r, auto done) { job_validate(core, *r, done); });
+        "Job.Validate", bind_handler(job_validate, replica, resolver, driver_configs));
 }
 
 }  // namespace drover::server

@@ -3,7 +3,7 @@
 #include "base/strings.h"
 #include "model/status.h"
 #include "proto/cluster/job_statuses.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 
 namespace drover::server {
 namespace {

@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The JobVersions service: tags, and which versions are stable.
 #include "proto/cluster/job_versions.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 
 namespace drover::server {
 namespace {
 
 template <class Request>
 cmd::Command version_mark(const Request& request) {
-    cmd::Command command;
-    command.set_request_id(request.write().request_id());
+    auto command = command_for(request.write());
     command.mutable_job_version_mark()->set_namespace_(namespace_of(request.write()));
     command.mutable_job_version_mark()->set_job_id(request.job_id());
     return command;
@@ -52,22 +51,20 @@ Result<cmd::Command> tag_command(const State& state, const cluster::JobTagReques
 
 void register_job_version_endpoints(Endpoints& e) {
     using namespace cluster;
-    auto& core = e.core();
+    auto& replica = e.replica();
     e.write<JobTagRequest, JobTagResponse>(
         "JobVersions.Tag",
-        [&core](auto r, auto done) {
-            auto command = tag_command(*core.store.snapshot(), *r);
+        [&replica](auto r, auto done) {
+            auto command = tag_command(*replica.store.snapshot(), *r);
             if (!command) return done(std::move(command).error());
-            core.propose(std::move(*command), [&core, r, done](Result<uint64_t> index) {
-                index ? done(tagged_at(*r, *core.store.snapshot(), *index)) : done(std::move(index).error());
-            });
+            propose_and_reply(replica, std::move(*command), std::move(done), std::bind_front(tagged_at, *r));
         },
         tagged_at);
-    e.write<JobStabilityRequest, WriteMeta>("JobVersions.SetStable", [&core](auto r, auto done) {
+    e.write<JobStabilityRequest, WriteMeta>("JobVersions.SetStable", [&replica](auto r, auto done) {
         auto command = version_mark(*r);
         command.mutable_job_version_mark()->set_version(r->job_version());
         command.mutable_job_version_mark()->set_stable(r->stable());
-        propose_for_index(core, std::move(command), std::move(done));
+        replica.propose(std::move(command), reply_with_index(std::move(done)));
     });
 }
 

@@ -5,7 +5,7 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/scaling.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/scheduler/place.h"
 
 namespace drover::server {
@@ -26,7 +26,7 @@ JobRegisterResponse scaled_at(const JobScaleRequest& request, const State& state
 }
 
 // Returns a job update that sets the count of the task group `name`.
-Result<cmd::JobUpsert> with_count(const Core& core, const State& state, const model::Job& job,
+Result<cmd::JobUpsert> with_count(const Replica& replica, const State& state, const model::Job& job,
                                   const std::string& name, const JobScaleRequest& request) {
     if (request.error())
         return make_error(Code::InvalidArgument, "scaling action should not contain count if error is true");
@@ -50,21 +50,21 @@ Result<cmd::JobUpsert> with_count(const Core& core, const State& state, const mo
         group.set_count(request.count());
     }
     DROVER_CHECK(
-        model::validate(upsert.job(), {core.config.job_max_priority(), core.config.job_max_count()}));
+        model::validate(upsert.job(), {replica.config.job_max_priority(), replica.config.job_max_count()}));
     if (!model::is_periodic(job) && !model::is_parameterized(job))
-        *upsert.mutable_eval() = core.new_eval(job, model::kTriggerScaling);
+        *upsert.mutable_eval() = new_eval(replica.runtime, job, model::kTriggerScaling);
     if (const auto submission = state.submission(job.namespace_(), job.id(), job.version()))
         *upsert.mutable_submission() = *submission;
     upsert.set_enforce_index(true);
     upsert.set_job_modify_index(request.job_modify_index() ? request.job_modify_index()
                                                            : job.job_modify_index());
-    upsert.set_versions_kept(static_cast<uint32_t>(core.config.job_tracked_versions()));
+    upsert.set_versions_kept(static_cast<uint32_t>(replica.config.job_tracked_versions()));
     return upsert;
 }
 
-void scale(Core& core, const std::shared_ptr<const JobScaleRequest>& request,
-           std::function<void(Result<JobRegisterResponse>)> done) {
-    const auto state = core.store.snapshot();
+void scale(Replica& replica, const std::shared_ptr<const JobScaleRequest>& request,
+           Reply<JobRegisterResponse> done) {
+    const auto state = replica.store.snapshot();
     if (state->config().reject_job_registration())
         return done(make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled"));
     const auto ns = namespace_of(request->write());
@@ -77,8 +77,7 @@ void scale(Core& core, const std::shared_ptr<const JobScaleRequest>& request,
     if (!group)
         return done(make_error(Code::InvalidArgument,
                                "task group {:?} specified for scaling does not exist in job", named->second));
-    cmd::Command command;
-    command.set_request_id(request->write().request_id());
+    auto command = command_for(request->write());
     command.set_in_namespace(ns);
     auto& scaling = *command.mutable_job_scaling();
     scaling.set_namespace_(ns);
@@ -90,16 +89,13 @@ void scale(Core& core, const std::shared_ptr<const JobScaleRequest>& request,
     event.set_error(request->error());
     if (request->has_meta()) *event.mutable_meta() = request->meta();
     if (request->has_count()) {
-        auto upsert = with_count(core, *state, *job, group->name(), *request);
+        auto upsert = with_count(replica, *state, *job, group->name(), *request);
         if (!upsert) return done(std::move(upsert).error());
         event.set_count(request->count());
         if (upsert->has_eval()) event.set_eval_id(upsert->eval().id());
         *scaling.mutable_job() = std::move(*upsert);
     }
-    core.propose(std::move(command), [&core, request, done = std::move(done)](Result<uint64_t> index) {
-        if (!index) return done(std::move(index).error());
-        done(scaled_at(*request, *core.store.snapshot(), *index));
-    });
+    propose_and_reply(replica, std::move(command), std::move(done), std::bind_front(scaled_at, *request));
 }
 
 // Excludes canaries, which run in addition to the group's count.
@@ -193,7 +189,7 @@ Result<uint64_t> find_policy(const Endpoints& e, const cluster::ScalingPolicyQue
 
 void register_scaling_endpoints(Endpoints& e) {
     e.write<JobScaleRequest, JobRegisterResponse>(
-        "Scaling.Scale", [&core = e.core()](auto r, auto done) { scale(core, r, std::move(done)); },
+        "Scaling.Scale", [&replica = e.replica()](auto r, auto done) { scale(replica, r, std::move(done)); },
         scaled_at);
     e.read<cluster::JobGetRequest, cluster::JobScaleStatusResponse>(
         "Scaling.Status",

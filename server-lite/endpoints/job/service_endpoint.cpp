@@ -3,7 +3,7 @@
 #include "base/hash.h"
 #include "base/strings.h"
 #include "model/status.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 
 namespace drover::server {
 namespace {
@@ -47,9 +47,9 @@ void truncate_outputs(ServiceRegistration& service) {
     }
 }
 
-void update_services(Core& core, const cluster::NodeUpdateServicesRequest& r,
-                     std::function<void(Result<cluster::NodeUpdateServicesResponse>)> done) {
-    const auto state = core.store.snapshot();
+void update_services(Replica& replica, const cluster::NodeUpdateServicesRequest& r,
+                     Reply<cluster::NodeUpdateServicesResponse> done) {
+    const auto state = replica.store.snapshot();
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
@@ -75,10 +75,10 @@ void update_services(Core& core, const cluster::NodeUpdateServicesRequest& r,
         ids.push_back(service.id());
         *update.add_services() = std::move(service);
     }
-    core.propose(std::move(command), [&core, ids = std::move(ids), response = std::move(response),
-                                      done = std::move(done)](Result<uint64_t> index) mutable {
+    replica.propose(std::move(command), [&replica, ids = std::move(ids), response = std::move(response),
+                                         done = std::move(done)](Result<uint64_t> index) mutable {
         if (!index) return done(std::move(index).error());
-        const auto now = core.store.snapshot();
+        const auto now = replica.store.snapshot();
         for (const auto& id : ids)
             if (!now->services.find(id))
                 (*response.mutable_not_taken())[id] = "its allocation has ended, or is on another node";
@@ -87,21 +87,20 @@ void update_services(Core& core, const cluster::NodeUpdateServicesRequest& r,
     });
 }
 
-void delete_service(Core& core, const cluster::ServiceDeleteRequest& r,
-                    std::function<void(Result<cluster::WriteMeta>)> done) {
-    const auto service = core.store.snapshot()->services.get(r.id());
+void delete_service(Replica& replica, const cluster::ServiceDeleteRequest& r,
+                    Reply<cluster::WriteMeta> done) {
+    const auto service = replica.store.snapshot()->services.get(r.id());
     if (!service || service->service_name() != r.service_name() ||
         service->namespace_() != namespace_of(r.write()))
         return done(make_error(Code::NotFound, "service registration not found"));
-    cmd::Command command;
-    command.set_request_id(r.write().request_id());
+    auto command = command_for(r.write());
     command.mutable_service_update()->add_removed(r.id());
-    propose_for_index(core, std::move(command), std::move(done));
+    replica.propose(std::move(command), reply_with_index(std::move(done)));
 }
 
 Status list_services(const cluster::ListRequest& r, const State& s, const ListFilter& scope,
                      cluster::ServiceListResponse& out) {
-    // namespace -> service name -> tags
+    // Namespace -> service name -> tags.
     std::map<std::string, std::map<std::string, std::set<std::string>>> found;
     s.services.each([&](std::string_view, const ServicePtr& service) {
         if (!scope.includes(service->namespace_()) ||
@@ -208,11 +207,10 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
 void register_service_endpoints(Endpoints& e) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
-    auto& core = e.core();
-    e.write<NodeUpdateServicesRequest, NodeUpdateServicesResponse>(
-        "Node.UpdateServices", [&core](auto r, auto done) { update_services(core, *r, done); });
-    e.write<ServiceDeleteRequest, WriteMeta>("Service.Delete",
-                                             [&core](auto r, auto done) { delete_service(core, *r, done); });
+    auto& replica = e.replica();
+    e.write<NodeUpdateServicesRequest, NodeUpdateServicesResponse>("Node.UpdateServices",
+                                                                   bind_handler(update_services, replica));
+    e.write<ServiceDeleteRequest, WriteMeta>("Service.Delete", bind_handler(delete_service, replica));
     e.list<ListRequest, ServiceListResponse>("Service.List", {TableId::ServiceRegistrations}, list_services);
     e.read<ServiceInstancesRequest, ServiceInstancesResponse>(
         "Service.Instances",
@@ -223,7 +221,7 @@ void register_service_endpoints(Endpoints& e) {
         },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto scope, e.list_filter(r.query(), capability_of("Service.Instances")));
-            out.set_acl_enabled(e.core().resolver.enabled());
+            out.set_acl_enabled(e.resolver().enabled());
             return instances(r, s, scope, out);
         });
 }

@@ -25,7 +25,7 @@ std::string client_alloc(const State& state, const AllocRecord& record, std::str
     const auto handover = handover_of(state, record);
     if (const auto text = handover.SerializeAsString(); !text.empty())
         model::add_wire_text(bytes, Allocation::kHandoverFieldNumber, text);
-    // clients at feature level 1 read this field
+    // Clients at feature level 1 read this field.
     if (handover.predecessors_size() > 0 && handover.predecessors(0).has_disk())
         model::add_wire_text(bytes, Allocation::kPreviousDiskFieldNumber,
                              handover.predecessors(0).disk().SerializeAsString());

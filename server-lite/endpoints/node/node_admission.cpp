@@ -40,25 +40,25 @@ void sanitize_registration(const State& state, model::Node& node) {
     drop_unplaced_plugins(state, node.id(), "node", *node.mutable_csi_node_plugins());
 }
 
-Status check_introduction(const Core& core, const State& state, const model::Node& node,
-                          const cluster::NodeRegisterRequest& request) {
-    if (core.config.client_introduction().enforcement() == "none") return {};
+Status check_introduction(const Replica& replica, TokenResolver& resolver, const State& state,
+                          const model::Node& node, const cluster::NodeRegisterRequest& request) {
+    if (replica.config.client_introduction().enforcement() == "none") return {};
     // A node identity only readmits a removed node. Otherwise an old identity could undo a move to another
     // pool.
     const auto known = state.node(node.id());
     if (known && known->node_pool() == node.node_pool()) return {};
-    if (!known && !request.identity().empty() && verify_node_identity(core, state, request.identity(), node))
+    if (!known && !request.identity().empty() &&
+        verify_node_identity(replica, state, request.identity(), node))
         return {};
 
     const Status introduced = request.intro_token().empty()
                                   ? Status(Error(Code::Unauthenticated, "it has no introduction token"))
-                                  : verify_introduction(core, state, request.intro_token(), node);
+                                  : verify_introduction(replica, state, request.intro_token(), node);
     if (introduced) return {};
     const auto& reason = introduced.error();
-    const bool refused = requires_introduction(core) || reason.code() == Code::PermissionDenied;
+    const bool refused = requires_introduction(replica) || reason.code() == Code::PermissionDenied;
     // Without ACLs anybody can create a token, so its absence deserves no warning.
-    log::write(refused || core.resolver.enabled() ? log::Level::Warn : log::Level::Info,
-               "server.introduction",
+    log::write(refused || resolver.enabled() ? log::Level::Warn : log::Level::Info, "server.introduction",
                refused ? "refused a node without a valid introduction"
                        : "admitted a node without a valid introduction",
                {{"node_id", node.id()},

@@ -2,7 +2,8 @@
 // Decides whether a node may register, and which parts of its registration the servers accept.
 #pragma once
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/auth/token_resolver.h"
+#include "server-lite/replica/replica.h"
 
 namespace drover::server {
 
@@ -11,8 +12,8 @@ void sanitize_registration(const State& state, model::Node& node);
 
 // Applies server.client_introduction to a new node, or to one that changes its pool. `node` is the request's
 // node with defaults filled in. The caller has checked the secret of a known node.
-Status check_introduction(const Core& core, const State& state, const model::Node& node,
-                          const cluster::NodeRegisterRequest& request);
+Status check_introduction(const Replica& replica, TokenResolver& resolver, const State& state,
+                          const model::Node& node, const cluster::NodeRegisterRequest& request);
 
 // Fails unless `name` is a valid name for a pool that nodes can join.
 Status check_node_pool_name(const std::string& name);

@@ -11,12 +11,11 @@
 #include "proto/agent/config.pb.h"
 #include "server-lite/auth/node_tokens.h"
 #include "server-lite/broker/client_updates.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/endpoints/node/node_admission.h"
 #include "server-lite/endpoints/node/node_claim.h"
-#include "server-lite/leader/term.h"
-#include "server-lite/rpc/servers.h"
+#include "server-lite/leader/heartbeats.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/feasible.h"
 
@@ -26,13 +25,15 @@ namespace {
 using cluster::NodeHeartbeatResponse;
 using model::Node;
 
-void fill(Core& core, NodeHeartbeatResponse& response, const std::string& node_id, uint64_t index) {
+void fill(Replica& replica, const DutyRef<Heartbeats>& current_heartbeats, NodeHeartbeatResponse& response,
+          const std::string& node_id, uint64_t index) {
     response.mutable_meta()->set_index(index);
-    const auto term = core.term();  // of another leader it hears when it asks there
-    response.set_heartbeat_ttl_ns(term ? term->heartbeats.reset(node_id) : core.config.min_heartbeat_ttl());
-    for (auto& address : server_addresses(core)) response.add_servers(std::move(address));
-    response.set_identity_required(requires_introduction(core));
-    const auto state = core.store.snapshot();
+    const auto heartbeats = current_heartbeats();  // of another leader it hears when it asks there
+    response.set_heartbeat_ttl_ns(heartbeats ? heartbeats->reset(node_id)
+                                             : replica.config.min_heartbeat_ttl());
+    for (auto& address : replica.server_addresses()) response.add_servers(std::move(address));
+    response.set_identity_required(requires_introduction(replica));
+    const auto state = replica.store.snapshot();
     if (const auto node = state->node(node_id))  // a restored state knows nothing of what the node said since
         response.set_given_up_index(std::max(node->last_missed_heartbeat_index(), state->restored));
 }
@@ -58,8 +59,8 @@ bool placement_differs(const Node& a, const Node& b) {
            !google::protobuf::util::MessageDifferencer::Equals(a.node_resources(), b.node_resources());
 }
 
-void node_register(Core& core, const cluster::NodeRegisterRequest& r,
-                   std::function<void(Result<NodeHeartbeatResponse>)> done) {
+void node_register(Replica& replica, TokenResolver& resolver, const DutyRef<Heartbeats>& current_heartbeats,
+                   const cluster::NodeRegisterRequest& r, Reply<NodeHeartbeatResponse> done) {
     Node node = r.node();
     auto missing = [&](std::string_view what) {
         done(make_error(Code::InvalidArgument, "missing {} for client registration", what));
@@ -81,7 +82,7 @@ void node_register(Core& core, const cluster::NodeRegisterRequest& r,
         return done(make_error(Code::InvalidArgument, "invalid status \"{}\" for client registration",
                                node.status()));
 
-    const auto state = core.store.snapshot();
+    const auto state = replica.store.snapshot();
     sanitize_registration(*state, node);
     node.set_computed_class(computed_class(node));
     // Its allocations would not be in this cluster's list, so the client would end them and remove their data.
@@ -93,18 +94,18 @@ void node_register(Core& core, const cluster::NodeRegisterRequest& r,
                                r.cluster_id(), state->cluster_id));
     const auto existing = state->node(node.id());
     const std::string& region = r.write().region();
-    if (!existing && !region.empty() && region != core.region)  // one that is known keeps its allocations
+    if (!existing && !region.empty() && region != replica.region)  // one that is known keeps its allocations
         return done(make_error(Code::FailedPrecondition,
                                "this client is of region \"{}\", the server of region \"{}\"", region,
-                               core.region));
+                               replica.region));
     if (existing && !check_secret(*existing, node.secret_id()))
         return done(
             make_error(Code::PermissionDenied, "node secret ID does not match. Not registering node."));
-    if (auto admitted = check_introduction(core, *state, node, r); !admitted)
+    if (auto admitted = check_introduction(replica, resolver, *state, node, r); !admitted)
         return done(std::move(admitted).error());
     if (existing) {
-        const auto term = core.term();
-        const auto contact = term ? term->heartbeats.contact(node.id()) : Heartbeats::Contact();
+        const auto heartbeats = current_heartbeats();
+        const auto contact = heartbeats ? heartbeats->contact(node.id()) : Heartbeats::Contact();
         if (auto claim = check_node_claim(*existing, r, contact); !claim) {
             if (claim.error().code() == Code::AlreadyExists)
                 log::warn("server.heartbeat", "refused a second agent with the same node ID",
@@ -122,24 +123,24 @@ void node_register(Core& core, const cluster::NodeRegisterRequest& r,
     const bool was_ready = existing && existing->status() == model::kNodeStatusReady;
     NodeHeartbeatResponse response;
     if (now_ready && (!was_ready || placement_differs(*existing, node)))
-        for (auto& eval : core.node_evals(*state, node, model::kTriggerNodeUpdate)) {
+        for (auto& eval : node_evals(replica.runtime, *state, node, model::kTriggerNodeUpdate)) {
             response.add_eval_ids(eval.id());
             *upsert.add_evals() = std::move(eval);
         }
     const std::string id = node.id();
     *upsert.mutable_node() = std::move(node);
-    core.propose(std::move(command), [&core, id, response = std::move(response),
-                                      done = std::move(done)](Result<uint64_t> index) mutable {
+    replica.propose(std::move(command), [&replica, current_heartbeats, id, response = std::move(response),
+                                         done = std::move(done)](Result<uint64_t> index) mutable {
         if (!index) return done(std::move(index).error());
-        fill(core, response, id, *index);
-        response.set_cluster_id(core.store.snapshot()->cluster_id);
+        fill(replica, current_heartbeats, response, id, *index);
+        response.set_cluster_id(replica.store.snapshot()->cluster_id);
         done(std::move(response));
     });
 }
 
-void node_update_status(Core& core, const cluster::NodeUpdateStatusRequest& r,
-                        std::function<void(Result<NodeHeartbeatResponse>)> done) {
-    const auto state = core.store.snapshot();
+void node_update_status(Replica& replica, const DutyRef<Heartbeats>& current_heartbeats,
+                        const cluster::NodeUpdateStatusRequest& r, Reply<NodeHeartbeatResponse> done) {
+    const auto state = replica.store.snapshot();
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
@@ -149,7 +150,7 @@ void node_update_status(Core& core, const cluster::NodeUpdateStatusRequest& r,
         return done(make_error(Code::InvalidArgument, "invalid status \"{}\" for node", r.status()));
     NodeHeartbeatResponse response;
     if (node->status() == r.status()) {  // a heartbeat: nothing to write
-        fill(core, response, r.node_id(), node->modify_index());
+        fill(replica, current_heartbeats, response, r.node_id(), node->modify_index());
         return done(std::move(response));
     }
     cmd::Command command;
@@ -159,26 +160,28 @@ void node_update_status(Core& core, const cluster::NodeUpdateStatusRequest& r,
     if (is_cut_off(node.get())) {
         update.mutable_event()->set_message("Node reregistered by heartbeat");
         update.mutable_event()->set_subsystem("Cluster");
-        update.mutable_event()->set_timestamp(core.runtime.unix_now());
+        update.mutable_event()->set_timestamp(replica.runtime.unix_now());
     }
     auto changed = *node;
     changed.set_status(r.status());
-    for (auto& eval : core.node_evals(*state, changed, model::kTriggerNodeUpdate)) {
+    for (auto& eval : node_evals(replica.runtime, *state, changed, model::kTriggerNodeUpdate)) {
         response.add_eval_ids(eval.id());
         *update.add_evals() = std::move(eval);
     }
-    core.propose(std::move(command), [&core, id = r.node_id(), response = std::move(response),
-                                      done = std::move(done)](Result<uint64_t> index) mutable {
-        if (!index) return done(std::move(index).error());
-        fill(core, response, id, *index);
-        done(std::move(response));
-    });
+    replica.propose(std::move(command),
+                    [&replica, current_heartbeats, id = r.node_id(), response = std::move(response),
+                     done = std::move(done)](Result<uint64_t> index) mutable {
+                        if (!index) return done(std::move(index).error());
+                        fill(replica, current_heartbeats, response, id, *index);
+                        done(std::move(response));
+                    });
 }
 
-void node_update_allocs(Core& core, const ClientUpdates::Request& request,
-                        std::function<void(Result<cluster::NodeUpdateAllocsResponse>)> done) {
+void node_update_allocs(Replica& replica, ClientUpdates& client_updates,
+                        const ClientUpdates::Request& request,
+                        Reply<cluster::NodeUpdateAllocsResponse> done) {
     const auto& r = *request;
-    const auto state = core.store.snapshot();
+    const auto state = replica.store.snapshot();
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
@@ -186,7 +189,7 @@ void node_update_allocs(Core& core, const ClientUpdates::Request& request,
         return done(make_error(Code::FailedPrecondition,
                                "node {} is not allowed to update allocs while in status {}", node->id(),
                                node->status()));
-    core.client_updates->add(request, [done = std::move(done)](Result<uint64_t> index) {
+    client_updates.add(request, [done = std::move(done)](Result<uint64_t> index) {
         if (!index) return done(index.error());
         cluster::NodeUpdateAllocsResponse response;
         response.mutable_meta()->set_index(*index);
@@ -195,32 +198,32 @@ void node_update_allocs(Core& core, const ClientUpdates::Request& request,
 }
 
 template <class Evals>
-void answer_update(cmd::Command command, Core& core, const std::string& node_id, const Evals& evals,
-                   std::function<void(Result<cluster::NodeUpdateResponse>)> done) {
+void answer_update(Replica& replica, cmd::Command command, const std::string& node_id, const Evals& evals,
+                   Reply<cluster::NodeUpdateResponse> done) {
     cluster::NodeUpdateResponse response;
     for (const auto& eval : evals) response.add_eval_ids(eval.id());
-    core.propose(std::move(command), [&core, node_id, response = std::move(response),
-                                      done = std::move(done)](Result<uint64_t> index) mutable {
+    replica.propose(std::move(command), [&replica, node_id, response = std::move(response),
+                                         done = std::move(done)](Result<uint64_t> index) mutable {
         if (!index) return done(std::move(index).error());
         response.mutable_meta()->set_index(*index);
         if (response.eval_ids_size() > 0) response.set_eval_create_index(*index);
-        if (auto node = core.store.snapshot()->node(node_id))
+        if (auto node = replica.store.snapshot()->node(node_id))
             response.set_node_modify_index(node->modify_index());
         done(std::move(response));
     });
 }
 
-model::NodeEvent event(const Core& core, std::string_view subsystem, std::string_view message) {
+model::NodeEvent event(Runtime& runtime, std::string_view subsystem, std::string_view message) {
     model::NodeEvent e;
     e.set_subsystem(std::string(subsystem));
     e.set_message(std::string(message));
-    e.set_timestamp(core.runtime.unix_now());
+    e.set_timestamp(runtime.unix_now());
     return e;
 }
 
-void node_update_drain(Core& core, const cluster::NodeUpdateDrainRequest& r,
-                       std::function<void(Result<cluster::NodeUpdateResponse>)> done) {
-    const auto state = core.store.snapshot();
+void node_update_drain(Replica& replica, const cluster::NodeUpdateDrainRequest& r,
+                       Reply<cluster::NodeUpdateResponse> done) {
+    const auto state = replica.store.snapshot();
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     // A node that shuts down joins a drain in progress, and cannot change its deadline.
@@ -230,9 +233,8 @@ void node_update_drain(Core& core, const cluster::NodeUpdateDrainRequest& r,
         response.set_node_modify_index(node->modify_index());
         return done(std::move(response));
     }
-    const int64_t now = core.runtime.unix_now();
-    cmd::Command command;
-    command.set_request_id(r.write().request_id());
+    const int64_t now = replica.runtime.unix_now();
+    auto command = command_for(r.write());
     auto& drain = *command.mutable_node_drain();
     drain.set_node_id(r.node_id());
     drain.set_mark_eligible(r.mark_eligible());
@@ -245,58 +247,56 @@ void node_update_drain(Core& core, const cluster::NodeUpdateDrainRequest& r,
         if (r.drain_spec().deadline() != 0)  // below 0: at once
             strategy.set_force_deadline(now + std::max<int64_t>(0, r.drain_spec().deadline()));
         *drain.mutable_event() =
-            event(core, "Drain",
+            event(replica.runtime, "Drain",
                   node->has_drain_strategy() ? "Node drain strategy updated" : "Node drain strategy set");
     } else {
-        *drain.mutable_event() = event(core, "Drain", "Node drain disabled");
-        for (auto& eval : core.node_evals(*state, *node, model::kTriggerNodeDrain))
+        *drain.mutable_event() = event(replica.runtime, "Drain", "Node drain disabled");
+        for (auto& eval : node_evals(replica.runtime, *state, *node, model::kTriggerNodeDrain))
             *drain.add_evals() = std::move(eval);
     }
     const auto evals = drain.evals();
-    answer_update(std::move(command), core, r.node_id(), evals, std::move(done));
+    answer_update(replica, std::move(command), r.node_id(), evals, std::move(done));
 }
 
-void node_update_eligibility(Core& core, const cluster::NodeUpdateEligibilityRequest& r,
-                             std::function<void(Result<cluster::NodeUpdateResponse>)> done) {
-    const auto state = core.store.snapshot();
+void node_update_eligibility(Replica& replica, const cluster::NodeUpdateEligibilityRequest& r,
+                             Reply<cluster::NodeUpdateResponse> done) {
+    const auto state = replica.store.snapshot();
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (r.eligibility() != model::kNodeEligible && r.eligibility() != model::kNodeIneligible)
         return done(
             make_error(Code::InvalidArgument, "invalid scheduling eligibility \"{}\"", r.eligibility()));
-    cmd::Command command;
-    command.set_request_id(r.write().request_id());
+    auto command = command_for(r.write());
     auto& update = *command.mutable_node_eligibility();
     update.set_node_id(r.node_id());
     update.set_eligibility(r.eligibility());
     const bool eligible = r.eligibility() == model::kNodeEligible;
     *update.mutable_event() = event(
-        core, "Cluster",
+        replica.runtime, "Cluster",
         eligible ? "Node marked as eligible for scheduling" : "Node marked as ineligible for scheduling");
     if (eligible && node->scheduling_eligibility() == model::kNodeIneligible)
-        for (auto& eval : core.node_evals(*state, *node, model::kTriggerNodeUpdate))
+        for (auto& eval : node_evals(replica.runtime, *state, *node, model::kTriggerNodeUpdate))
             *update.add_evals() = std::move(eval);
     const auto evals = update.evals();
-    answer_update(std::move(command), core, r.node_id(), evals, std::move(done));
+    answer_update(replica, std::move(command), r.node_id(), evals, std::move(done));
 }
 
-void node_deregister(Core& core, const cluster::NodeDeregisterRequest& r,
-                     std::function<void(Result<cluster::NodeUpdateResponse>)> done) {
-    const auto state = core.store.snapshot();
-    cmd::Command command;
-    command.set_request_id(r.write().request_id());
+void node_deregister(Replica& replica, const cluster::NodeDeregisterRequest& r,
+                     Reply<cluster::NodeUpdateResponse> done) {
+    const auto state = replica.store.snapshot();
+    auto command = command_for(r.write());
     auto& remove = *command.mutable_node_remove();
     for (const auto& id : r.node_ids()) {
         const auto node = state->node(id);
         if (!node) return done(make_error(Code::NotFound, "node not found"));
         remove.add_node_ids(id);
-        for (auto& eval : core.node_evals(*state, *node, model::kTriggerNodeUpdate))
+        for (auto& eval : node_evals(replica.runtime, *state, *node, model::kTriggerNodeUpdate))
             *remove.add_evals() = std::move(eval);
     }
     if (remove.node_ids().empty())
         return done(make_error(Code::InvalidArgument, "missing node IDs for client deregistration"));
     const auto evals = remove.evals();
-    answer_update(std::move(command), core, "", evals, std::move(done));
+    answer_update(replica, std::move(command), "", evals, std::move(done));
 }
 
 // Only the leader sends allocations along. Another server may be a moment ahead of it, and the leader would
@@ -375,43 +375,30 @@ Status node_list(const cluster::NodeListRequest& r, const State& s, const ListFi
 
 }  // namespace
 
-Status check_secret(const Node& node, const std::string& secret) {
-    // Compared in full length, whatever differs first.
-    const auto& known = node.secret_id();
-    unsigned char different = known.size() != secret.size();
-    for (size_t i = 0; i < known.size() && i < secret.size(); ++i)
-        different = static_cast<unsigned char>(different | (known[i] ^ secret[i]));
-    if (different) return make_error(Code::PermissionDenied, "node secret ID does not match");
-    return {};
-}
-
-Result<NodePtr> authenticate_node(const State& state, const std::string& id, const std::string& secret) {
-    auto node = state.node(id);
-    if (!node) return make_error(Code::NotFound, "node not found");
-    DROVER_CHECK(check_secret(*node, secret));
-    return node;
-}
-
-void register_node_endpoints(Endpoints& e) {
+void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_heartbeats) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
-    auto& core = e.core();
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
+    auto& client_updates = e.own<ClientUpdates>(replica);
     e.write<NodeRegisterRequest, NodeHeartbeatResponse>(
-        "Node.Register", [&core](auto r, auto done) { node_register(core, *r, done); });
+        "Node.Register", bind_handler(node_register, replica, resolver, current_heartbeats));
     e.write<NodeUpdateStatusRequest, NodeHeartbeatResponse>(
-        "Node.UpdateStatus", [&core](auto r, auto done) { node_update_status(core, *r, done); });
+        "Node.UpdateStatus", bind_handler(node_update_status, replica, current_heartbeats));
     e.write<NodeUpdateAllocsRequest, NodeUpdateAllocsResponse>(
-        "Node.UpdateAllocs", [&core](auto r, auto done) { node_update_allocs(core, r, done); });
-    e.write<NodeUpdateDrainRequest, NodeUpdateResponse>(
-        "Node.UpdateDrain", [&core](auto r, auto done) { node_update_drain(core, *r, done); });
-    e.write<NodeUpdateEligibilityRequest, NodeUpdateResponse>(
-        "Node.UpdateEligibility", [&core](auto r, auto done) { node_update_eligibility(core, *r, done); });
-    e.write<NodeDeregisterRequest, NodeUpdateResponse>(
-        "Node.Deregister", [&core](auto r, auto done) { node_deregister(core, *r, done); });
+        "Node.UpdateAllocs", [&replica, &client_updates](auto r, auto done) {
+            node_update_allocs(replica, client_updates, r, done);
+        });
+    e.write<NodeUpdateDrainRequest, NodeUpdateResponse>("Node.UpdateDrain",
+                                                        bind_handler(node_update_drain, replica));
+    e.write<NodeUpdateEligibilityRequest, NodeUpdateResponse>("Node.UpdateEligibility",
+                                                              bind_handler(node_update_eligibility, replica));
+    e.write<NodeDeregisterRequest, NodeUpdateResponse>("Node.Deregister",
+                                                       bind_handler(node_deregister, replica));
 
     e.poll<NodeClientAllocsRequest, NodeClientAllocsResponse>(
         "Node.GetClientAllocs", [](const auto& r) { return Keys{watch::client(r.node_id())}; },
-        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [current_heartbeats](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto node = s.node(r.node_id());
             if (!node)
                 return make_error(Code::NotFound,
@@ -420,7 +407,8 @@ void register_node_endpoints(Endpoints& e) {
             DROVER_CHECK(check_node_instance(*node, r.instance_id()));
             const uint64_t index = std::max(
                 {s.usage_of(r.node_id()).placed_index, node->create_index(), s.table(TableId::Volumes)});
-            list_client_allocs(r, s, core.term() != nullptr, out);
+            const bool leads = current_heartbeats() != nullptr;
+            list_client_allocs(r, s, leads, out);
             s.volumes.each_in(Volumes::ByNode, r.node_id(), [&](const RowPtr<Volumes>& volume) {
                 if (model::awaits_node(*volume)) out.set_volumes_wait(true);
             });

@@ -2,29 +2,27 @@
 // The NodeEvals service: forces evaluations for the jobs on a node.
 #include "model/status.h"
 #include "proto/cluster/node_evals.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 
 namespace drover::server {
 namespace {
 
 using cluster::NodeEvaluateRequest;
 
-void evaluate_node(Core& core, const NodeEvaluateRequest& r,
-                   std::function<void(Result<cluster::NodeUpdateResponse>)> done) {
-    const auto state = core.store.snapshot();
+void evaluate_node(Replica& replica, const NodeEvaluateRequest& r, Reply<cluster::NodeUpdateResponse> done) {
+    const auto state = replica.store.snapshot();
     const auto node = state->node(r.id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     cluster::NodeUpdateResponse response;
     response.set_node_modify_index(node->modify_index());
     response.mutable_meta()->set_index(state->index);
-    cmd::Command command;
-    command.set_request_id(r.write().request_id());
-    for (auto& eval : core.node_evals(*state, *node, model::kTriggerNodeUpdate)) {
+    auto command = command_for(r.write());
+    for (auto& eval : node_evals(replica.runtime, *state, *node, model::kTriggerNodeUpdate)) {
         response.add_eval_ids(eval.id());
         *command.mutable_eval_upsert()->add_evals() = std::move(eval);
     }
     if (response.eval_ids().empty()) return done(std::move(response));
-    core.propose(std::move(command), [response, done = std::move(done)](Result<uint64_t> index) mutable {
+    replica.propose(std::move(command), [response, done = std::move(done)](Result<uint64_t> index) mutable {
         if (!index) return done(std::move(index).error());
         response.mutable_meta()->set_index(*index);
         response.set_eval_create_index(*index);
@@ -48,8 +46,7 @@ cluster::NodeUpdateResponse node_was_evaluated(const NodeEvaluateRequest& r, con
 
 void register_node_eval_endpoints(Endpoints& e) {
     e.write<NodeEvaluateRequest, cluster::NodeUpdateResponse>(
-        "NodeEvals.Make", [&core = e.core()](auto r, auto done) { evaluate_node(core, *r, done); },
-        node_was_evaluated);
+        "NodeEvals.Make", bind_handler(evaluate_node, e.replica()), node_was_evaluated);
 }
 
 }  // namespace drover::server

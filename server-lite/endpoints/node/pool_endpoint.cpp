@@ -4,7 +4,7 @@
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/node_pools.pb.h"
 #include "server-lite/auth/node_tokens.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/node_admission.h"
 
 namespace drover::server {
@@ -44,17 +44,18 @@ uint64_t pools_index(const State& state) {
     return std::max(state.table(TableId::Nodes), state.table(TableId::NodePools));
 }
 
-Status may_change_pool(Core& core, const State& state, const cluster::WriteOptions& write,
+Status may_change_pool(TokenResolver& resolver, const State& state, const cluster::WriteOptions& write,
                        std::string_view right, const std::string& name) {
-    DROVER_TRY(const auto caller, core.resolver.resolve(state, write.auth_token()));
+    DROVER_TRY(const auto caller, resolver.resolve(state, write.auth_token()));
     if (!caller->rights.may(acl::RequiredCapability::parse(right).value(), name)) return permission_denied();
     if (name == model::kNodePoolAll || name == model::kNodePoolDefault)
         return make_error(Code::InvalidArgument, "node pool {:?} is built in and cannot be changed", name);
     return check_node_pool_name(name);
 }
 
-Result<cmd::Command> pool_command(Core& core, const State& state, const cluster::PutNodePoolRequest& r) {
-    DROVER_CHECK(may_change_pool(core, state, r.write(), "node_pool:write", r.pool().name()));
+Result<cmd::Command> pool_command(TokenResolver& resolver, const State& state,
+                                  const cluster::PutNodePoolRequest& r) {
+    DROVER_CHECK(may_change_pool(resolver, state, r.write(), "node_pool:write", r.pool().name()));
     cmd::Command command;
     auto& pool = *command.mutable_node_pool_upsert() = r.pool();
     pool.clear_hash();
@@ -75,8 +76,9 @@ Result<cmd::Command> pool_command(Core& core, const State& state, const cluster:
     return command;
 }
 
-Result<cmd::Command> pool_command(Core& core, const State& state, const cluster::DeleteByNameRequest& r) {
-    DROVER_CHECK(may_change_pool(core, state, r.write(), "node_pool:delete", r.name()));
+Result<cmd::Command> pool_command(TokenResolver& resolver, const State& state,
+                                  const cluster::DeleteByNameRequest& r) {
+    DROVER_CHECK(may_change_pool(resolver, state, r.write(), "node_pool:delete", r.name()));
     bool used = false;
     state.nodes.each([&](std::string_view, const NodePtr& node) { used |= node->node_pool() == r.name(); });
     state.jobs.each([&](std::string_view, const JobPtr& job) {
@@ -95,30 +97,32 @@ Result<cmd::Command> pool_command(Core& core, const State& state, const cluster:
 
 void register_pool_endpoints(Endpoints& e) {
     using namespace cluster;
-    auto& core = e.core();
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
     const auto nodes = [](const auto&) {
         return Endpoints::Keys{watch::table(TableId::Nodes), watch::table(TableId::NodePools)};
     };
-    const auto change = [&core](auto r, auto done) {
-        auto command = pool_command(core, *core.store.snapshot(), *r);
+    const auto change = [&replica, &resolver](auto r, auto done) {
+        auto command = pool_command(resolver, *replica.store.snapshot(), *r);
         if (!command) return done(std::move(command).error());
         command->set_request_id(r->write().request_id());
-        propose_for_index(core, std::move(*command), std::move(done));
+        replica.propose(std::move(*command), reply_with_index(std::move(done)));
     };
     e.write<PutNodePoolRequest, WriteMeta>("NodePools.Put", change);
     e.write<DeleteByNameRequest, WriteMeta>("NodePools.Delete", change);
     e.read<ListRequest, NodePoolListResponse>(
         "NodePools.List", nodes,
-        [&core](const ListRequest& r, const State& s, auto& out) -> Result<uint64_t> {
-            DROVER_TRY(const auto caller, core.resolver.resolve(s, r.query().auth_token()));
+        [&resolver](const ListRequest& r, const State& s, auto& out) -> Result<uint64_t> {
+            DROVER_TRY(const auto caller, resolver.resolve(s, r.query().auth_token()));
             for (auto& [name, pool] : pools_of(s))
                 if (name.starts_with(r.query().prefix()) && can_read_pool(*caller, name))
                     *out.add_pools() = std::move(pool);
             return pools_index(s);
         });
     e.read<NameRequest, NodePoolListResponse>(
-        "NodePools.Get", nodes, [&core](const NameRequest& r, const State& s, auto& out) -> Result<uint64_t> {
-            DROVER_TRY(const auto caller, core.resolver.resolve(s, r.query().auth_token()));
+        "NodePools.Get", nodes,
+        [&resolver](const NameRequest& r, const State& s, auto& out) -> Result<uint64_t> {
+            DROVER_TRY(const auto caller, resolver.resolve(s, r.query().auth_token()));
             if (!can_read_pool(*caller, r.name())) return permission_denied();
             auto pools = pools_of(s);
             if (const auto found = pools.find(r.name()); found != pools.end())

@@ -8,21 +8,21 @@
 #include "ports/metrics.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/regions.pb.h"
-#include "server-lite/endpoints/endpoints.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/leader/leader.h"
 #include "server-lite/membership/members.h"
-#include "server-lite/rpc/servers.h"
+#include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
 namespace {
 
-std::string own_address(Core& core) {
-    return core.rpc_address().empty() ? "127.0.0.1:4647" : core.rpc_address();
+std::string own_address(Replica& replica) {
+    return replica.rpc_address().empty() ? "127.0.0.1:4647" : replica.rpc_address();
 }
 
-std::string leader_of(Core& core) {
-    auto address = leader_address(core);
-    return address.empty() && core.leader() ? own_address(core) : address;
+std::string leader_of(Replica& replica, const DutyRef<Leader>& current_leader) {
+    auto address = replica.leader_address();
+    return address.empty() && current_leader() ? own_address(replica) : address;
 }
 
 // On the leader; nothing waits elsewhere.
@@ -30,8 +30,8 @@ struct Queues {
     EvalBroker::Stats broker;
     size_t blocked = 0, escaped = 0, for_quota = 0, plans = 0, heartbeats = 0;
 };
-Queues queues(const Core& core) {
-    const auto term = core.term();
+Queues queues(const DutyRef<Leader>& current_leader) {
+    const auto term = current_leader();
     if (!term) return {};
     const auto& [blocked, batch] = std::tie(term->evaluations.blocked, term->evaluations.batch);
     return {term->evaluations.broker.stats(),
@@ -43,19 +43,20 @@ Queues queues(const Core& core) {
             term->heartbeats.active()};
 }
 
-cluster::StatsResponse stats(Core& core) {
-    const auto state = core.store.snapshot();
+cluster::StatsResponse stats(Replica& replica, const Membership& membership,
+                             const DutyRef<Leader>& current_leader) {
+    const auto state = replica.store.snapshot();
     cluster::StatsResponse out;
     auto set = [&](const std::string& section, const std::string& key, auto value) {
         (*(*out.mutable_sections())[section].mutable_values())[key] = fmt::format("{}", value);
     };
     set("nomad", "server", true);
-    set("nomad", "leader", core.leader());
-    set("nomad", "leader_addr", leader_of(core));
-    set("nomad", "bootstrap", core.config.bootstrap_expect() == 1);
-    set("nomad", "known_regions", known_regions(core).size());
-    set("raft", "state", core.leader() ? "Leader" : "Follower");
-    const auto standing = core.log->standing();
+    set("nomad", "leader", current_leader() != nullptr);
+    set("nomad", "leader_addr", leader_of(replica, current_leader));
+    set("nomad", "bootstrap", replica.config.bootstrap_expect() == 1);
+    set("nomad", "known_regions", membership.regions().size());
+    set("raft", "state", current_leader() ? "Leader" : "Follower");
+    const auto standing = replica.log().standing();
     set("raft", "term", standing.term);
     set("raft", "last_log_index", standing.last_index);
     set("raft", "commit_index", standing.commit_index);
@@ -63,14 +64,14 @@ cluster::StatsResponse stats(Core& core) {
     set("raft", "last_snapshot_index", standing.snapshot_index);
     int64_t voters = 0;
     std::string members;
-    for (const auto& peer : core.log->peers()) {
+    for (const auto& peer : replica.log().peers()) {
         voters += peer.voter;
         members += fmt::format("{}{{Suffrage:{} ID:{} Address:{}}}", members.empty() ? "" : " ",
                                peer.voter ? "Voter" : "Nonvoter", peer.id, peer.address);
     }
     set("raft", "num_peers", std::max<int64_t>(voters - 1, 0));
     set("raft", "latest_configuration", "[" + members + "]");
-    const auto queued = queues(core);
+    const auto queued = queues(current_leader);
     const auto& broker = queued.broker;
     set("broker", "ready", broker.ready);
     set("broker", "unacked", broker.unacked);
@@ -85,7 +86,7 @@ cluster::StatsResponse stats(Core& core) {
     set("state", "allocs", state->allocs.size());
     set("state", "nodes", state->nodes.size());
     set("state", "deployments", state->deployments.size());
-    set("state", "watchers", core.store.watchers());
+    set("state", "watchers", replica.store.watchers());
     return out;
 }
 
@@ -151,9 +152,10 @@ void job_metrics(const State& state, const acl::Permissions& rights, cluster::Me
     for (const auto& [status, count] : by_status) gauge(out, "nomad.job_status." + status, {}, count);
 }
 
-void consensus_metrics(Core& core, cluster::MetricsResponse& out) {
-    const auto standing = core.log->standing();
-    const auto term = core.term();
+void consensus_metrics(Replica& replica, ServerMetrics& metrics, const DutyRef<Leader>& current_leader,
+                       cluster::MetricsResponse& out) {
+    const auto standing = replica.log().standing();
+    const auto term = current_leader();
     ports::add_gauge(out, "raft.leading", {}, term != nullptr);
     ports::add_gauge(out, "raft.term", {}, standing.term);
     ports::add_gauge(out, "raft.lastIndex", {}, standing.last_index);
@@ -166,7 +168,7 @@ void consensus_metrics(Core& core, cluster::MetricsResponse& out) {
     ports::add_gauge(out, "nomad.autopilot.failure_tolerance", {}, health.failure_tolerance());
     for (const auto& other : health.servers())
         if (!other.leader() && other.last_contact() >= 0)
-            core.measures.observe(ServerMetrics::Timer::LastContact, other.last_contact());
+            metrics.observe(ServerMetrics::Timer::LastContact, other.last_contact());
 }
 
 void node_status_metrics(const State& state, cluster::MetricsResponse& out) {
@@ -185,23 +187,25 @@ void name_readable_namespaces(const State& state, const acl::Permissions& rights
     });
 }
 
-cluster::MetricsResponse metrics(Core& core, const cluster::MetricsRequest& r) {
-    const auto state = core.store.snapshot();
+cluster::MetricsResponse collect_metrics(Replica& replica, TokenResolver& resolver, ServerMetrics& metrics,
+                                         const DutyRef<Leader>& current_leader,
+                                         const cluster::MetricsRequest& r) {
+    const auto state = replica.store.snapshot();
     cluster::MetricsResponse out;
     static const auto kReadNodes = acl::RequiredCapability::parse("node:read").value();
     // Everybody is answered; whoever has a secret that is none, as those who have none.
-    auto caller = core.resolver.resolve(*state, r.auth_token());
-    if (!caller) caller = core.resolver.resolve(*state, "");
+    auto caller = resolver.resolve(*state, r.auth_token());
+    if (!caller) caller = resolver.resolve(*state, "");
     const auto& rights = (*caller)->rights;
     if (!r.node_id().empty() && rights.may(kReadNodes)) node_metrics(*state, r.node_id(), out);
     if (!r.node_id().empty()) name_readable_namespaces(*state, rights, out);
     if (!r.server()) return out;
     if (rights.may(kReadNodes)) node_status_metrics(*state, out);
-    consensus_metrics(core, out);
-    core.measures.write(out);
+    consensus_metrics(replica, metrics, current_leader, out);
+    metrics.write(out);
     job_metrics(*state, rights, out);
     auto set = [&](const char* name, size_t value) { gauge(out, name, {}, static_cast<int64_t>(value)); };
-    const auto queued = queues(core);
+    const auto queued = queues(current_leader);
     const auto& broker = queued.broker;
     set("nomad.broker.total_ready", broker.ready);
     set("nomad.broker.total_unacked", broker.unacked);
@@ -216,54 +220,58 @@ cluster::MetricsResponse metrics(Core& core, const cluster::MetricsRequest& r) {
     return out;
 }
 
-void set_config(Core& core, const cluster::SetSchedulerConfigRequest& r,
-                std::function<void(Result<cluster::SetSchedulerConfigResponse>)> done) {
+void set_config(Replica& replica, const DutyRef<Leader>& current_leader,
+                const cluster::SetSchedulerConfigRequest& r,
+                Reply<cluster::SetSchedulerConfigResponse> done) {
     const auto& algorithm = r.config().scheduler_algorithm();
     if (!algorithm.empty() && algorithm != "binpack" && algorithm != "spread")
         return done(make_error(Code::InvalidArgument, "invalid scheduler algorithm: {}", algorithm));
-    cmd::Command command;
-    command.set_request_id(r.write().request_id());
+    auto command = command_for(r.write());
     auto& set = *command.mutable_scheduler_config();
     *set.mutable_config() = r.config();
     if (algorithm.empty()) set.mutable_config()->set_scheduler_algorithm("binpack");
     set.set_check(r.has_cas_index());
     set.set_cas_index(r.cas_index());
-    core.propose(std::move(command), [&core, done = std::move(done)](Result<uint64_t> index) {
-        cluster::SetSchedulerConfigResponse response;
-        if (!index && index.error().code() != Code::Aborted) return done(std::move(index).error());
-        response.set_updated(index.has_value());
-        response.mutable_meta()->set_index(index ? *index : core.store.snapshot()->index);
-        if (!index) return done(std::move(response));
-        // Whoever has paused the broker counts on it from the answer on.
-        if (const auto term = core.term())
-            term->evaluations.config_changed([done, response] { done(response); });
-        else
-            done(std::move(response));
-    });
+    replica.propose(std::move(command),
+                    [&replica, current_leader, done = std::move(done)](Result<uint64_t> index) {
+                        cluster::SetSchedulerConfigResponse response;
+                        if (!index && index.error().code() != Code::Aborted)
+                            return done(std::move(index).error());
+                        response.set_updated(index.has_value());
+                        response.mutable_meta()->set_index(index ? *index : replica.store.snapshot()->index);
+                        if (!index) return done(std::move(response));
+                        // Whoever has paused the broker counts on it from the answer on.
+                        if (const auto term = current_leader())
+                            term->evaluations.config_changed([done, response] { done(response); });
+                        else
+                            done(std::move(response));
+                    });
 }
 
 }  // namespace
 
-void register_cluster_endpoints(Endpoints& e) {
+void register_cluster_endpoints(Endpoints& e, const Membership& membership, ServerMetrics& metrics,
+                                const DutyRef<Leader>& current_leader) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
-    auto& core = e.core();
-    e.tell<StatusRequest, LeaderResponse>("Cluster.Leader", [&core] {
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
+    e.tell<StatusRequest, LeaderResponse>("Cluster.Leader", [&replica, current_leader] {
         LeaderResponse response;
-        response.set_address(leader_of(core));
+        response.set_address(leader_of(replica, current_leader));
         return response;
     });
-    e.tell<StatusRequest, PeersResponse>("Cluster.Peers", [&core] {
+    e.tell<StatusRequest, PeersResponse>("Cluster.Peers", [&replica, current_leader] {
         PeersResponse response;
-        for (auto& address : server_addresses(core)) response.add_addresses(std::move(address));
-        if (response.addresses().empty() && core.leader()) response.add_addresses(own_address(core));
+        for (auto& address : replica.server_addresses()) response.add_addresses(std::move(address));
+        if (response.addresses().empty() && current_leader()) response.add_addresses(own_address(replica));
         return response;
     });
-    e.answer<StatusRequest, model::ServerMembers>("Cluster.Members",
-                                                  [&core](auto, auto done) { done(server_members(core)); });
-    e.answer<StatusRequest, RegionListResponse>("Regions.List", [&core](auto, auto done) {
+    e.answer<StatusRequest, model::ServerMembers>(
+        "Cluster.Members", [&membership](auto, auto done) { done(membership.members()); });
+    e.answer<StatusRequest, RegionListResponse>("Regions.List", [&membership](auto, auto done) {
         RegionListResponse response;
-        for (auto& region : known_regions(core)) response.add_names(std::move(region));
+        for (auto& region : membership.regions()) response.add_names(std::move(region));
         done(std::move(response));
     });
     e.look_up<ListRequest, SchedulerConfigResponse>(
@@ -273,25 +281,25 @@ void register_cluster_endpoints(Endpoints& e) {
             return s.config().modify_index();
         });
     e.write<SetSchedulerConfigRequest, SetSchedulerConfigResponse>(
-        "Cluster.SetSchedulerConfig", [&core](auto r, auto done) { set_config(core, *r, done); },
+        "Cluster.SetSchedulerConfig", bind_handler(set_config, replica, current_leader),
         [](const SetSchedulerConfigRequest&, const State&, uint64_t index) {
             SetSchedulerConfigResponse response;
             response.set_updated(true);
             response.mutable_meta()->set_index(index);
             return response;
         });
-    e.answer<StatusRequest, StatsResponse>("Cluster.Stats", [&core](auto, auto done) { done(stats(core)); });
-    e.inquire<MetricsRequest, MetricsResponse>("Cluster.Metrics",
-                                               [&core](auto r, auto done) { done(metrics(core, *r)); });
-    e.write<StatusRequest, WriteMeta>("Cluster.GarbageCollect", [&core](auto, auto done) {
-        const auto term = core.term();
-        if (!term) return done(Core::not_leading());
-        term->janitor.collect_all([done](Result<uint64_t> index) {
-            if (!index) return done(std::move(index).error());
-            WriteMeta meta;
-            meta.set_index(*index);
-            done(std::move(meta));
+    e.answer<StatusRequest, StatsResponse>("Cluster.Stats",
+                                           [&replica, &membership, current_leader](auto, auto done) {
+                                               done(stats(replica, membership, current_leader));
+                                           });
+    e.inquire<MetricsRequest, MetricsResponse>(
+        "Cluster.Metrics", [&replica, &resolver, &metrics, current_leader](auto r, auto done) {
+            done(collect_metrics(replica, resolver, metrics, current_leader, *r));
         });
+    e.write<StatusRequest, WriteMeta>("Cluster.GarbageCollect", [current_leader](auto, auto done) {
+        const auto term = current_leader();
+        if (!term) return done(no_leader_error());
+        term->janitor.collect_all(reply_with_index(std::move(done)));
     });
 }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Event service: reports state changes in the format of Nomad's event stream.
 #include "proto/agent/config.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {
@@ -155,11 +155,11 @@ void append_event(const Change& change, const Subscription& subscription, const 
     visit(change, [&]<class T>(T, const auto* before, const auto* after) {
         if constexpr (HasEvents<T>) {
             const auto& row = after ? *after : *before;
-            if (!subscription.takes<T>(row)) return;
+            if (!subscription.accepts<T>(row)) return;
             auto& event = *out.add_events();
             event.set_topic(std::string(T::kTopic));
             event.set_type(std::string(change.cause));
-            // the type does not depend on which command caused the change
+            // The type does not depend on which command caused the change.
             if constexpr (std::is_same_v<T, ServiceRegistrations>)
                 event.set_type(after ? "ServiceRegistration" : "ServiceDeregistration");
             const auto ids = T::event_keys(row);
@@ -177,14 +177,15 @@ void append_event(const Change& change, const Subscription& subscription, const 
     });
 }
 
-Result<uint64_t> list_events(const Core& core, const cluster::EventListRequest& r, const State& state,
+Result<uint64_t> list_events(const Replica& replica, TokenResolver& resolver,
+                             const cluster::EventListRequest& r, const State& state,
                              cluster::EventListResponse& out) {
-    DROVER_TRY(auto caller, core.resolver.resolve(*core.store.snapshot(), r.query().auth_token()));
+    DROVER_TRY(auto caller, resolver.resolve(*replica.store.snapshot(), r.query().auth_token()));
     DROVER_TRY(const auto subscription, Subscription::parse(r, std::move(caller)));
     DROVER_CHECK(subscription.permitted());
-    const auto& history = core.store.history();
+    const auto& history = replica.store.history();
     uint64_t from = r.query().min_index();
-    if (from == 0) from = history.before_newest(static_cast<size_t>(core.config.event_buffer_size()));
+    if (from == 0) from = history.before_newest(static_cast<size_t>(replica.config.event_buffer_size()));
     const auto part = history.after(from, kEntriesScannedMax);
     if (part.lost > from) {
         if (r.resume())
@@ -195,7 +196,7 @@ Result<uint64_t> list_events(const Core& core, const cluster::EventListRequest& 
                 from, part.lost);
         from = part.lost;
     }
-    const Redactor redactor(core.resolver, state, r.query().auth_token());
+    const Redactor redactor(resolver, state, r.query().auth_token());
     size_t scanned = 0, bytes = 0;
     for (const auto& entry : part.entries) {
         model::Events events;
@@ -218,7 +219,8 @@ Result<uint64_t> list_events(const Core& core, const cluster::EventListRequest& 
 
 void register_event_endpoints(Endpoints& e) {
     using namespace cluster;
-    auto& core = e.core();
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
     e.read<EventListRequest, EventListResponse>(
         "Event.List",
         [](const auto& r) {
@@ -231,7 +233,9 @@ void register_event_endpoints(Endpoints& e) {
             });
             return keys;
         },
-        [&core](const auto& r, const State& state, auto& out) { return list_events(core, r, state, out); });
+        [&replica, &resolver](const auto& r, const State& state, auto& out) {
+            return list_events(replica, resolver, r, state, out);
+        });
 }
 
 }  // namespace drover::server

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/endpoints/operator/namespace_admission.h"
 
-#include <openssl/evp.h>
-
 #include "acl/permissions.h"
 #include "base/glob.h"
 #include "base/strings.h"
+#include "crypto/digest.h"
 #include "model/status.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 
 namespace drover::server {
 namespace {
@@ -93,16 +92,6 @@ Status check_supported_limits(const google::protobuf::Message& limits, std::stri
     return {};
 }
 
-std::string hash_of(const model::QuotaLimit& limit) {
-    const auto bytes = limit.SerializeAsString();
-    std::string out(EVP_MAX_MD_SIZE, '\0');
-    unsigned size = 0;
-    EVP_Digest(bytes.data(), bytes.size(), reinterpret_cast<unsigned char*>(out.data()), &size, EVP_sha256(),
-               nullptr);
-    out.resize(size);
-    return out;
-}
-
 }  // namespace
 
 Status admit_namespace(const model::Namespace& one) {
@@ -149,7 +138,7 @@ Status admit_quota(model::QuotaSpec& quota) {
                     device.name());
         }
         limit.clear_hash();
-        limit.set_hash(hash_of(limit));
+        limit.set_hash(crypto::sha256(limit.SerializeAsString()));
     }
     return {};
 }

@@ -4,7 +4,7 @@
 #include "base/strings.h"
 #include "model/status.h"
 #include "proto/cluster/namespaces.pb.h"
-#include "server-lite/endpoints/acl/access_parts.h"
+#include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/membership/members.h"
 #include "server-lite/scheduler/quota_headroom.h"
@@ -20,13 +20,12 @@ class NamespaceDeletion : public std::enable_shared_from_this<NamespaceDeletion>
     NamespaceDeletion(Endpoints& endpoints, cluster::DeleteByNameRequest request, Reply<WriteMeta> done)
         : endpoints_(endpoints), request_(std::move(request)), done_(std::move(done)) {}
 
-    void run() {
+    void run(const std::vector<std::string>& regions) {
         const auto& name = request_.name();
         if (name == model::kNamespaceDefault)
             return done_(Error(Code::InvalidArgument, "can not delete default namespace"));
-        if (!endpoints_.core().store.snapshot()->namespaces.get(name))
+        if (!endpoints_.replica().store.snapshot()->namespaces.get(name))
             return done_(Error(Code::InvalidArgument, "namespace not found"));
-        const auto regions = known_regions(endpoints_.core());
         pending_ = regions.size();
         for (const auto& region : regions) {
             cluster::NameRequest query;
@@ -56,7 +55,8 @@ class NamespaceDeletion : public std::enable_shared_from_this<NamespaceDeletion>
         if (left_.empty()) {
             cmd::NamespaceChange change;
             change.add_removed_namespaces(request_.name());
-            return propose_change(endpoints_.core(), request_.write(), std::move(change), std::move(done_));
+            return propose_change(endpoints_.replica(), request_.write(), std::move(change),
+                                  std::move(done_));
         }
         std::vector<std::string> lines;
         for (auto& [what, regions] : left_) {
@@ -122,9 +122,9 @@ bool can_read_quota(const State& state, const Caller& caller, std::string_view q
     return sees;
 }
 
-void register_namespace_endpoints(Endpoints& e) {
+void register_namespace_endpoints(Endpoints& e, const Membership& membership) {
     using namespace cluster;
-    auto& core = e.core();
+    auto& replica = e.replica();
     e.list<ListRequest, NamespaceListResponse>(
         "Cluster.Namespaces", {TableId::Namespaces},
         [](const auto& r, const State& s, const ListFilter& scope, auto& out) -> Status {
@@ -136,14 +136,14 @@ void register_namespace_endpoints(Endpoints& e) {
                                      });
             return {};
         });
-    e.write<PutNamespaceRequest, WriteMeta>("Namespaces.Put", [&core](auto r, auto done) {
+    e.write<PutNamespaceRequest, WriteMeta>("Namespaces.Put", [&replica](auto r, auto done) {
         if (auto status = admit_namespace(r->namespace_()); !status) return done(std::move(status).error());
         cmd::NamespaceChange change;
         *change.add_namespaces() = r->namespace_();
-        propose_change(core, r->write(), std::move(change), std::move(done));
+        propose_change(replica, r->write(), std::move(change), std::move(done));
     });
-    e.write<DeleteByNameRequest, WriteMeta>("Namespaces.Delete", [&e](auto r, auto done) {
-        std::make_shared<NamespaceDeletion>(e, *r, std::move(done))->run();
+    e.write<DeleteByNameRequest, WriteMeta>("Namespaces.Delete", [&e, &membership](auto r, auto done) {
+        std::make_shared<NamespaceDeletion>(e, *r, std::move(done))->run(membership.regions());
     });
     e.read<NameRequest, LeftoversResponse>(
         "Namespaces.Leftovers", [](const auto&) { return Endpoints::Keys{}; },
@@ -161,22 +161,22 @@ void register_namespace_endpoints(Endpoints& e) {
         });
     e.list<ListRequest, QuotaUsagesResponse>(
         "Quotas.Usages", {TableId::Quotas, TableId::Namespaces, TableId::Allocs},
-        [&core](const auto& r, const State& s, const ListFilter& scope, auto& out) -> Status {
+        [&replica](const auto& r, const State& s, const ListFilter& scope, auto& out) -> Status {
             each_quota(s, scope, r.query().prefix(),
-                       [&](const auto& quota) { fill_usage(s, core.region, quota, *out.add_usages()); });
+                       [&](const auto& quota) { fill_usage(s, replica.region, quota, *out.add_usages()); });
             return {};
         });
-    e.write<PutQuotaRequest, WriteMeta>("Quotas.Put", [&core](auto r, auto done) {
+    e.write<PutQuotaRequest, WriteMeta>("Quotas.Put", [&replica](auto r, auto done) {
         cmd::NamespaceChange change;
         auto& quota = *change.add_quotas();
         quota = r->quota();
         if (auto status = admit_quota(quota); !status) return done(std::move(status).error());
-        propose_change(core, r->write(), std::move(change), std::move(done));
+        propose_change(replica, r->write(), std::move(change), std::move(done));
     });
-    e.write<DeleteByNameRequest, WriteMeta>("Quotas.Delete", [&core](auto r, auto done) {
+    e.write<DeleteByNameRequest, WriteMeta>("Quotas.Delete", [&replica](auto r, auto done) {
         cmd::NamespaceChange change;
         change.add_removed_quotas(r->name());
-        propose_change(core, r->write(), std::move(change), std::move(done));
+        propose_change(replica, r->write(), std::move(change), std::move(done));
     });
 }
 

@@ -5,8 +5,10 @@
 #include "model/feature_level.h"
 #include "proto/cluster/operator.pb.h"
 #include "proto/raft/command.pb.h"
-#include "server-lite/endpoints/endpoints.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/leader/health_monitor.h"
+#include "server-lite/leader/upgrade_watcher.h"
+#include "server-lite/membership/known_servers.h"
 #include "server-lite/membership/members.h"
 
 namespace drover::server {
@@ -15,31 +17,30 @@ namespace {
 using cluster::RaftServer;
 
 // Returns the Raft peers, with their names from gossip.
-cluster::RaftConfiguration raft_configuration(const Core& core) {
+cluster::RaftConfiguration raft_configuration(const Replica& replica, const Membership& membership) {
     cluster::RaftConfiguration out;
-    const auto standing = core.log->standing();
-    const auto members = server_members(core);
-    for (const auto& peer : core.log->peers()) {
+    const auto standing = replica.log().standing();
+    const auto members = membership.members();
+    for (const auto& peer : replica.log().peers()) {
         auto& server = *out.add_servers();
         server.set_id(peer.id);
-        server.set_address(peer.id == standing.id ? core.rpc_address() : peer.address);
+        server.set_address(peer.id == standing.id ? replica.rpc_address() : peer.address);
         server.set_leader(standing.leader && standing.leader->id == peer.id);
         server.set_voter(peer.voter);
         server.set_raft_protocol("3");
         server.set_node("(unknown)");
         for (const auto& member : members.members())
-            if (const auto id = member.tags().find("id"); id != member.tags().end() && id->second == peer.id)
-                server.set_node(member.name());
+            if (member_tag(member, "id") == peer.id) server.set_node(member.name());
     }
     return out;
 }
 
-void remove_peer(Core& core, const cluster::RemovePeerRequest& r,
-                 std::function<void(Result<cluster::WriteMeta>)> done) {
-    const auto members = server_members(core);
+void remove_peer(Replica& replica, const Membership& membership,
+                 const DutyRef<UpgradeWatcher>& current_upgrades, const cluster::RemovePeerRequest& r,
+                 Reply<cluster::WriteMeta> done) {
+    const auto members = membership.members();
     for (const auto& member : members.members()) {
-        const auto id = member.tags().find("id");
-        if (id == member.tags().end() || id->second != r.id() || member.status() != "alive") continue;
+        if (member_tag(member, "id") != r.id() || member.status() != "alive") continue;
         return done(make_error(Code::FailedPrecondition,
                                "server {} is alive and would rejoin immediately: stop its agent first",
                                member.name()));
@@ -48,18 +49,19 @@ void remove_peer(Core& core, const cluster::RemovePeerRequest& r,
         if (!removed) return done(std::move(removed).error());
         done(cluster::WriteMeta());
     };
-    const auto peers = core.log->peers();
-    const auto term = core.term();
-    if (term && std::ranges::find(peers, r.id(), &raft::Peer::id) == peers.end())
-        return term->upgrades.forget(r.id(), respond);
-    core.log->remove_peer(r.id(), respond);
+    const auto peers = replica.log().peers();
+    const auto upgrades = current_upgrades();
+    if (upgrades && std::ranges::find(peers, r.id(), &raft::Peer::id) == peers.end())
+        return upgrades->forget(r.id(), respond);
+    replica.log().remove_peer(r.id(), respond);
 }
 
-void transfer_leadership(Core& core, const cluster::TransferLeadershipRequest& r,
-                         const std::function<void(Result<cluster::TransferLeadershipResponse>)>& done) {
+void transfer_leadership(Replica& replica, const Membership& membership,
+                         const cluster::TransferLeadershipRequest& r,
+                         const Reply<cluster::TransferLeadershipResponse>& done) {
     cluster::TransferLeadershipResponse response;
     const RaftServer* to = nullptr;
-    const auto servers = raft_configuration(core);
+    const auto servers = raft_configuration(replica, membership);
     for (const auto& server : servers.servers()) {
         if (server.leader()) *response.mutable_from() = server;
         if (r.id().empty() ? server.address() == r.address() : server.id() == r.id()) to = &server;
@@ -72,7 +74,7 @@ void transfer_leadership(Core& core, const cluster::TransferLeadershipRequest& r
                                "server {} is not a voter and cannot become the leader", to->node()));
     *response.mutable_to() = *to;
     response.set_noop(to->leader());
-    core.log->transfer(to->id(), [done, response](Result<uint64_t> led) {
+    replica.log().transfer(to->id(), [done, response](Result<uint64_t> led) {
         if (!led) return done(std::move(led).error());
         done(response);
     });
@@ -89,41 +91,43 @@ Status check(const model::AutopilotConfiguration& config) {
     return {};
 }
 
-void set_autopilot(Core& core, const cluster::SetAutopilotRequest& r,
-                   std::function<void(Result<cluster::SetAutopilotResponse>)> done) {
+void set_autopilot(Replica& replica, const cluster::SetAutopilotRequest& r,
+                   Reply<cluster::SetAutopilotResponse> done) {
     if (auto status = check(r.autopilot()); !status) return done(std::move(status).error());
-    cmd::Command command;
-    command.set_request_id(r.write().request_id());
+    auto command = command_for(r.write());
     auto& set = *command.mutable_autopilot_set();
     *set.mutable_config() = r.autopilot();
     set.set_check(r.has_cas_index());
     set.set_cas_index(r.cas_index());
-    core.propose(std::move(command), [&core, done = std::move(done)](Result<uint64_t> index) {
+    replica.propose(std::move(command), [&replica, done = std::move(done)](Result<uint64_t> index) {
         if (!index && index.error().code() != Code::Aborted) return done(std::move(index).error());
         cluster::SetAutopilotResponse response;
         response.set_updated(index.has_value());
-        response.mutable_meta()->set_index(index ? *index : core.store.snapshot()->index);
+        response.mutable_meta()->set_index(index ? *index : replica.store.snapshot()->index);
         done(std::move(response));
     });
 }
 
 }  // namespace
 
-void register_operator_endpoints(Endpoints& e) {
+void register_operator_endpoints(Endpoints& e, const Membership& membership,
+                                 const DutyRef<HealthMonitor>& current_health,
+                                 const DutyRef<UpgradeWatcher>& current_upgrades) {
     using namespace cluster;
-    auto& core = e.core();
-    e.answer<ListRequest, RaftConfiguration>("Operator.Peers",
-                                             [&core](auto, auto done) { done(raft_configuration(core)); });
-    e.answer<RemovePeerRequest, WriteMeta>(
-        "Operator.RemovePeer", [&core](auto r, auto done) { remove_peer(core, *r, std::move(done)); });
+    auto& replica = e.replica();
+    e.answer<ListRequest, RaftConfiguration>("Operator.Peers", [&replica, &membership](auto, auto done) {
+        done(raft_configuration(replica, membership));
+    });
+    e.answer<RemovePeerRequest, WriteMeta>("Operator.RemovePeer",
+                                           bind_handler(remove_peer, replica, membership, current_upgrades));
     e.answer<TransferLeadershipRequest, TransferLeadershipResponse>(
-        "Operator.TransferLeadership", [&core](auto r, auto done) { transfer_leadership(core, *r, done); });
-    e.answer<StatusRequest, ProgressResponse>("Operator.Progress", [&core](auto, auto done) {
-        const auto standing = core.log->standing();
+        "Operator.TransferLeadership", bind_handler(transfer_leadership, replica, membership));
+    e.answer<StatusRequest, ProgressResponse>("Operator.Progress", [&replica](auto, auto done) {
+        const auto standing = replica.log().standing();
         ProgressResponse response;
         response.set_feature_level(model::kFeatureLevel);
         response.set_last_contact_ns(standing.last_contact_ns);
-        // term 0 makes autopilot treat this server as unhealthy
+        // Term 0 makes autopilot treat this server as unhealthy.
         response.set_last_term(standing.outdated ? 0 : standing.term);
         response.set_last_index(standing.last_index);
         if (!standing.failure.empty()) return done(Error(Code::Internal, standing.failure));
@@ -136,17 +140,17 @@ void register_operator_endpoints(Endpoints& e) {
             return s.table(TableId::Autopilot);
         });
     e.write<SetAutopilotRequest, SetAutopilotResponse>(
-        "Operator.SetAutopilot", [&core](auto r, auto done) { set_autopilot(core, *r, std::move(done)); },
+        "Operator.SetAutopilot", bind_handler(set_autopilot, replica),
         [](const SetAutopilotRequest&, const State&, uint64_t index) {
             SetAutopilotResponse response;
             response.set_updated(true);
             response.mutable_meta()->set_index(index);
             return response;
         });
-    e.answer<ListRequest, OperatorHealth>("Operator.Health", [&core](auto, auto done) {
-        const auto term = core.term();
-        if (!term) return done(Core::not_leading());
-        done(term->health.report());
+    e.answer<ListRequest, OperatorHealth>("Operator.Health", [current_health](auto, auto done) {
+        const auto health = current_health();
+        if (!health) return done(no_leader_error());
+        done(health->report());
     });
 }
 

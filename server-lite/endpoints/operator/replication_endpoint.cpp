@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Replication service: serves the data that other regions replicate (leader/region_replicator.h).
 #include "proto/cluster/replication.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 
 namespace drover::server {
 namespace {
@@ -19,11 +19,11 @@ void register_replication_endpoints(Endpoints& e) {
         "Replication.Read",
         {TableId::Namespaces, TableId::Quotas, TableId::AccessPolicies, TableId::AccessRoles,
          TableId::AccessTokens, TableId::AuthMethods, TableId::BindingRules},
-        [&core = e.core()](const ListRequest& r, const State& s, const ListFilter&,
-                           ReplicationResponse& out) -> Status {
+        [&resolver = e.resolver()](const ListRequest& r, const State& s, const ListFilter&,
+                                   ReplicationResponse& out) -> Status {
             copy_rows<Namespaces>(s, *out.mutable_namespaces());
             copy_rows<Quotas>(s, *out.mutable_quotas());
-            out.set_access_control(core.resolver.enabled());
+            out.set_access_control(resolver.enabled());
             if (!out.access_control()) return {};
             copy_rows<AccessPolicies>(s, *out.mutable_policies());
             copy_rows<AccessRoles>(s, *out.mutable_roles());

@@ -6,7 +6,7 @@
 
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {
@@ -59,29 +59,23 @@ class Contexts {
 
 // ---- prefix search
 
-template <class Value>
-void match(const Table<Value>& table, const std::string& prefix, cluster::SearchResponse::Matches& out,
-           const std::function<bool(const Value&)>& wanted = nullptr) {
-    table.scan_prefix(prefix, [&](std::string_view id, const Value& value) {
-        if (wanted && !wanted(value)) return true;
-        if (out.ids_size() == kMatchesMax) {
-            out.set_truncated(true);
-            return false;
-        }
-        out.add_ids(std::string(id));
-        return true;
-    });
-}
-
-// For tables not keyed by ID: adds `id` if it matches. Returns false when the result is full.
-bool add_id(const std::string& id, const std::string& prefix, cluster::SearchResponse::Matches& out) {
+// Adds `id` if it matches. Returns false when the result is full.
+bool add_id(std::string_view id, const std::string& prefix, cluster::SearchResponse::Matches& out) {
     if (!id.starts_with(prefix)) return true;
     if (out.ids_size() == kMatchesMax) {
         out.set_truncated(true);
         return false;
     }
-    out.add_ids(id);
+    out.add_ids(std::string(id));
     return true;
+}
+
+template <class Value>
+void match(const Table<Value>& table, const std::string& prefix, cluster::SearchResponse::Matches& out,
+           const std::function<bool(const Value&)>& wanted = nullptr) {
+    table.scan_prefix(prefix, [&](std::string_view id, const Value& value) {
+        return (wanted && !wanted(value)) || add_id(id, prefix, out);
+    });
 }
 
 Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, const State& s,
@@ -270,7 +264,7 @@ void register_search_endpoints(Endpoints& e) {
         [&e](const auto& r, const State& s, auto& out) { return search(e, r, s, out); });
     e.read<FuzzySearchRequest, FuzzySearchResponse>(
         "Searches.Fuzzy", [](const auto&) { return Endpoints::Keys{}; },
-        [&e, &rules = e.core().options.config->server().search()](const auto& r, const State& s, auto& out) {
+        [&e, &rules = e.replica().config.search()](const auto& r, const State& s, auto& out) {
             return search_names(e, rules, r, s, out);
         });
 }

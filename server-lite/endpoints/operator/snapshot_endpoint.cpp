@@ -1,39 +1,47 @@
 // SPDX-License-Identifier: Apache-2.0
 // The snapshot methods of the Operator service.
+#include <future>
+
 #include "base/files.h"
 #include "base/strings.h"
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/backup/save_restore.h"
 #include "server-lite/backup/transfers.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/keyring/key_exchange.h"
+#include "server-lite/keyring/keyring.h"
+#include "server-lite/leader/leader.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
 
 constexpr size_t kWrappedKeyBytesMax = 4096;
+constexpr int64_t kFeatureLevelWaitNs = 15 * kSecond;
 
 // Closes the file of a transfer that its caller abandons.
-void expire_transfer(Core& core, const std::shared_ptr<Transfers>& files, const std::string& id) {
-    if (const auto deadline = files->expire(id, core.runtime.mono_now()))
-        core.timers.schedule(*deadline, [&core, files, id] { expire_transfer(core, files, id); });
+void expire_transfer(Replica& replica, const std::shared_ptr<Transfers>& files, const std::string& id) {
+    if (const auto deadline = files->expire(id, replica.runtime.mono_now()))
+        replica.timers.schedule(*deadline, [&replica, files, id] { expire_transfer(replica, files, id); });
 }
 
-Result<cluster::SaveResponse> offer_snapshot(Core& core, const std::shared_ptr<Transfers>& files,
+Result<cluster::SaveResponse> offer_snapshot(Replica& replica, Keyring& keyring,
+                                             const std::shared_ptr<Transfers>& files,
                                              const std::optional<DataKey>& data_key) {
-    const auto current = core.store.snapshot();
+    const auto current = replica.store.snapshot();
     cluster::SaveResponse response;
-    response.set_id(core.runtime.new_uuid());
+    response.set_id(replica.runtime.new_uuid());
     response.mutable_meta()->set_index(current->index);
-    response.mutable_meta()->set_known_leader(core.log->standing().leader.has_value());
+    response.mutable_meta()->set_known_leader(replica.log().standing().leader.has_value());
     const auto write = [&](int fd) -> Status {
-        DROVER_TRY(const auto written, save_snapshot(core, *current, fd, data_key));
+        DROVER_TRY(const auto written, save_snapshot(replica, keyring, *current, fd, data_key));
         response.set_size(written.bytes);
         response.set_sha256(base64_encode(written.sha256));
         return {};
     };
     DROVER_TRY(auto file, files->stage(write));
-    DROVER_CHECK(files->offer(response.id(), std::move(file), response.size(), core.runtime.mono_now()));
-    expire_transfer(core, files, response.id());
+    DROVER_CHECK(files->offer(response.id(), std::move(file), response.size(), replica.runtime.mono_now()));
+    expire_transfer(replica, files, response.id());
     return response;
 }
 
@@ -47,46 +55,74 @@ Result<DataKey> data_key_of(const cluster::SaveWithKeysRequest& request) {
     return DataKey{key, wrapped};
 }
 
-Result<cluster::WriteMeta> restore_upload(Core& core, Transfers& files,
+// Waits for the cluster to reach `level`. A new cluster raises its feature level only once the leader has
+// probed every server, and a restore is often its first request.
+Status await_feature_level(const Replica& replica, const DutyRef<Leader>& current_leader, uint32_t level) {
+    const auto deadline = replica.runtime.mono_now() + kFeatureLevelWaitNs;
+    while (state::feature_level(*replica.store.snapshot()) < level) {
+        const auto term = current_leader();
+        if (!term) return no_leader_error();
+        // Never Unavailable: the caller would retry with an upload that is already consumed.
+        if (replica.runtime.mono_now() > deadline)
+            return Error(Code::FailedPrecondition, term->upgrades.refusal(level, "this snapshot").message());
+        const auto tick = std::make_shared<std::promise<void>>();
+        const auto ticked = tick->get_future();
+        term->after(50 * kMillisecond, [tick] { tick->set_value(); });
+        ticked.wait_for(std::chrono::seconds(1));  // the timer is dropped if the term ends
+    }
+    return {};
+}
+
+Result<cluster::WriteMeta> restore_upload(Replica& replica, Keyring& keyring, KeyExchange* key_exchange,
+                                          const DutyRef<Leader>& current_leader, Transfers& files,
                                           const cluster::RestoreRequest& request) {
     DROVER_TRY(const auto file, files.take(request.id(), request.size()));
-    DROVER_TRY(const auto index, restore_snapshot(core, file.get(), request));
-    cluster::WriteMeta meta;
-    meta.set_index(index);
-    return meta;
+    const auto term = current_leader();
+    if (!term) return no_leader_error();
+    const RestoreTarget target{replica, keyring, key_exchange, term->number(), [&](uint32_t level) {
+                                   return await_feature_level(replica, current_leader, level);
+                               }};
+    DROVER_TRY(const auto index, restore_snapshot(target, file.get(), request));
+    return written_meta(index);
 }
 
 }  // namespace
 
-void register_snapshot_endpoints(Endpoints& e) {
+void register_snapshot_endpoints(Endpoints& e, Keyring& keyring, KeyExchange* key_exchange,
+                                 const DutyRef<Leader>& current_leader) {
     using namespace cluster;
-    auto& core = e.core();
+    auto& replica = e.replica();
+    auto& read_pool = e.read_pool();
     const auto files = std::make_shared<Transfers>(
-        core.options.data_dir.empty() ? "" : join_path(core.options.data_dir, "server"));
-    e.inquire<ListRequest, SaveResponse>("Operator.Save", [&core, files](auto, auto done) {
-        done(offer_snapshot(core, files, std::nullopt));
+        replica.options.data_dir.empty() ? "" : join_path(replica.options.data_dir, "server"));
+    e.inquire<ListRequest, SaveResponse>("Operator.Save", [&replica, &keyring, files](auto, auto done) {
+        done(offer_snapshot(replica, keyring, files, std::nullopt));
     });
-    e.inquire<SaveWithKeysRequest, SaveResponse>("Operator.SaveWithKeys", [&core, files](auto r, auto done) {
-        auto key = data_key_of(*r);
-        if (!key) return done(std::move(key).error());
-        done(offer_snapshot(core, files, *key));
-    });
-    e.inquire<ReadPieceRequest, Piece>("Operator.ReadPiece", [&core, files](auto r, auto done) {
-        auto data = files->read(r->id(), r->offset(), core.runtime.mono_now());
+    e.inquire<SaveWithKeysRequest, SaveResponse>("Operator.SaveWithKeys",
+                                                 [&replica, &keyring, files](auto r, auto done) {
+                                                     auto key = data_key_of(*r);
+                                                     if (!key) return done(std::move(key).error());
+                                                     done(offer_snapshot(replica, keyring, files, *key));
+                                                 });
+    e.inquire<ReadPieceRequest, Piece>("Operator.ReadPiece", [&replica, files](auto r, auto done) {
+        auto data = files->read(r->id(), r->offset(), replica.runtime.mono_now());
         if (!data) return done(std::move(data).error());
         Piece piece;
         piece.set_data(std::move(*data));
         done(std::move(piece));
     });
-    e.inquire<WritePieceRequest, Empty>("Operator.WritePiece", [&core, files](auto r, auto done) {
-        auto written = files->write(r->id(), r->offset(), r->data(), core.runtime.mono_now());
-        if (r->offset() == 0) expire_transfer(core, files, r->id());
+    e.inquire<WritePieceRequest, Empty>("Operator.WritePiece", [&replica, files](auto r, auto done) {
+        auto written = files->write(r->id(), r->offset(), r->data(), replica.runtime.mono_now());
+        if (r->offset() == 0) expire_transfer(replica, files, r->id());
         if (!written) return done(std::move(written).error());
         done(Empty());
     });
     // Restoring a large snapshot is slow, so it runs on the read pool rather than delaying writes.
-    e.write<RestoreRequest, WriteMeta>("Operator.Restore", [&core, files](auto r, auto done) {
-        if (!core.reads.post([&core, files, r, done] { done(restore_upload(core, *files, *r)); }))
+    e.write<RestoreRequest, WriteMeta>("Operator.Restore", [&replica, &read_pool, &keyring, key_exchange,
+                                                            current_leader, files](auto r, auto done) {
+        if (!read_pool.post([&replica, &keyring, key_exchange, current_leader, files, r, done] {
+                done(restore_upload(replica, keyring, key_exchange, current_leader, *files, *r));
+            }))
             done(Error(Code::Cancelled, "the server is shutting down"));
     });
 }

@@ -4,9 +4,11 @@
 #include "base/uuid.h"
 #include "model/own_variables.h"
 #include "model/status.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/variable/variable_admission.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/keyring/keyring.h"
+#include "server-lite/leader/key_rotator.h"
+#include "server-lite/leader/variable_locks.h"
 
 namespace drover::server {
 namespace {
@@ -26,8 +28,8 @@ model::Variable without_items(const model::VariableMetadata& meta) {
     return variable;
 }
 
-Result<model::Variable> decrypt_variable(const Core& core, const cmd::StoredVariable& stored) {
-    DROVER_TRY(auto plain, core.keyring->decrypt(stored.key_id(), stored.items(), Variables::key(stored))
+Result<model::Variable> decrypt_variable(const Keyring& keyring, const cmd::StoredVariable& stored) {
+    DROVER_TRY(auto plain, keyring.decrypt(stored.key_id(), stored.items(), Variables::key(stored))
                                .context(fmt::format("variable {}", stored.meta().path())));
     cmd::VariableItems items;
     const bool read = items.ParseFromString(plain);
@@ -38,12 +40,12 @@ Result<model::Variable> decrypt_variable(const Core& core, const cmd::StoredVari
     return variable;
 }
 
-Result<std::string> encrypt_items(const Core& core, const std::string& key_id,
+Result<std::string> encrypt_items(const Keyring& keyring, const std::string& key_id,
                                   const model::Variable& variable) {
     cmd::VariableItems items;
     *items.mutable_items() = variable.items();
     auto plain = items.SerializeAsString();
-    auto out = core.keyring->encrypt(key_id, plain, pair_key(variable.namespace_(), variable.path()));
+    auto out = keyring.encrypt(key_id, plain, pair_key(variable.namespace_(), variable.path()));
     wipe(plain);
     return out;
 }
@@ -52,27 +54,36 @@ bool may_read_variable(const Caller& caller, std::string_view ns, std::string_vi
     return caller.rights.may_use_variable(*acl::capability(acl::Scope::Variables, "read"), ns, path);
 }
 
+struct VariableDependencies {
+    Replica& replica;
+    TokenResolver& resolver;
+    const Keyring& keyring;
+    DutyRef<KeyRotator> current_keys;
+    DutyRef<VariableLocks> current_locks;
+};
+
 // A variable write in progress. Its steps run on the worker pool.
 class VariableWrite : public std::enable_shared_from_this<VariableWrite> {
  public:
-    using Done = std::function<void(Result<VariableWriteResponse>)>;
-    VariableWrite(Core& core, VariableWriteRequest request, Done done)
-        : core_(core),
+    using Done = Reply<VariableWriteResponse>;
+    VariableWrite(const VariableDependencies& deps, VariableWriteRequest request, Done done)
+        : deps_(deps),
           request_(std::move(request)),
           key_(pair_key(request_.variable().namespace_(), request_.variable().path())),
           done_(std::move(done)) {}
 
     void run() {
         const auto& variable = request_.variable();
-        const auto term = core_.term();
-        if (!term) return done_(Core::not_leading());
+        const auto keys = deps_.current_keys();
+        const auto locks = deps_.current_locks();
+        if (!keys || !locks) return done_(no_leader_error());
         if (request_.action() == VariableWriteRequest::RENEW) {
-            if (!term->locks.renew(key_, variable.lock().id())) return respond_conflict();
-            return done_(written(found(), core_.store.snapshot()->index));
+            if (!locks->renew(key_, variable.lock().id())) return respond_conflict();
+            return done_(written(found(), deps_.replica.store.snapshot()->index));
         }
         const bool makes = request_.action() == VariableWriteRequest::LOCK && !found();
         if (variable.items().empty() && !makes) return propose("");
-        term->keys.active([self = shared_from_this()](const Result<std::string>& key_id) {
+        keys->active([self = shared_from_this()](const Result<std::string>& key_id) {
             if (!key_id) return self->done_(key_id.error());
             self->propose(*key_id);
         });
@@ -88,23 +99,24 @@ class VariableWrite : public std::enable_shared_from_this<VariableWrite> {
     // Uses the request ID as the lock ID, so that a retried request receives the same one.
     void set_lock_id() {
         const auto id = request_.write().request_id();
-        request_.mutable_variable()->mutable_lock()->set_id(id.empty() ? core_.runtime.new_uuid() : id);
+        request_.mutable_variable()->mutable_lock()->set_id(id.empty() ? deps_.replica.runtime.new_uuid()
+                                                                       : id);
     }
-    RowPtr<Variables> found() const { return core_.store.snapshot()->variables.get(key_); }
+    RowPtr<Variables> found() const { return deps_.replica.store.snapshot()->variables.get(key_); }
 
     // Returns the stored variable, with its items only if the writer may also read it.
     model::Variable visible_part(const cmd::StoredVariable& stored) const {
         const auto& meta = stored.meta();
-        const auto caller = core_.resolver.resolve(*core_.store.snapshot(), request_.write().auth_token());
+        const auto caller =
+            deps_.resolver.resolve(*deps_.replica.store.snapshot(), request_.write().auth_token());
         if (caller && may_read_variable(**caller, meta.namespace_(), meta.path()))
-            if (auto whole = decrypt_variable(core_, stored)) return std::move(*whole);
+            if (auto whole = decrypt_variable(deps_.keyring, stored)) return std::move(*whole);
         return without_items(meta);
     }
 
     void propose(const std::string& key_id) {
         const auto& variable = request_.variable();
-        cmd::Command command;
-        command.set_request_id(request_.write().request_id());
+        auto command = command_for(request_.write());
         command.set_in_namespace(variable.namespace_());
         auto& change = *command.mutable_variable_change();
         change.set_namespace_(variable.namespace_());
@@ -130,14 +142,14 @@ class VariableWrite : public std::enable_shared_from_this<VariableWrite> {
                 change.set_action(cmd::VariableChange::PUT);
         }
         if (!key_id.empty()) {
-            auto items = encrypt_items(core_, key_id, variable);
+            auto items = encrypt_items(deps_.keyring, key_id, variable);
             if (!items) return done_(std::move(items).error());
             change.set_key_id(key_id);
             change.set_items(std::move(*items));
         }
-        core_.propose(std::move(command), [self = shared_from_this()](const Result<uint64_t>& index) {
+        deps_.replica.propose(std::move(command), [self = shared_from_this()](const Result<uint64_t>& index) {
             auto next = [self, index] { self->proposed(index); };
-            if (!self->core_.pool.post(next)) next();
+            if (!self->deps_.replica.pool.post(next)) next();
         });
     }
 
@@ -174,7 +186,7 @@ class VariableWrite : public std::enable_shared_from_this<VariableWrite> {
 
     void respond_conflict() {
         VariableWriteResponse response;
-        const auto state = core_.store.snapshot();
+        const auto state = deps_.replica.store.snapshot();
         response.set_conflict(true);
         response.mutable_meta()->set_index(state->index);
         auto& variable = *response.mutable_variable();
@@ -187,7 +199,7 @@ class VariableWrite : public std::enable_shared_from_this<VariableWrite> {
         done_(std::move(response));
     }
 
-    Core& core_;
+    const VariableDependencies& deps_;
     VariableWriteRequest request_;
     const std::string key_;
     Done done_;
@@ -235,24 +247,23 @@ std::vector<std::string> requested_keys(const cluster::TaskVariablesRequest& r, 
 }
 
 // A node acts for a task only while it runs the task's allocation.
-Result<CallerPtr> requesting_task(Core& core, const cluster::TaskVariablesRequest& r, const State& s) {
-    const auto node = s.node(r.node_id());
-    if (!node) return make_error(Code::NotFound, "node not found");
-    DROVER_CHECK(check_secret(*node, r.secret_id()));
+Result<CallerPtr> requesting_task(TokenResolver& resolver, const cluster::TaskVariablesRequest& r,
+                                  const State& s) {
+    DROVER_CHECK(authenticate_node(s, r.node_id(), r.secret_id()));
     const auto record = s.alloc(r.alloc_id());
     if (!record || record->alloc->node_id() != r.node_id() || model::client_terminal(*record->alloc))
         return make_error(Code::PermissionDenied, "allocation {} does not run on this node", r.alloc_id());
     const auto* group = model::find_group(*record->job, record->alloc->task_group());
-    const auto is_it = [&](const model::Task& task) { return task.name() == r.task(); };
-    if (!group || std::none_of(group->tasks().begin(), group->tasks().end(), is_it))
+    if (!group || !model::find_task(*group, r.task()))
         return make_error(Code::PermissionDenied, "allocation {} has no task \"{}\"", r.alloc_id(), r.task());
-    if (!core.resolver.enabled()) return core.resolver.resolve(s, "");
+    if (!resolver.enabled()) return resolver.resolve(s, "");
     return workload_caller(s, *record, r.task());
 }
 
-Result<uint64_t> task_variables(Core& core, const cluster::TaskVariablesRequest& r, const State& s,
+Result<uint64_t> task_variables(TokenResolver& resolver, Keyring& keyring,
+                                const cluster::TaskVariablesRequest& r, const State& s,
                                 cluster::TaskVariablesResponse& out) {
-    DROVER_TRY(const auto task, requesting_task(core, r, s));
+    DROVER_TRY(const auto task, requesting_task(resolver, r, s));
     const auto ns = namespace_of(r.query());
     out.set_selected(r.has_path() || r.has_prefix());
     out.set_denied(r.has_path() && !may_read_variable(*task, ns, r.path()));
@@ -269,7 +280,7 @@ Result<uint64_t> task_variables(Core& core, const cluster::TaskVariablesRequest&
             const auto stored = s.variables.get(key);
             if (!stored || !may_read_variable(*task, stored->meta().namespace_(), stored->meta().path()))
                 continue;
-            DROVER_TRY(*out.add_variables(), decrypt_variable(core, *stored));
+            DROVER_TRY(*out.add_variables(), decrypt_variable(keyring, *stored));
         }
     }
     return index_of(s, {TableId::Variables, TableId::AccessPolicies});
@@ -277,46 +288,52 @@ Result<uint64_t> task_variables(Core& core, const cluster::TaskVariablesRequest&
 
 }  // namespace
 
-void register_variable_endpoints(Endpoints& e) {
+void register_variable_endpoints(Endpoints& e, Keyring& keyring, const DutyRef<VariableLocks>& current_locks,
+                                 const DutyRef<KeyRotator>& current_keys) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
-    auto& core = e.core();
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
+    const auto& deps = e.own<VariableDependencies>(
+        VariableDependencies{replica, resolver, keyring, current_keys, current_locks});
     e.write<VariableWriteRequest, VariableWriteResponse>(
         "Variable.Write",
-        [&core](auto r, auto done) {
+        [&replica, &deps](auto r, auto done) {
             auto request = *r;
-            if (auto status = admit_variable(*core.store.snapshot(), request); !status)
+            if (auto status = admit_variable(*replica.store.snapshot(), request); !status)
                 return done(std::move(status).error());
-            std::make_shared<VariableWrite>(core, std::move(request), std::move(done))->run();
+            std::make_shared<VariableWrite>(deps, std::move(request), std::move(done))->run();
         },
-        [&core](auto request, const State& state, uint64_t index) {
+        [&deps](auto request, const State& state, uint64_t index) {
             (void)admit_variable(state, request);  // fills in the same defaults as for the original request
-            return VariableWrite(core, std::move(request), nullptr).replay(index);
+            return VariableWrite(deps, std::move(request), nullptr).replay(index);
         });
     e.read<VariableGetRequest, VariableGetResponse>(
         "Variable.Get",
         [](const auto& r) {
             return Keys{watch::row<Variables>(pair_key(namespace_of(r.query()), r.path()))};
         },
-        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&keyring](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto stored = s.variables.get(pair_key(namespace_of(r.query()), r.path()));
             if (!stored) return s.table(TableId::Variables);
-            DROVER_TRY(*out.mutable_variable(), decrypt_variable(core, *stored));
+            DROVER_TRY(*out.mutable_variable(), decrypt_variable(keyring, *stored));
             return stored->meta().modify_index();
         });
     e.list<ListRequest, VariableListResponse>("Variable.List", {TableId::Variables}, list);
     e.poll<TaskVariablesRequest, TaskVariablesResponse>(
         "Variable.OfTask",
-        [&core](const auto& r) {
+        [&replica](const auto& r) {
             Keys keys{watch::table(TableId::AccessPolicies)};
             if (r.has_prefix())
                 keys.push_back(watch::table(TableId::Variables));
             else
-                for (const auto& key : requested_keys(r, *core.store.snapshot()))
+                for (const auto& key : requested_keys(r, *replica.store.snapshot()))
                     keys.push_back(watch::row<Variables>(key));
             return keys;
         },
-        [&core](const auto& r, const State& s, auto& out) { return task_variables(core, r, s, out); });
+        [&resolver, &keyring](const auto& r, const State& s, auto& out) {
+            return task_variables(resolver, keyring, r, s, out);
+        });
 }
 
 }  // namespace drover::server

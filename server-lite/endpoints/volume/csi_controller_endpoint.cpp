@@ -4,9 +4,9 @@
 // calls are idempotent.
 #include "base/uuid.h"
 #include "model/csi.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/volume/csi_ownership.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/leader/csi_calls.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {
@@ -17,22 +17,21 @@ using cluster::CSIVolumeWriteRequest;
 using cluster::CSIVolumeWriteResponse;
 using model::CSIControllerInfo;
 using model::CSIVolume;
-template <class T>
-using Reply = std::function<void(Result<T>)>;
 using CsiSecrets = google::protobuf::Map<std::string, std::string>;
 
 // Returns the leader's CSI relay if the plugin has a running controller with the capability `can`. `what`
 // names the operation in the error.
-Result<std::shared_ptr<Term>> require_controller(const Core& core, const std::string& plugin_id,
-                                                 bool (CSIControllerInfo::*can)() const,
-                                                 std::string_view what) {
+Result<std::shared_ptr<CsiCalls>> require_controller(const CsiDependencies& deps,
+                                                     const std::string& plugin_id,
+                                                     bool (CSIControllerInfo::*can)() const,
+                                                     std::string_view what) {
     DROVER_CHECK(model::check_csi_id("plugin_id", plugin_id));
-    DROVER_TRY(const auto controller, csi_controller(*core.store.snapshot(), plugin_id));
+    DROVER_TRY(const auto controller, csi_controller(*deps.replica.store.snapshot(), plugin_id));
     if (can && !(controller.*can)())
         return make_error(Code::InvalidArgument, "plugin {:?} cannot {}", plugin_id, what);
-    auto term = core.term();
-    if (!term) return Core::not_leading();
-    return term;
+    auto calls = deps.current_calls();
+    if (!calls) return no_leader_error();
+    return calls;
 }
 
 CsiSecrets overlaid(CsiSecrets own, const CsiSecrets& given) {
@@ -60,9 +59,9 @@ CSIVolumeWriteResponse csi_volume_written(const CSIVolumeWriteRequest& r, const 
 // A create or register request in progress. Each step starts the next when the plugin responds.
 class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
  public:
-    CsiVolumeWrite(Core& core, std::shared_ptr<const CSIVolumeWriteRequest> request,
+    CsiVolumeWrite(const CsiDependencies& deps, std::shared_ptr<const CSIVolumeWriteRequest> request,
                    Reply<CSIVolumeWriteResponse> done)
-        : core_(core), request_(std::move(request)), done_(std::move(done)) {}
+        : deps_(deps), request_(std::move(request)), done_(std::move(done)) {}
 
     void start(bool creates) {
         auto status = admit(creates);
@@ -72,13 +71,13 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
 
  private:
     Status admit(bool creates) {
-        DROVER_CHECK(may_read_plugins(core_, request_->write().auth_token()));
+        DROVER_CHECK(may_read_plugins(deps_.replica, deps_.resolver, request_->write().auth_token()));
         if (request_->volumes_size() != 1)
             return make_error(Code::InvalidArgument, "Volumes has {} entries: one is expected",
                               request_->volumes_size());
         const auto& requested = request_->volumes(0);
         DROVER_CHECK(model::validate_csi_volume(requested));
-        const auto state = core_.store.snapshot();
+        const auto state = deps_.replica.store.snapshot();
         volume_.set_namespace_(namespace_of(request_->write()));
         if (!state->namespaces.get(volume_.namespace_()))
             return make_error(Code::InvalidArgument, "nonexistent namespace \"{}\"", volume_.namespace_());
@@ -109,7 +108,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     }
 
     Status authorize(const std::string& external_id) const {
-        return authorize_external_id(core_, request_->write().auth_token(), volume_.plugin_id(), external_id);
+        return authorize_external_id(deps_, request_->write().auth_token(), volume_.plugin_id(), external_id);
     }
 
     Status merge_existing() {
@@ -139,20 +138,20 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     }
 
     template <class Response>
-    void call_controller(Term& term, const std::string& method, const google::protobuf::Message& request,
+    void call_controller(CsiCalls& calls, const std::string& method, const google::protobuf::Message& request,
                          Status (CsiVolumeWrite::*next)(const Response&)) {
-        term.csi_calls.call<Response>(volume_.plugin_id(), "Controller/" + method, request,
-                                      [self = shared_from_this(), next](const Result<Response>& answer) {
-                                          const Status status =
-                                              answer ? (*self.*next)(*answer) : Status(answer.error());
-                                          if (!status) self->done_(status.error());
-                                      });
+        calls.call<Response>(volume_.plugin_id(), "Controller/" + method, request,
+                             [self = shared_from_this(), next](const Result<Response>& answer) {
+                                 const Status status =
+                                     answer ? (*self.*next)(*answer) : Status(answer.error());
+                                 if (!status) self->done_(status.error());
+                             });
     }
 
     Status authorize_source() {
         if (!volume_.clone_id().empty()) DROVER_CHECK(authorize(volume_.clone_id()));
         if (volume_.snapshot_id().empty()) return create();
-        authorize_csi_snapshot(core_, request_->write().auth_token(), volume_.plugin_id(),
+        authorize_csi_snapshot(deps_, request_->write().auth_token(), volume_.plugin_id(),
                                volume_.snapshot_id(), volume_.secrets(),
                                [self = shared_from_this()](Status status) {
                                    if (status) status = self->create();
@@ -162,11 +161,12 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     }
 
     Status create() {
-        DROVER_TRY(const auto term,
-                   require_controller(core_, volume_.plugin_id(), &CSIControllerInfo::supports_create_delete,
+        DROVER_TRY(const auto calls,
+                   require_controller(deps_, volume_.plugin_id(), &CSIControllerInfo::supports_create_delete,
                                       "create volumes: register an existing one"));
         bool taken = false;  // CreateVolume is idempotent by name, so it would return the existing volume
-        core_.store.snapshot()->csi_volumes.each([&](std::string_view, const RowPtr<CsiVolumes>& other) {
+        deps_.replica.store.snapshot()->csi_volumes.each([&](std::string_view,
+                                                             const RowPtr<CsiVolumes>& other) {
             return !(taken = other->plugin_id() == volume_.plugin_id() && other->name() == volume_.name());
         });
         if (taken)
@@ -183,7 +183,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
             request.mutable_volume_content_source()->mutable_volume()->set_id(volume_.clone_id());
         if (volume_.has_requested_topologies())
             *request.mutable_accessibility_requirements() = volume_.requested_topologies();
-        call_controller(*term, "CreateVolume", request, &CsiVolumeWrite::created);
+        call_controller(*calls, "CreateVolume", request, &CsiVolumeWrite::created);
         return {};
     }
 
@@ -200,18 +200,18 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     }
 
     Status validate() {
-        const auto plugin = csi_plugins(*core_.store.snapshot()).extract(volume_.plugin_id());
+        const auto plugin = csi_plugins(*deps_.replica.store.snapshot()).extract(volume_.plugin_id());
         if (!plugin)
             return make_error(
                 Code::InvalidArgument,
                 "no node runs plugin {:?}: `drover plugin status -type csi` lists those that run",
                 volume_.plugin_id());
         if (!plugin.mapped().controller_required()) return store();
-        DROVER_TRY(const auto term, require_controller(core_, volume_.plugin_id(), nullptr, ""));
+        DROVER_TRY(const auto calls, require_controller(deps_, volume_.plugin_id(), nullptr, ""));
         auto request = volume_request<csi::ValidateVolumeCapabilitiesRequest>();
         request.set_volume_id(volume_.external_id());
         *request.mutable_volume_context() = volume_.context();
-        call_controller(*term, "ValidateVolumeCapabilities", request, &CsiVolumeWrite::validated);
+        call_controller(*calls, "ValidateVolumeCapabilities", request, &CsiVolumeWrite::validated);
         return {};
     }
 
@@ -223,8 +223,8 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         if (!before_ || volume_.requested_capacity_min() <=
                             std::max(volume_.capacity(), before_->requested_capacity_min()))
             return store();
-        DROVER_TRY(const auto term,
-                   require_controller(core_, volume_.plugin_id(), &CSIControllerInfo::supports_expand,
+        DROVER_TRY(const auto calls,
+                   require_controller(deps_, volume_.plugin_id(), &CSIControllerInfo::supports_expand,
                                       "expand volumes"));
         csi::ControllerExpandVolumeRequest request;
         request.set_volume_id(volume_.external_id());
@@ -232,7 +232,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         *request.mutable_secrets() = volume_.secrets();
         if (!before_->claims().empty())
             *request.mutable_volume_capability() = model::csi_capability(volume_, before_->claims(0).mode());
-        call_controller(*term, "ControllerExpandVolume", request, &CsiVolumeWrite::expanded);
+        call_controller(*calls, "ControllerExpandVolume", request, &CsiVolumeWrite::expanded);
         return {};
     }
 
@@ -245,15 +245,14 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     Status store() {
         // The plugin may have returned an existing volume, or another request registered it meanwhile.
         if (!before_) DROVER_CHECK(authorize(volume_.external_id()));
-        cmd::Command command;
-        command.set_request_id(request_->write().request_id());
+        auto command = command_for(request_->write());
         command.set_in_namespace(volume_.namespace_());
         command.mutable_csi_change()->set_namespace_(volume_.namespace_());
         command.mutable_csi_change()->set_id(volume_.id());
         *command.mutable_csi_change()->mutable_put() = volume_;
-        core_.propose(std::move(command), [self = shared_from_this()](const Result<uint64_t>& index) {
+        deps_.replica.propose(std::move(command), [self = shared_from_this()](const Result<uint64_t>& index) {
             if (!index) return self->done_(index.error());
-            const auto state = self->core_.store.snapshot();
+            const auto state = self->deps_.replica.store.snapshot();
             self->response_ = csi_volume_written(*self->request_, *state, *index);
             self->stored_ = state->csi_volumes.get(CsiVolumes::key(self->volume_));
             self->expand_on_node(0);
@@ -264,8 +263,8 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     // Expands the volume on each attached node in turn. A node that misses the call expands it at the next
     // mount.
     void expand_on_node(int at) {
-        const auto term = core_.term();
-        if (!term || !volume_.node_expansion() || !stored_ || at >= stored_->attachments_size())
+        const auto calls = deps_.current_calls();
+        if (!calls || !volume_.node_expansion() || !stored_ || at >= stored_->attachments_size())
             return done_(response_);
         const auto& node_id = stored_->attachments(at).node_id();
         const auto claim = std::ranges::find(stored_->claims(), node_id, &model::CSIClaim::node_id);
@@ -276,7 +275,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         *request.mutable_volume_capability() =
             model::csi_capability(volume_, claim->mode(), claim->mount_options());
         *request.mutable_secrets() = volume_.secrets();
-        term->csi_calls.call<csi::Nothing>(
+        calls->call<csi::Nothing>(
             volume_.plugin_id(), "Node/NodeExpandVolume", request,
             [self = shared_from_this(), at, node_id](const Result<csi::Nothing>& answer) {
                 if (!answer)
@@ -288,7 +287,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
             node_id);
     }
 
-    Core& core_;
+    const CsiDependencies& deps_;
     const std::shared_ptr<const CSIVolumeWriteRequest> request_;
     const Reply<CSIVolumeWriteResponse> done_;
     CSIVolume volume_;
@@ -299,37 +298,38 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
 // ---- delete
 
 // Marks the volume first, so that no allocation claims it while the plugin deletes it.
-Status delete_csi_volume(Core& core, const std::shared_ptr<const cluster::CSIRequest>& r,
+Status delete_csi_volume(const CsiDependencies& deps, const std::shared_ptr<const cluster::CSIRequest>& r,
                          const Reply<cluster::WriteMeta>& done) {
-    DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
-    const auto volume = core.store.snapshot()->csi_volumes.get(pair_key(namespace_of(r->write()), r->id()));
+    DROVER_CHECK(may_read_plugins(deps.replica, deps.resolver, r->write().auth_token()));
+    const auto volume =
+        deps.replica.store.snapshot()->csi_volumes.get(pair_key(namespace_of(r->write()), r->id()));
     if (!volume) return make_error(Code::NotFound, "volume not found: {}", r->id());
     DROVER_CHECK(
-        authorize_external_id(core, r->write().auth_token(), volume->plugin_id(), volume->external_id()));
-    DROVER_TRY(const auto term,
-               require_controller(core, volume->plugin_id(), &CSIControllerInfo::supports_create_delete,
+        authorize_external_id(deps, r->write().auth_token(), volume->plugin_id(), volume->external_id()));
+    DROVER_TRY(const auto calls,
+               require_controller(deps, volume->plugin_id(), &CSIControllerInfo::supports_create_delete,
                                   "delete volumes: deregister it"));
     cmd::Command mark;
     mark.mutable_csi_change()->set_namespace_(volume->namespace_());
     mark.mutable_csi_change()->set_id(volume->id());
     mark.mutable_csi_change()->set_deleting(true);
-    const auto deleted = [&core, r, mark, done](const Result<csi::Nothing>& answer) {
+    const auto deleted = [&deps, r, mark, done](const Result<csi::Nothing>& answer) {
         auto command = mark;
         if (!answer && answer.error().code() != Code::NotFound) {
             command.mutable_csi_change()->set_deleting(false);
-            return core.propose(std::move(command),
-                                [done, answer](const Result<uint64_t>&) { done(answer.error()); });
+            return deps.replica.propose(std::move(command),
+                                        [done, answer](const Result<uint64_t>&) { done(answer.error()); });
         }
         command.set_request_id(r->write().request_id());
         command.mutable_csi_change()->set_remove(false);
-        propose_for_index(core, std::move(command), done);
+        deps.replica.propose(std::move(command), reply_with_index(done));
     };
-    core.propose(mark, [term, volume, r, deleted, done](const Result<uint64_t>& index) {
+    deps.replica.propose(mark, [calls, volume, r, deleted, done](const Result<uint64_t>& index) {
         if (!index) return done(index.error());
         csi::DeleteRequest request;
         request.set_id(volume->external_id());
         *request.mutable_secrets() = overlaid(volume->secrets(), r->secrets());
-        term->csi_calls.call<csi::Nothing>(volume->plugin_id(), "Controller/DeleteVolume", request, deleted);
+        calls->call<csi::Nothing>(volume->plugin_id(), "Controller/DeleteVolume", request, deleted);
     });
     return {};
 }
@@ -347,25 +347,26 @@ model::CSISnapshot snapshot_of_plugin(const csi::Snapshot& reported, const std::
     return out;
 }
 
-Status create_csi_snapshot(Core& core, const std::shared_ptr<const cluster::CSISnapshotRequest>& r,
+Status create_csi_snapshot(const CsiDependencies& deps,
+                           const std::shared_ptr<const cluster::CSISnapshotRequest>& r,
                            const Reply<CSISnapshotsResponse>& done) {
-    DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
+    DROVER_CHECK(may_read_plugins(deps.replica, deps.resolver, r->write().auth_token()));
     if (r->snapshots_size() != 1)
         return make_error(Code::InvalidArgument, "Snapshots has {} entries: one is expected",
                           r->snapshots_size());
     const auto& requested = r->snapshots(0);
-    const auto volume = core.store.snapshot()->csi_volumes.get(
+    const auto volume = deps.replica.store.snapshot()->csi_volumes.get(
         pair_key(namespace_of(r->write()), requested.source_volume_id()));
     if (!volume) return make_error(Code::NotFound, "volume not found: {}", requested.source_volume_id());
-    DROVER_TRY(const auto term,
-               require_controller(core, volume->plugin_id(),
+    DROVER_TRY(const auto calls,
+               require_controller(deps, volume->plugin_id(),
                                   &CSIControllerInfo::supports_create_delete_snapshot, "create snapshots"));
     csi::CreateSnapshotRequest request;
     request.set_source_volume_id(volume->external_id());
     request.set_name(requested.name().empty() ? r->write().request_id() : requested.name());
     *request.mutable_secrets() = overlaid(volume->secrets(), requested.secrets());
     *request.mutable_parameters() = requested.parameters();
-    term->csi_calls.call<csi::OneSnapshot>(
+    calls->call<csi::OneSnapshot>(
         volume->plugin_id(), "Controller/CreateSnapshot", request,
         [volume, name = request.name(), done](const Result<csi::OneSnapshot>& answer) {
             if (!answer) return done(answer.error());
@@ -379,24 +380,24 @@ Status create_csi_snapshot(Core& core, const std::shared_ptr<const cluster::CSIS
     return {};
 }
 
-Status delete_csi_snapshot(Core& core, const std::shared_ptr<const cluster::CSIRequest>& r,
+Status delete_csi_snapshot(const CsiDependencies& deps, const std::shared_ptr<const cluster::CSIRequest>& r,
                            const Reply<cluster::WriteMeta>& done) {
-    DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
+    DROVER_CHECK(may_read_plugins(deps.replica, deps.resolver, r->write().auth_token()));
     if (r->id().empty()) return make_error(Code::InvalidArgument, "snapshot_id is missing");
-    DROVER_TRY(const auto term,
-               require_controller(core, r->plugin_id(), &CSIControllerInfo::supports_create_delete_snapshot,
+    DROVER_TRY(const auto calls,
+               require_controller(deps, r->plugin_id(), &CSIControllerInfo::supports_create_delete_snapshot,
                                   "delete snapshots"));
-    const auto authorized = [term, r, done](const Status& status) {
+    const auto authorized = [calls, r, done](const Status& status) {
         if (!status) return done(status.error());
         csi::DeleteRequest request;
         request.set_id(r->id());
         *request.mutable_secrets() = r->secrets();
-        term->csi_calls.call<csi::Nothing>(r->plugin_id(), "Controller/DeleteSnapshot", request,
-                                           [done](const Result<csi::Nothing>& answer) {
-                                               answer ? done(cluster::WriteMeta()) : done(answer.error());
-                                           });
+        calls->call<csi::Nothing>(r->plugin_id(), "Controller/DeleteSnapshot", request,
+                                  [done](const Result<csi::Nothing>& answer) {
+                                      answer ? done(cluster::WriteMeta()) : done(answer.error());
+                                  });
     };
-    authorize_csi_snapshot(core, r->write().auth_token(), r->plugin_id(), r->id(), r->secrets(), authorized);
+    authorize_csi_snapshot(deps, r->write().auth_token(), r->plugin_id(), r->id(), r->secrets(), authorized);
     return {};
 }
 
@@ -407,18 +408,18 @@ csi::ListRequest csi_page(const cluster::CSIQuery& r) {
     return request;
 }
 
-Status list_csi_snapshots(Core& core, const std::shared_ptr<const cluster::CSIQuery>& r,
+Status list_csi_snapshots(const CsiDependencies& deps, const std::shared_ptr<const cluster::CSIQuery>& r,
                           const Reply<CSISnapshotsResponse>& done) {
-    DROVER_TRY(const auto term,
-               require_controller(core, r->plugin_id(), &CSIControllerInfo::supports_list_snapshots,
+    DROVER_TRY(const auto calls,
+               require_controller(deps, r->plugin_id(), &CSIControllerInfo::supports_list_snapshots,
                                   "list snapshots"));
     auto request = csi_page(*r);
     *request.mutable_secrets() = r->secrets();
-    term->csi_calls.call<csi::ListSnapshotsResponse>(
+    calls->call<csi::ListSnapshotsResponse>(
         r->plugin_id(), "Controller/ListSnapshots", request,
-        [&core, r, done](const Result<csi::ListSnapshotsResponse>& answer) {
+        [&deps, r, done](const Result<csi::ListSnapshotsResponse>& answer) {
             if (!answer) return done(answer.error());
-            const auto hidden = hidden_external_ids(core, r->query().auth_token(), r->plugin_id());
+            const auto hidden = hidden_external_ids(deps, r->query().auth_token(), r->plugin_id());
             if (!hidden) return done(hidden.error());
             CSISnapshotsResponse response;
             response.mutable_meta()->set_next_token(answer->next_token());
@@ -430,16 +431,16 @@ Status list_csi_snapshots(Core& core, const std::shared_ptr<const cluster::CSIQu
     return {};
 }
 
-Status list_external_volumes(Core& core, const std::shared_ptr<const cluster::CSIQuery>& r,
+Status list_external_volumes(const CsiDependencies& deps, const std::shared_ptr<const cluster::CSIQuery>& r,
                              const Reply<cluster::CSIExternalVolumesResponse>& done) {
-    DROVER_TRY(const auto term,
-               require_controller(core, r->plugin_id(), &CSIControllerInfo::supports_list_volumes,
+    DROVER_TRY(const auto calls,
+               require_controller(deps, r->plugin_id(), &CSIControllerInfo::supports_list_volumes,
                                   "list its volumes"));
-    term->csi_calls.call<csi::ListVolumesResponse>(
+    calls->call<csi::ListVolumesResponse>(
         r->plugin_id(), "Controller/ListVolumes", csi_page(*r),
-        [&core, r, done](const Result<csi::ListVolumesResponse>& answer) {
+        [&deps, r, done](const Result<csi::ListVolumesResponse>& answer) {
             if (!answer) return done(answer.error());
-            const auto hidden = hidden_external_ids(core, r->query().auth_token(), r->plugin_id());
+            const auto hidden = hidden_external_ids(deps, r->query().auth_token(), r->plugin_id());
             if (!hidden) return done(hidden.error());
             cluster::CSIExternalVolumesResponse response;
             response.mutable_meta()->set_next_token(answer->next_token());
@@ -458,33 +459,31 @@ Status list_external_volumes(Core& core, const std::shared_ptr<const cluster::CS
     return {};
 }
 
-// Adapts a handler that either returns an error or calls `done` later.
-template <class Request, class Response>
-Endpoints::Act<Request, Response> async_handler(Core& core,
-                                                Status (*begin)(Core&, const std::shared_ptr<const Request>&,
-                                                                const Reply<Response>&)) {
-    return [&core, begin](std::shared_ptr<const Request> request, Reply<Response> done) {
-        if (auto begun = begin(core, request, done); !begun) done(std::move(begun).error());
-    };
-}
-
 }  // namespace
 
-void register_csi_controller_endpoints(Endpoints& e) {
-    auto& core = e.core();
+void register_csi_controller_endpoints(Endpoints& e, const DutyRef<CsiCalls>& current_csi_calls) {
+    using namespace cluster;
+    const auto& deps = e.own<CsiDependencies>(CsiDependencies{e.replica(), e.resolver(), current_csi_calls});
     for (const bool creates : {true, false})
         e.write<CSIVolumeWriteRequest, CSIVolumeWriteResponse>(
             creates ? "CSIController.Create" : "CSIController.Register",
-            [&core, creates](auto r, auto done) {
-                std::make_shared<CsiVolumeWrite>(core, r, done)->start(creates);
+            [&deps, creates](auto r, auto done) {
+                std::make_shared<CsiVolumeWrite>(deps, r, done)->start(creates);
             },
             csi_volume_written);
-    e.write<cluster::CSIRequest, cluster::WriteMeta>("CSIController.Delete",
-                                                     async_handler(core, delete_csi_volume));
-    e.answer("CSIController.CreateSnapshot", async_handler(core, create_csi_snapshot));
-    e.answer("CSIController.DeleteSnapshot", async_handler(core, delete_csi_snapshot));
-    e.answer("CSIController.ListSnapshots", async_handler(core, list_csi_snapshots));
-    e.answer("CSIController.ListExternal", async_handler(core, list_external_volumes));
+    // Adapts a handler that either returns an error or calls `done` later.
+    const auto adapt = [&](auto handler) {
+        return [&deps, handler](auto r, auto done) {
+            if (auto started = handler(deps, r, done); !started) done(std::move(started).error());
+        };
+    };
+    e.write<CSIRequest, WriteMeta>("CSIController.Delete", adapt(delete_csi_volume));
+    e.answer<CSISnapshotRequest, CSISnapshotsResponse>("CSIController.CreateSnapshot",
+                                                       adapt(create_csi_snapshot));
+    e.answer<CSIRequest, WriteMeta>("CSIController.DeleteSnapshot", adapt(delete_csi_snapshot));
+    e.answer<CSIQuery, CSISnapshotsResponse>("CSIController.ListSnapshots", adapt(list_csi_snapshots));
+    e.answer<CSIQuery, CSIExternalVolumesResponse>("CSIController.ListExternal",
+                                                   adapt(list_external_volumes));
 }
 
 }  // namespace drover::server

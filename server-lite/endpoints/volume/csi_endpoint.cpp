@@ -4,7 +4,7 @@
 #include "model/csi.h"
 #include "model/status.h"
 #include "proto/cluster/csi.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {
@@ -71,16 +71,16 @@ Status list_csi_plugins(const CSIQuery& r, const State& s, const ListFilter&,
     return {};
 }
 
-Result<cmd::Command> detach_command(const Core& core, const cluster::CSIRequest& r) {
-    DROVER_CHECK(may_read_plugins(core, r.write().auth_token()));
-    const auto state = core.store.snapshot();
+Result<cmd::Command> detach_command(const Replica& replica, TokenResolver& resolver,
+                                    const cluster::CSIRequest& r) {
+    DROVER_CHECK(may_read_plugins(replica, resolver, r.write().auth_token()));
+    const auto state = replica.store.snapshot();
     const auto volume = state->csi_volumes.get(pair_key(namespace_of(r.write()), r.id()));
     if (!volume) return make_error(Code::NotFound, "volume not found: {}", r.id());
     if (!model::find_csi_attachment(*volume, r.on_node()))
         return make_error(Code::InvalidArgument, "volume {:?} is not attached to node {:?}", r.id(),
                           r.on_node());
-    cmd::Command command;
-    command.set_request_id(r.write().request_id());
+    auto command = command_for(r.write());
     auto& change = *command.mutable_csi_change();
     change.set_namespace_(volume->namespace_());
     change.set_id(volume->id());
@@ -99,27 +99,27 @@ Result<cmd::Command> detach_command(const Core& core, const cluster::CSIRequest&
 
 }  // namespace
 
-Status may_read_plugins(const Core& core, const std::string& token) {
-    if (!core.resolver.enabled()) return {};
-    DROVER_TRY(const auto caller, core.resolver.resolve(*core.store.snapshot(), token));
+Status may_read_plugins(const Replica& replica, TokenResolver& resolver, const std::string& token) {
+    if (!resolver.enabled()) return {};
+    DROVER_TRY(const auto caller, resolver.resolve(*replica.store.snapshot(), token));
     return caller->rights.may(acl::RequiredCapability::parse("plugin:read").value()) ? Status()
                                                                                      : permission_denied();
 }
 
 void register_csi_endpoints(Endpoints& e) {
     using namespace cluster;
-    auto& core = e.core();
-    e.write<CSIRequest, WriteMeta>("CSI.Deregister", [&core](auto r, auto done) {
-        cmd::Command command;
-        command.set_request_id(r->write().request_id());
+    auto& replica = e.replica();
+    auto& resolver = e.resolver();
+    e.write<CSIRequest, WriteMeta>("CSI.Deregister", [&replica](auto r, auto done) {
+        auto command = command_for(r->write());
         command.mutable_csi_change()->set_namespace_(namespace_of(r->write()));
         command.mutable_csi_change()->set_id(r->id());
         command.mutable_csi_change()->set_remove(r->force());
-        propose_for_index(core, std::move(command), std::move(done));
+        replica.propose(std::move(command), reply_with_index(std::move(done)));
     });
-    e.write<CSIRequest, WriteMeta>("CSI.Detach", [&core](auto r, auto done) {
-        auto command = detach_command(core, *r);
-        command ? propose_for_index(core, std::move(*command), std::move(done))
+    e.write<CSIRequest, WriteMeta>("CSI.Detach", [&replica, &resolver](auto r, auto done) {
+        auto command = detach_command(replica, resolver, *r);
+        command ? replica.propose(std::move(*command), reply_with_index(std::move(done)))
                 : done(std::move(command).error());
     });
     e.read<CSIQuery, CSIVolumesResponse>(

@@ -3,8 +3,8 @@
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "model/status.h"
-#include "server-lite/endpoints/endpoints.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/leader/csi_calls.h"
 
 namespace drover::server {
 namespace {
@@ -57,9 +57,9 @@ CSIClaimResponse granted_response(const model::CSIVolume& volume, const model::C
     return response;
 }
 
-void claim_csi_volume(Core& core, const std::shared_ptr<const CSIClaimRequest>& r,
-                      const std::function<void(Result<CSIClaimResponse>)>& done) {
-    const auto state = core.store.snapshot();
+void claim_csi_volume(Replica& replica, const std::shared_ptr<const CSIClaimRequest>& r,
+                      const Reply<CSIClaimResponse>& done) {
+    const auto state = replica.store.snapshot();
     const auto node = authenticate_node(*state, r->node_id(), r->secret_id());
     if (!node) return done(node.error());
     auto claim = claim_of_alloc(*state, *r);
@@ -86,9 +86,9 @@ void claim_csi_volume(Core& core, const std::shared_ptr<const CSIClaimRequest>& 
     attachment.set_external_node_id(plugin->second.node_info().id());
     attachment.set_by_controller(plugin->second.requires_controller_plugin());
     if (!attachment.by_controller()) attachment.set_state(model::CSIAttachment::ATTACHED);
-    core.propose(std::move(command), [&core, r, key, done](const Result<uint64_t>& index) {
+    replica.propose(std::move(command), [&replica, r, key, done](const Result<uint64_t>& index) {
         if (!index && index.error().code() != Code::FailedPrecondition) return done(index.error());
-        const auto now = core.store.snapshot()->csi_volumes.get(key);
+        const auto now = replica.store.snapshot()->csi_volumes.get(key);
         const auto* granted = now ? model::find_csi_claim(*now, r->alloc_id()) : nullptr;
         done(granted ? granted_response(*now, *granted)
                      : waiting_response("another allocation claimed it first"));
@@ -96,9 +96,8 @@ void claim_csi_volume(Core& core, const std::shared_ptr<const CSIClaimRequest>& 
 }
 
 // Proposes the release even if the claim is not in the state, because it may be about to be committed.
-void release_csi_volume(Core& core, const CSIClaimRequest& r,
-                        const std::function<void(Result<cluster::WriteMeta>)>& done) {
-    const auto state = core.store.snapshot();
+void release_csi_volume(Replica& replica, const CSIClaimRequest& r, const Reply<cluster::WriteMeta>& done) {
+    const auto state = replica.store.snapshot();
     if (const auto node = authenticate_node(*state, r.node_id(), r.secret_id()); !node)
         return done(node.error());
     const auto volume = state->csi_volumes.get(pair_key(r.namespace_(), r.volume_id()));
@@ -111,34 +110,36 @@ void release_csi_volume(Core& core, const CSIClaimRequest& r,
     command.mutable_csi_change()->set_namespace_(volume->namespace_());
     command.mutable_csi_change()->set_id(volume->id());
     command.mutable_csi_change()->mutable_release()->add_alloc_ids(r.alloc_id());
-    propose_for_index(core, std::move(command), done);
+    replica.propose(std::move(command), reply_with_index(done));
 }
 
 template <class Request>
-Result<std::shared_ptr<Term>> term_for_node(const Core& core, const Request& r) {
-    DROVER_CHECK(authenticate_node(*core.store.snapshot(), r.node_id(), r.secret_id()));
-    auto term = core.term();
-    if (!term) return Core::not_leading();
-    return term;
+Result<std::shared_ptr<CsiCalls>> csi_calls_for_node(const Replica& replica,
+                                                     const DutyRef<CsiCalls>& current_csi_calls,
+                                                     const Request& r) {
+    DROVER_CHECK(authenticate_node(*replica.store.snapshot(), r.node_id(), r.secret_id()));
+    auto calls = current_csi_calls();
+    if (!calls) return no_leader_error();
+    return calls;
 }
 
 }  // namespace
 
-void register_csi_node_endpoints(Endpoints& e) {
+void register_csi_node_endpoints(Endpoints& e, const DutyRef<CsiCalls>& current_csi_calls) {
     using namespace cluster;
-    auto& core = e.core();
+    auto& replica = e.replica();
     e.answer<CSIClaimRequest, CSIClaimResponse>(
-        "CSI.Claim", [&core](auto r, auto done) { claim_csi_volume(core, r, done); });
-    e.write<CSIClaimRequest, WriteMeta>("CSI.Release",
-                                        [&core](auto r, auto done) { release_csi_volume(core, *r, done); });
-    e.answer<CSICallsRequest, CSICallsResponse>("CSI.Calls", [&core](auto r, auto done) {
-        const auto term = term_for_node(core, *r);
-        term ? (*term)->csi_calls.poll(*r, std::move(done)) : done(term.error());
-    });
-    e.answer<CSIAnswerRequest, Empty>("CSI.Answer", [&core](auto r, auto done) {
-        const auto term = term_for_node(core, *r);
-        if (!term) return done(term.error());
-        (*term)->csi_calls.complete(*r);
+        "CSI.Claim", [&replica](auto r, auto done) { claim_csi_volume(replica, r, done); });
+    e.write<CSIClaimRequest, WriteMeta>("CSI.Release", bind_handler(release_csi_volume, replica));
+    e.answer<CSICallsRequest, CSICallsResponse>(
+        "CSI.Calls", [&replica, current_csi_calls](auto r, auto done) {
+            const auto calls = csi_calls_for_node(replica, current_csi_calls, *r);
+            calls ? (*calls)->poll(*r, std::move(done)) : done(calls.error());
+        });
+    e.answer<CSIAnswerRequest, Empty>("CSI.Answer", [&replica, current_csi_calls](auto r, auto done) {
+        const auto calls = csi_calls_for_node(replica, current_csi_calls, *r);
+        if (!calls) return done(calls.error());
+        (*calls)->complete(*r);
         done(Empty());
     });
 }

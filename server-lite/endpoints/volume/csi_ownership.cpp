@@ -2,8 +2,8 @@
 #include "server-lite/endpoints/volume/csi_ownership.h"
 
 #include "model/csi.h"
-#include "server-lite/endpoints/endpoints.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/leader/csi_calls.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {
@@ -17,10 +17,10 @@ struct ExternalIds {
     std::set<std::string> allowed, denied;
 };
 
-Result<ExternalIds> external_ids(const Core& core, const std::string& token, const std::string& plugin_id,
-                                 std::string_view capability) {
-    const auto state = core.store.snapshot();
-    DROVER_TRY(const auto caller, core.resolver.resolve(*state, token));
+Result<ExternalIds> external_ids(const CsiDependencies& deps, const std::string& token,
+                                 const std::string& plugin_id, std::string_view capability) {
+    const auto state = deps.replica.store.snapshot();
+    DROVER_TRY(const auto caller, deps.resolver.resolve(*state, token));
     const auto need = acl::RequiredCapability::parse(capability).value();
     ExternalIds ids;
     state->csi_volumes.each([&](std::string_view, const RowPtr<CsiVolumes>& volume) {
@@ -47,32 +47,32 @@ Error unknown_snapshot_owner(const std::string& id, const std::string& plugin_id
 
 }  // namespace
 
-Result<std::set<std::string>> hidden_external_ids(const Core& core, const std::string& token,
+Result<std::set<std::string>> hidden_external_ids(const CsiDependencies& deps, const std::string& token,
                                                   const std::string& plugin_id) {
-    DROVER_TRY(auto ids, external_ids(core, token, plugin_id, capability_of("CSI.ListVolumes")));
+    DROVER_TRY(auto ids, external_ids(deps, token, plugin_id, capability_of("CSI.ListVolumes")));
     for (const auto& id : ids.allowed) ids.denied.erase(id);
     return std::move(ids.denied);
 }
 
-Status authorize_external_id(const Core& core, const std::string& token, const std::string& plugin_id,
-                             const std::string& external_id) {
-    DROVER_TRY(const auto ids, external_ids(core, token, plugin_id, kCsiWriteVolume));
+Status authorize_external_id(const CsiDependencies& deps, const std::string& token,
+                             const std::string& plugin_id, const std::string& external_id) {
+    DROVER_TRY(const auto ids, external_ids(deps, token, plugin_id, kCsiWriteVolume));
     if (ids.denied.contains(external_id)) return owned_elsewhere("volume", external_id, plugin_id);
     return {};
 }
 
-void authorize_csi_snapshot(const Core& core, const std::string& token, const std::string& plugin_id,
-                            const std::string& snapshot_id,
+void authorize_csi_snapshot(const CsiDependencies& deps, const std::string& token,
+                            const std::string& plugin_id, const std::string& snapshot_id,
                             const google::protobuf::Map<std::string, std::string>& secrets,
                             std::function<void(Status)> done) {
-    auto ids = external_ids(core, token, plugin_id, kCsiWriteVolume);
+    auto ids = external_ids(deps, token, plugin_id, kCsiWriteVolume);
     if (!ids) return done(ids.error());
     if (ids->denied.empty()) return done({});
-    const auto controller = csi_controller(*core.store.snapshot(), plugin_id);
+    const auto controller = csi_controller(*deps.replica.store.snapshot(), plugin_id);
     if (!controller) return done(controller.error());
     if (!controller->supports_list_snapshots()) return done(unknown_snapshot_owner(snapshot_id, plugin_id));
-    const auto term = core.term();
-    if (!term) return done(Core::not_leading());
+    const auto calls = deps.current_calls();
+    if (!calls) return done(no_leader_error());
 
     auto check = [denied = std::move(ids->denied), plugin_id,
                   snapshot_id](const csi::ListSnapshotsResponse& response) -> Status {
@@ -87,12 +87,11 @@ void authorize_csi_snapshot(const Core& core, const std::string& token, const st
     csi::ListRequest request;
     request.set_snapshot_id(snapshot_id);
     *request.mutable_secrets() = secrets;
-    term->csi_calls.call<csi::ListSnapshotsResponse>(
-        plugin_id, "Controller/ListSnapshots", request,
-        [check = std::move(check),
-         done = std::move(done)](const Result<csi::ListSnapshotsResponse>& response) {
-            done(response ? check(*response) : Status(response.error()));
-        });
+    calls->call<csi::ListSnapshotsResponse>(plugin_id, "Controller/ListSnapshots", request,
+                                            [check = std::move(check), done = std::move(done)](
+                                                const Result<csi::ListSnapshotsResponse>& response) {
+                                                done(response ? check(*response) : Status(response.error()));
+                                            });
 }
 
 }  // namespace drover::server

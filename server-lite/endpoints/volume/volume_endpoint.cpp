@@ -4,7 +4,7 @@
 #include "model/status.h"
 #include "model/volumes.h"
 #include "proto/cluster/volumes.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/scheduler/feasible.h"
 
 namespace drover::server {
@@ -63,8 +63,9 @@ Result<NodePtr> node_for_volume(const State& state, const HostVolume& volume) {
     return make_error(Code::InvalidArgument, "no node can take volume {:?}{}", volume.name(), text);
 }
 
-Result<HostVolume> admit_volume(Core& core, const cluster::VolumeWriteRequest& request, bool registers) {
-    const auto state = core.store.snapshot();
+Result<HostVolume> admit_volume(Replica& replica, const cluster::VolumeWriteRequest& request,
+                                bool registers) {
+    const auto state = replica.store.snapshot();
     HostVolume volume = request.volume();
     volume.set_namespace_(namespace_of(request.write()));
     volume.set_state(std::string(model::kVolumePending));
@@ -78,7 +79,7 @@ Result<HostVolume> admit_volume(Core& core, const cluster::VolumeWriteRequest& r
     DROVER_CHECK(model::validate_volume(volume));
     if (volume.id().empty()) {
         DROVER_TRY(const auto node, node_for_volume(*state, volume));
-        volume.set_id(core.runtime.new_uuid());
+        volume.set_id(replica.runtime.new_uuid());
         volume.set_node_id(node->id());
         volume.set_node_pool(node->node_pool());
         return volume;
@@ -118,17 +119,14 @@ VolumeWriteResponse volume_written(const cluster::VolumeWriteRequest& request, c
 void add_volume_write(Endpoints& e, std::string_view name, bool registers) {
     e.write<cluster::VolumeWriteRequest, VolumeWriteResponse>(
         name,
-        [&core = e.core(), registers](auto r, auto done) {
-            auto volume = admit_volume(core, *r, registers);
+        [&replica = e.replica(), registers](auto r, auto done) {
+            auto volume = admit_volume(replica, *r, registers);
             if (!volume) return done(std::move(volume).error());
-            cmd::Command command;
-            command.set_request_id(r->write().request_id());
+            auto command = command_for(r->write());
             command.set_in_namespace(volume->namespace_());
             *command.mutable_volume_change()->mutable_put() = std::move(*volume);
-            core.propose(std::move(command), [&core, r, done](Result<uint64_t> index) {
-                index ? done(volume_written(*r, *core.store.snapshot(), *index))
-                      : done(std::move(index).error());
-            });
+            propose_and_reply(replica, std::move(command), std::move(done),
+                              std::bind_front(volume_written, *r));
         },
         volume_written);
 }
@@ -166,15 +164,16 @@ Status list_claims(const VolumeQuery& r, const State& s, const ListFilter& scope
     return {};
 }
 
-void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
-                 std::function<void(Result<cluster::VolumeListResponse>)> done) {
-    const auto state = core.store.snapshot();
+void volume_work(Replica& replica, const cluster::VolumeWorkRequest& r,
+                 Reply<cluster::VolumeListResponse> done) {
+    const auto state = replica.store.snapshot();
     if (auto node = authenticate_node(*state, r.node_id(), r.secret_id()); !node)
         return done(std::move(node).error());
-    const auto answer = [&core, id = r.node_id(), done = std::move(done)](const Result<uint64_t>& written) {
+    const auto answer = [&replica, id = r.node_id(),
+                         done = std::move(done)](const Result<uint64_t>& written) {
         if (!written) return done(written.error());
         cluster::VolumeListResponse out;
-        for (const auto& volume : core.store.snapshot()->volumes.in(Volumes::ByNode, id))
+        for (const auto& volume : replica.store.snapshot()->volumes.in(Volumes::ByNode, id))
             if (model::awaits_node(*volume)) *out.add_volumes() = *volume;
         done(std::move(out));
     };
@@ -183,7 +182,8 @@ void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
         const auto volume = state->volumes.get(one.id());
         if (!volume || volume->node_id() != r.node_id()) continue;
         if (one.modify_index() ==
-            // the node recreated the volume itself; store that only if it changed and no operation is pending
+            // The node recreated the volume itself; store that only if it changed and no operation is
+            // pending.
             0) {
             if (model::awaits_node(*volume) ||
                 (one.error() == volume->error() && one.host_path() == volume->host_path() &&
@@ -193,36 +193,34 @@ void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
         }
         *command.mutable_volume_change()->add_done() = std::move(one);
     }
-    command.has_volume_change() ? core.propose(std::move(command), answer) : answer(state->index);
+    command.has_volume_change() ? replica.propose(std::move(command), answer) : answer(state->index);
 }
 
 }  // namespace
 
 void register_volume_endpoints(Endpoints& e) {
     using namespace cluster;
-    auto& core = e.core();
+    auto& replica = e.replica();
     add_volume_write(e, "Volumes.Create", false);
     add_volume_write(e, "Volumes.Register", true);
-    e.write<VolumeDeleteRequest, WriteMeta>("Volumes.Delete", [&core](auto r, auto done) {
-        if (!volume_in(*core.store.snapshot(), namespace_of(r->write()), r->id()))
+    e.write<VolumeDeleteRequest, WriteMeta>("Volumes.Delete", [&replica](auto r, auto done) {
+        if (!volume_in(*replica.store.snapshot(), namespace_of(r->write()), r->id()))
             return done(make_error(Code::NotFound, "volume not found"));
-        cmd::Command command;
-        command.set_request_id(r->write().request_id());
+        auto command = command_for(r->write());
         command.mutable_volume_change()->set_delete_id(r->id());
         command.mutable_volume_change()->set_force(r->force());
-        propose_for_index(core, std::move(command), std::move(done));
+        replica.propose(std::move(command), reply_with_index(std::move(done)));
     });
-    e.write<VolumeDeleteRequest, WriteMeta>("Volumes.DeleteClaim", [&core](auto r, auto done) {
-        cmd::Command command;
-        command.set_request_id(r->write().request_id());
-        core.store.snapshot()->volumes.each([&](std::string_view, const RowPtr<Volumes>& volume) {
+    e.write<VolumeDeleteRequest, WriteMeta>("Volumes.DeleteClaim", [&replica](auto r, auto done) {
+        auto command = command_for(r->write());
+        replica.store.snapshot()->volumes.each([&](std::string_view, const RowPtr<Volumes>& volume) {
             for (const auto& claim : volume->claims())
                 if (claim.id() == r->id() && claim.namespace_() == namespace_of(r->write()))
                     command.mutable_volume_change()->set_delete_id(volume->id());
         });
         if (!command.has_volume_change()) return done(make_error(Code::NotFound, "claim not found"));
         command.mutable_volume_change()->set_delete_claim(r->id());
-        propose_for_index(core, std::move(command), std::move(done));
+        replica.propose(std::move(command), reply_with_index(std::move(done)));
     });
     e.read<VolumeQuery, VolumeGetResponse>(
         "Volumes.Get", [](const auto& r) { return Endpoints::Keys{watch::row<Volumes>(r.id())}; },
@@ -239,8 +237,7 @@ void register_volume_endpoints(Endpoints& e) {
         });
     e.list<VolumeQuery, VolumeListResponse>("Volumes.List", {TableId::Volumes}, list_volumes);
     e.list<VolumeQuery, VolumeClaimsResponse>("Volumes.Claims", {TableId::Volumes}, list_claims);
-    e.write<VolumeWorkRequest, VolumeListResponse>(
-        "Volumes.Work", [&core](auto r, auto done) { volume_work(core, *r, done); });
+    e.write<VolumeWorkRequest, VolumeListResponse>("Volumes.Work", bind_handler(volume_work, replica));
 }
 
 }  // namespace drover::server

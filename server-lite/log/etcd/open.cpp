@@ -3,7 +3,6 @@
 
 #include "base/files.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/core.h"
 #include "server-lite/log/etcd/etcd_log.h"
 #include "server-lite/log/raft_io/raft_log.h"
 
@@ -17,10 +16,11 @@ struct IgnoredLeadership final : raft::Leadership {
 
 // Replays the local Raft log into `fsm`, from which etcd is then seeded. The log is started briefly, because
 // a single server learns its commit index only by becoming leader.
-Status migrate_from_raft(Core& core, const std::string& dir, EtcdLogOptions& options) {
+Status migrate_from_raft(Runtime& runtime, raft::StateMachine& fsm, const std::string& dir,
+                         EtcdLogOptions& options) {
     raft::RaftLogOptions before;
     before.dir = dir;
-    DROVER_TRY(const auto log, raft::RaftLog::open(std::move(before), core.runtime, nullptr, core.fsm));
+    DROVER_TRY(const auto log, raft::RaftLog::open(std::move(before), runtime, nullptr, fsm));
     if (const auto servers = log->peers().size(); servers > 1)
         return make_error(Code::FailedPrecondition,
                           "{} is the log of {} servers, and this copy may be incomplete: remove the other "
@@ -42,9 +42,10 @@ Status migrate_from_raft(Core& core, const std::string& dir, EtcdLogOptions& opt
 
 }  // namespace
 
-Result<std::unique_ptr<raft::Consensus>> open(Core& core, const std::string& dir,
+Result<std::unique_ptr<raft::Consensus>> open(const ServerOptions& server, Runtime& runtime,
+                                              raft::StateMachine& fsm, const std::string& dir,
                                               uint64_t snapshot_threshold) {
-    const auto& config = core.config.log();
+    const auto& config = server.config->server().log();
     EtcdLogOptions options;
     options.client = {{config.endpoints().begin(), config.endpoints().end()},
                       config.ca_file(),
@@ -52,13 +53,13 @@ Result<std::unique_ptr<raft::Consensus>> open(Core& core, const std::string& dir
                       config.key_file()};
     options.prefix = config.prefix().empty() ? "/drover" : config.prefix();
     while (options.prefix.ends_with('/')) options.prefix.pop_back();
-    options.prefix += "/" + core.region;
+    options.prefix += "/" + server.config->region();
     options.dir = dir;
     options.snapshot_threshold = snapshot_threshold;
     if (!dir.empty() && !EtcdLog::used(dir) && path_exists(join_path(dir, "raft.db")))
-        DROVER_CHECK(migrate_from_raft(core, dir, options));
-    options.may_bootstrap = core.config.bootstrap_expect() > 0 || !options.id.empty();
-    DROVER_TRY(auto log, EtcdLog::open(std::move(options), core.runtime, core.fsm));
+        DROVER_CHECK(migrate_from_raft(runtime, fsm, dir, options));
+    options.may_bootstrap = server.config->server().bootstrap_expect() > 0 || !options.id.empty();
+    DROVER_TRY(auto log, EtcdLog::open(std::move(options), runtime, fsm));
     return std::unique_ptr<raft::Consensus>(std::move(log));
 }
 

@@ -4,15 +4,13 @@
 #include <memory>
 
 #include "server-lite/log/consensus.h"
-
-namespace drover::server {
-struct Core;
-}
+#include "server-lite/options.h"
 
 namespace drover::server::etcd {
 
 // `dir` is the server's local log directory, or empty if it stores nothing on disk.
-Result<std::unique_ptr<raft::Consensus>> open(Core& core, const std::string& dir,
+Result<std::unique_ptr<raft::Consensus>> open(const ServerOptions& server, Runtime& runtime,
+                                              raft::StateMachine& fsm, const std::string& dir,
                                               uint64_t snapshot_threshold);
 
 // Fails with FailedPrecondition if the log in `dir` was migrated to etcd, which makes the local copy stale.

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/endpoints/registry.h"
+
+namespace drover::server {
+
+// Each is defined in its service's *_endpoint.cpp.
+void register_acl_endpoints(Endpoints&);
+void register_alloc_endpoints(Endpoints&, const DutyRef<RollingRestart>&);
+void register_cluster_endpoints(Endpoints&, const Membership&, ServerMetrics&, const DutyRef<Leader>&);
+void register_csi_controller_endpoints(Endpoints&, const DutyRef<CsiCalls>&);
+void register_csi_endpoints(Endpoints&);
+void register_csi_node_endpoints(Endpoints&, const DutyRef<CsiCalls>&);
+void register_deployment_endpoints(Endpoints&);
+void register_dispatch_endpoints(Endpoints&);
+void register_eval_endpoints(Endpoints&, const DutyRef<Evaluations>&);
+void register_event_endpoints(Endpoints&);
+void register_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
+void register_job_endpoints(Endpoints&, const DutyRef<Evaluations>&);
+void register_job_status_endpoints(Endpoints&);
+void register_job_version_endpoints(Endpoints&);
+void register_keyring_endpoints(Endpoints&, Keyring&, const DutyRef<KeyRotator>&);
+void register_login_endpoints(Endpoints&, Keyring&, IdentityProviders&, const DutyRef<KeyRotator>&);
+void register_namespace_endpoints(Endpoints&, const Membership&);
+void register_node_endpoints(Endpoints&, const DutyRef<Heartbeats>&);
+void register_node_eval_endpoints(Endpoints&);
+void register_node_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
+void register_operator_endpoints(Endpoints&, const Membership&, const DutyRef<HealthMonitor>&,
+                                 const DutyRef<UpgradeWatcher>&);
+void register_pool_endpoints(Endpoints&);
+void register_replication_endpoints(Endpoints&);
+void register_scaling_endpoints(Endpoints&);
+void register_search_endpoints(Endpoints&);
+void register_service_endpoints(Endpoints&);
+void register_snapshot_endpoints(Endpoints&, Keyring&, KeyExchange*, const DutyRef<Leader>&);
+void register_variable_endpoints(Endpoints&, Keyring&, const DutyRef<VariableLocks>&,
+                                 const DutyRef<KeyRotator>&);
+void register_volume_endpoints(Endpoints&);
+
+void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
+    const auto duty = [&](auto member) { return duty_of(deps.leader, member); };
+    register_acl_endpoints(e);
+    register_alloc_endpoints(e, duty(&Leader::restarts));
+    register_cluster_endpoints(e, deps.membership, deps.metrics, deps.leader);
+    register_csi_controller_endpoints(e, duty(&Leader::csi_calls));
+    register_csi_endpoints(e);
+    register_csi_node_endpoints(e, duty(&Leader::csi_calls));
+    register_deployment_endpoints(e);
+    register_dispatch_endpoints(e);
+    register_eval_endpoints(e, duty(&Leader::evaluations));
+    register_event_endpoints(e);
+    register_identity_endpoints(e, duty(&Leader::signer));
+    register_job_endpoints(e, duty(&Leader::evaluations));
+    register_job_status_endpoints(e);
+    register_job_version_endpoints(e);
+    register_keyring_endpoints(e, deps.keyring, duty(&Leader::keys));
+    register_login_endpoints(e, deps.keyring, deps.providers, duty(&Leader::keys));
+    register_namespace_endpoints(e, deps.membership);
+    register_node_endpoints(e, duty(&Leader::heartbeats));
+    register_node_eval_endpoints(e);
+    register_node_identity_endpoints(e, duty(&Leader::signer));
+    register_operator_endpoints(e, deps.membership, duty(&Leader::health), duty(&Leader::upgrades));
+    register_pool_endpoints(e);
+    register_replication_endpoints(e);
+    register_scaling_endpoints(e);
+    register_search_endpoints(e);
+    register_service_endpoints(e);
+    register_snapshot_endpoints(e, deps.keyring, deps.key_exchange, deps.leader);
+    register_variable_endpoints(e, deps.keyring, duty(&Leader::locks), duty(&Leader::keys));
+    register_volume_endpoints(e);
+}
+
+}  // namespace drover::server

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+// Registers every RPC service, and passes each only the components that it uses.
+#pragma once
+#include "server-lite/auth/login/providers.h"
+#include "server-lite/leader/leader.h"
+
+namespace drover::server {
+
+class Endpoints;
+
+struct EndpointDependencies {
+    Keyring& keyring;
+    KeyExchange* key_exchange;  // may be null
+    const Membership& membership;
+    IdentityProviders& providers;
+    ServerMetrics& metrics;
+    DutyRef<Leader> leader;
+};
+
+void register_endpoints(Endpoints& e, const EndpointDependencies& deps);
+
+}  // namespace drover::server

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+// Owns the leader's duties for one term, and passes each its dependencies. To add a duty, declare a member
+// here and list it in duties_.
+#pragma once
+#include <array>
+
+#include "server-lite/leader/alloc_tracer.h"
+#include "server-lite/leader/bootstrapper.h"
+#include "server-lite/leader/csi_attacher.h"
+#include "server-lite/leader/csi_calls.h"
+#include "server-lite/leader/deployment_watcher.h"
+#include "server-lite/leader/drainer.h"
+#include "server-lite/leader/evaluations.h"
+#include "server-lite/leader/health_monitor.h"
+#include "server-lite/leader/heartbeats.h"
+#include "server-lite/leader/janitor.h"
+#include "server-lite/leader/key_rotator.h"
+#include "server-lite/leader/multiregion_watcher.h"
+#include "server-lite/leader/periodic_dispatcher.h"
+#include "server-lite/leader/plan_applier.h"
+#include "server-lite/leader/region_replicator.h"
+#include "server-lite/leader/rolling_restart.h"
+#include "server-lite/leader/signer.h"
+#include "server-lite/leader/upgrade_watcher.h"
+#include "server-lite/leader/variable_locks.h"
+#include "server-lite/leader/workers.h"
+
+namespace drover::server {
+
+class Leader final : public Term {
+ public:
+    struct Dependencies {
+        Keyring& keyring;
+        KeyExchange* key_exchange;
+        const Membership& membership;
+        SuspendDetector& awake;
+        ServerMetrics& metrics;
+        TraceSender* traces;
+        WorkPool& scheduler_pool;
+        unsigned scheduler_threads;
+        const std::atomic<ports::ClusterPort*>& cluster;
+    };
+
+    Leader(Replica& replica, uint64_t number, const Dependencies& deps)
+        : Term(replica, number), deps_(deps) {}
+
+    // These three run on the log's apply thread.
+    void begin() {
+        const auto state = replica().store.snapshot();
+        for (auto* duty : duties_) duty->begin(*state);
+    }
+    void changed(const Changes& changes) {
+        const auto effects = effects_of(changes, replica().store.snapshot());
+        for (auto* duty : duties_) duty->changed(effects);
+    }
+    void end() {
+        mark_ended();
+        for (auto* duty : duties_) duty->end();
+    }
+
+ private:
+    const Dependencies deps_;  // must be initialized before the duties
+
+ public:
+    Bootstrapper bootstrapper{*this};
+    PlanApplier plans{*this, deps_.metrics};
+    Evaluations evaluations{*this};
+    Workers workers{*this, deps_.metrics, evaluations, plans, deps_.scheduler_pool, deps_.scheduler_threads};
+    Heartbeats heartbeats{*this, deps_.awake};
+    VariableLocks locks{*this, deps_.awake};
+    KeyRotator keys{*this, deps_.keyring, deps_.key_exchange};
+    Signer signer{*this, deps_.keyring, keys};
+    DeploymentWatcher deployments{*this, deps_.awake};
+    Drainer drainer{*this, deps_.awake};
+    RollingRestart restarts{*this};
+    Janitor janitor{*this};
+    PeriodicDispatcher periodic{*this};
+    HealthMonitor health{*this, deps_.membership};
+    RegionReplicator replicator{*this, deps_.cluster};
+    MultiregionWatcher multiregion{*this, deps_.cluster};
+    AllocTracer tracer{*this, deps_.metrics, deps_.traces};
+    CsiCalls csi_calls{*this};
+    CsiAttacher csi_attacher{*this, csi_calls};
+    UpgradeWatcher upgrades{*this, deps_.membership, health};
+
+ private:
+    const std::array<Duty*, 20> duties_{&bootstrapper, &plans,   &evaluations, &workers,      &heartbeats,
+                                        &locks,        &keys,    &signer,      &deployments,  &drainer,
+                                        &restarts,     &janitor, &periodic,    &health,       &replicator,
+                                        &multiregion,  &tracer,  &csi_calls,   &csi_attacher, &upgrades};
+};
+
+// Narrows a reference to the current leader to one of its duties.
+template <class T>
+DutyRef<T> duty_of(DutyRef<Leader> current_leader, T Leader::*duty) {
+    return [current_leader = std::move(current_leader), duty] {
+        const auto leader = current_leader();
+        return leader ? std::shared_ptr<T>(leader, &(*leader.*duty)) : nullptr;
+    };
+}
+
+}  // namespace drover::server

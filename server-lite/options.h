@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+// The settings and callbacks that an agent passes to its server.
+#pragma once
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+#include "base/result.h"
+
+namespace drover::agentconfig {
+class AgentConfig;
+class Server;
+}  // namespace drover::agentconfig
+namespace drover::model {
+class MapValue;
+}
+namespace drover::ports {
+class ClusterTls;
+}
+
+namespace drover::server {
+
+class KeystoreCipher;
+class Runtime;
+
+struct ServerOptions {
+    std::shared_ptr<const agentconfig::AgentConfig> config;  // with defaults, name and addresses filled in
+    std::string data_dir;  // the server uses <data_dir>/server (mode 0700); empty: in memory only (-dev)
+    std::shared_ptr<const ports::ClusterTls> tls;     // null: plaintext
+    std::shared_ptr<KeystoreCipher> keystore_cipher;  // null: root keys are stored unencrypted
+    bool open_http = false;         // the HTTP API needs no authentication; shown by `server members`
+    std::function<void()> give_up;  // called if joining fails after retry_max attempts; must not block
+
+    // Validates a task's driver config against a schema that a node reported. `places` maps config paths to
+    // job file positions for error messages. If null, driver configs are not validated.
+    using Places = std::map<std::string, std::string>;
+    std::function<Status(const std::string& schema, const model::MapValue& config, const Places& places)>
+        check_config;
+
+    // The rest is for tests and simulations.
+    Runtime* runtime = nullptr;  // must outlive the server; null: system_runtime()
+    int64_t eval_nack_timeout_ns = 60 * kSecond;
+    uint32_t eval_delivery_limit = 3;
+    int plan_placements_max = 10'000;    // about 15 MB per plan, well under the 64 MiB limit of a log entry
+    uint64_t snapshot_threshold = 8192;  // log entries between two snapshots
+};
+
+}  // namespace drover::server

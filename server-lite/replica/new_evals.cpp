@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/replica/new_evals.h"
+
+#include "model/status.h"
+#include "server-lite/scheduler/feasible.h"
+
+namespace drover::server {
+
+model::Evaluation new_eval(Runtime& runtime, const model::Job& job, std::string_view trigger) {
+    const int64_t now = runtime.unix_now();
+    model::Evaluation eval;
+    eval.set_id(runtime.new_uuid());
+    eval.set_namespace_(job.namespace_());
+    eval.set_priority(job.priority());
+    eval.set_type(job.type());
+    eval.set_triggered_by(std::string(trigger));
+    eval.set_job_id(job.id());
+    eval.set_job_modify_index(job.job_modify_index());
+    eval.set_status(std::string(model::kEvalStatusPending));
+    eval.set_create_time(now);
+    eval.set_modify_time(now);
+    return eval;
+}
+
+std::vector<model::Evaluation> node_evals(Runtime& runtime, const State& state, const model::Node& node,
+                                          std::string_view trigger) {
+    std::map<JobId, JobPtr> jobs;
+    for (const auto& record : state.node_allocs(node.id())) {
+        const auto& alloc = record->brief;
+        if (alloc.terminal()) continue;
+        auto job = state.job(alloc.ns, alloc.job_id);
+        jobs.emplace(JobId{alloc.ns, alloc.job_id}, job ? job : record->job);
+    }
+    state.jobs.each([&](std::string_view, const JobPtr& job) {
+        if (job->type() == model::kJobTypeSystem && !job->stop() && in_pool(*job, node) &&
+            in_datacenters(*job, node))
+            jobs.emplace(JobId{job->namespace_(), job->id()}, job);
+    });
+    std::vector<model::Evaluation> out;
+    for (const auto& [id, job] : jobs) {
+        out.push_back(new_eval(runtime, *job, trigger));
+        out.back().set_node_id(node.id());
+        out.back().set_node_modify_index(node.modify_index());
+    }
+    return out;
+}
+
+}  // namespace drover::server

@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: Apache-2.0
+// Creates pending evaluations. Callers propose them in the same command as the change that triggered them.
+#pragma once
+#include "server-lite/runtime/runtime.h"
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+model::Evaluation new_eval(Runtime& runtime, const model::Job& job, std::string_view trigger);
+
+// Returns one evaluation for each job with live allocations on `node`, and each system job that targets it.
+std::vector<model::Evaluation> node_evals(Runtime& runtime, const State& state, const model::Node& node,
+                                          std::string_view trigger);
+
+}  // namespace drover::server

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/replica/replica.h"
+
+#include "model/readable.h"
+#include "proto/agent/config.pb.h"
+#include "rpc/server_channel.h"
+#include "server-lite/fsm/proposal_cache.h"
+#include "server-lite/telemetry/server_metrics.h"
+
+namespace drover::server {
+
+// Commands of at least this size are freed on the worker pool, to spare the apply thread.
+constexpr size_t kLargeCommandBytes = 16 << 10;
+
+Replica::Replica(const ServerOptions& options, StateStore& store, ProposalCache& proposals,
+                 TimerQueue& timers, WorkPool& pool, ServerMetrics& metrics, CommandCheck check)
+    : options(options),
+      config(options.config->server()),
+      region(options.config->region()),
+      authoritative_region(config.authoritative_region().empty() ? region : config.authoritative_region()),
+      runtime(*options.runtime),
+      timers(timers),
+      pool(pool),
+      store(store),
+      proposals_(proposals),
+      metrics_(metrics),
+      check_(std::move(check)) {}
+
+Error no_leader_error() {
+    return Error(Code::Unavailable, std::string(ports::kNoLeader));
+}
+
+void Replica::propose(cmd::Command command, raft::Consensus::Done done, uint64_t term) {
+    if (auto usable = check_(command); !usable) return done(std::move(usable).error());
+    command.set_time(runtime.unix_now());
+    // Check that the command can be parsed back: an unreadable entry would block every later log replay, and
+    // in-process requests have not been through a parser.
+    auto exact = model::exact_bytes(command);
+    auto bytes = exact ? Result<std::string>(*exact) : model::readable_bytes(command);
+    if (!bytes) return done(std::move(bytes).error());
+    const bool large = bytes->size() >= kLargeCommandBytes;
+    const uint64_t ticket =
+        exact ? proposals_.keep(std::move(*exact), std::make_shared<cmd::Command>(std::move(command))) : 0;
+    const int64_t began = runtime.mono_now();
+    log_->propose(std::move(*bytes), term, [=, this, done = std::move(done)](Result<uint64_t> index) {
+        if (auto left = proposals_.forget(ticket); large) pool.post([left = std::move(left)] {});
+        if (index) metrics_.since(ServerMetrics::Timer::Commit, began);
+        if (index) *index += store.snapshot()->ahead;
+        done(std::move(index));
+    });
+}
+
+std::string Replica::rpc_address() const {
+    const std::string& advertised = options.config->advertise().rpc();
+    return advertised.empty() ? bound_address() : advertised;
+}
+
+std::string Replica::bound_address() const {
+    std::lock_guard lock(mutex_);
+    return bound_address_;
+}
+
+void Replica::set_bound_address(std::string address) {
+    std::lock_guard lock(mutex_);
+    bound_address_ = std::move(address);
+}
+
+std::vector<std::string> Replica::server_addresses() const {
+    std::vector<std::string> out;
+    const auto own_id = log_->standing().id;
+    for (const auto& peer : log_->peers()) {
+        auto address = peer.id == own_id ? rpc_address() : peer.address;
+        if (!address.empty()) out.push_back(std::move(address));
+    }
+    return out;
+}
+
+std::string Replica::leader_address() const {
+    const auto standing = log_->standing();
+    if (!standing.leader) return "";
+    return standing.leader->id == standing.id ? rpc_address() : standing.leader->address;
+}
+
+Status Replica::health() const {
+    const auto standing = log_->standing();
+    if (!standing.failure.empty()) return Error(Code::Unavailable, standing.failure);
+    if (!standing.leader) return no_leader_error();
+    if (standing.outdated) return Error(Code::Unavailable, "the server is catching up with its leader");
+    return {};
+}
+
+}  // namespace drover::server
