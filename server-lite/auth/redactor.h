@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Onlooker: what an object that the caller may read tells of other objects. Preemption and the batch queue
-// reach across namespaces, and the caller learns only of those whose jobs it may read. Lives for one answer.
+// Removes references to objects that the caller may not read from a response. Preemption and the batch queue
+// span namespaces, so a readable object can refer to an unreadable one. Create one Redactor per response.
 #pragma once
 #include <optional>
 
@@ -10,14 +10,14 @@ namespace drover::server {
 
 class Redactor {
  public:
-    Redactor(TokenResolver& callers, const State& state, const std::string& secret)
-        : callers_(callers), state_(state), secret_(secret) {}
+    Redactor(TokenResolver& resolver, const State& state, const std::string& secret)
+        : resolver_(resolver), state_(state), secret_(secret) {}
 
-    bool reads(const std::string& ns) const;
-    // An allocation or its stub, without the ids of those that the caller may not read.
+    bool can_read_jobs(const std::string& ns) const;
+    // Returns an allocation or stub without the IDs of allocations that the caller may not read.
     template <class Alloc>
-    Alloc shown(Alloc alloc) const {
-        const auto hidden = [this](const std::string& id) { return !reads_alloc(id); };
+    Alloc redact(Alloc alloc) const {
+        const auto hidden = [this](const std::string& id) { return !can_read_alloc(id); };
         auto& victims = *alloc.mutable_preempted_allocations();
         victims.erase(std::remove_if(victims.begin(), victims.end(), hidden), victims.end());
         if (const auto& by = alloc.preempted_by_allocation(); !by.empty() && hidden(by)) {
@@ -26,18 +26,18 @@ class Redactor {
         }
         return alloc;
     }
-    bool reads_nodes() const;
-    // Removes what placement failures report about nodes, unless the caller may read nodes.
-    void hide_nodes(model::Evaluation& eval) const;
+    bool can_read_nodes() const;
+    // Removes node details from placement failures, unless the caller may read nodes.
+    void redact_nodes(model::Evaluation& eval) const;
 
  private:
-    const Caller* caller() const;  // null: the secret is nobody's
-    bool reads_alloc(const std::string& id) const;
+    const Caller* caller() const;  // null if the secret is invalid
+    bool can_read_alloc(const std::string& id) const;
 
-    TokenResolver& callers_;
+    TokenResolver& resolver_;
     const State& state_;
     const std::string& secret_;
-    mutable std::optional<CallerPtr> caller_;  // most answers never need it
+    mutable std::optional<CallerPtr> caller_;  // resolved lazily: most responses do not need it
 };
 
 }  // namespace drover::server

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// KeyExchange: has the servers of a region share their root keys. The leader gives a new key to the others
-// before anything is sealed by it; who lacks one, because it was away or is new, asks the others. Keys travel
-// on the port of the cluster RPC and nowhere else: never in the log or in an event.
+// Distributes root keys among a region's servers. The leader pushes a new key before encrypting anything with
+// it; a server that is new or was unreachable fetches missing keys from its peers. Keys are sent only over
+// the cluster RPC, never in the log or in events.
 #pragma once
 #include <atomic>
 #include <condition_variable>
@@ -19,52 +19,52 @@
 
 namespace drover::server {
 
-struct Core;
+class Replica;
 class Keyring;
 
 // Thread-safe.
 class KeyExchange {
  public:
-    explicit KeyExchange(Core& core) : core_(core) {}
+    KeyExchange(const Replica& replica, Keyring& keyring) : replica_(replica), keyring_(keyring) {}
     ~KeyExchange() { stop(); }
 
     enum class Quorum {
-        Majority,  // of the voters: with Raft, the next leader or one of its electors has the key
+        Majority,  // with Raft, the next leader or a server that voted for it then has the key
         All,       // including stopped servers: with etcd, any single server may be the only one left
     };
     // Calls `done` when the quorum, counting this server, has the key on disk.
-    void give(const std::string& key_id, Quorum quorum, std::function<void(Status)> done);
-    // Adds to `into` those of the keys that the server at `address` has.
+    void distribute(const std::string& key_id, Quorum quorum, std::function<void(Status)> done);
+    // Fetches the keys `ids` from the server at `address`, and adds those that it has to `into`.
     void fetch(const std::string& address, const std::vector<std::string>& ids, Keyring& into,
                std::function<void(Status)> done);
-    // Now and then: compares the keys that there should be with those that are here, and asks for what is
-    // missing, one server at a time.
-    void look();
-    // Of the log's apply thread: a key that was removed goes from here too.
+    // Retries failed pushes, and requests missing keys from one peer. Called periodically.
+    void sync(bool is_leader);
+    // Deletes the local files of keys that were removed from the state. Called on the apply thread.
     void changed(const Changes& changes);
-    void stop();  // nothing is asked or answered any more when it returns
+    void stop();  // cancels all RPCs and waits for their callbacks
 
  private:
     using Message = google::protobuf::Message;
-    struct Gift;
-    void give_to(const std::shared_ptr<Gift>& gift, const std::string& address, bool voter);
-    void ask(const std::string& address, std::string_view method, std::shared_ptr<const Message> request,
-             ports::ClusterPort::Done done);
-    void fetched(const std::string& address, const std::vector<std::string>& ids, const Status& status);
+    struct Push;
+    void push_to(const std::shared_ptr<Push>& push, const std::string& address, bool voter);
+    void call_peer(const std::string& address, std::string_view method,
+                   std::shared_ptr<const Message> request, ports::ClusterPort::Done done);
+    void on_fetched(const std::string& address, const std::vector<std::string>& ids, const Status& status);
     void learn_start_index();
 
     static constexpr uint64_t kUnknownIndex = UINT64_MAX;
 
-    Core& core_;
+    const Replica& replica_;
+    Keyring& keyring_;
     // The leader's last log index when this server first reached it. Entries up to it may be a replay.
     std::atomic<uint64_t> start_index_{kUnknownIndex};
     std::mutex mutex_;
-    std::condition_variable none_open_;
+    std::condition_variable idle_;
     bool stopped_ = false, fetching_ = false;
-    size_t next_ = 0;                           // of the others: whom to ask
-    std::vector<std::function<void()>> again_;  // for the next look: servers that could not be reached
-    std::map<std::string, int> asked_;          // for missing keys, how often in vain
-    std::set<std::shared_ptr<ports::CancelToken>> open_;
+    size_t next_peer_ = 0;                        // round-robin index of the peer to fetch from
+    std::vector<std::function<void()>> retries_;  // pushes to retry at the next sync()
+    std::map<std::string, int> failed_fetches_;   // failed fetches per missing key
+    std::set<std::shared_ptr<ports::CancelToken>> in_flight_;
 };
 
 }  // namespace drover::server

@@ -3,11 +3,11 @@
 
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 
-// Earlier releases knew of none. What they have stored in one, it is in from now on.
+// Creates the default namespace, and any that jobs or variables name in a state from before namespaces were
+// stored.
 void Bootstrapper::write_namespaces(const State& state) {
     const auto first = state.namespaces.get(model::kNamespaceDefault);
     if (first->create_index() != 0) return;
@@ -22,32 +22,32 @@ void Bootstrapper::write_namespaces(const State& state) {
     for (const auto& name : names)
         if (!state.namespaces.get(name)) namespaces.Add()->set_name(name);
     term_.propose_with_retry(std::move(command), "write the first namespaces",
-                             [this] { write_namespaces(*term_.core.store.snapshot()); });
+                             [this] { write_namespaces(*replica_.store.snapshot()); });
 }
 
 void Bootstrapper::begin(const State& state) {
     write_namespaces(state);
     if (state.cluster_id.empty()) {
         cmd::Command command;
-        command.set_cluster_id(term_.core.runtime.new_uuid());
-        term_.propose_quietly(std::move(command), "name the cluster");
+        command.set_cluster_id(replica_.runtime.new_uuid());
+        term_.propose_quietly(std::move(command), "write the cluster ID");
     }
     if (state.autopilot().modify_index() == 0) {
-        const auto& said = term_.core.options.config->autopilot();
+        const auto& configured = replica_.options.config->autopilot();
         cmd::Command command;
         auto& out = *command.mutable_autopilot_set()->mutable_config();
-        out.set_cleanup_dead_servers(said.cleanup_dead_servers());
-        out.set_last_contact_threshold(said.last_contact_threshold());
-        out.set_max_trailing_logs(static_cast<uint64_t>(said.max_trailing_logs()));
-        out.set_min_quorum(static_cast<uint64_t>(said.min_quorum()));
-        out.set_server_stabilization_time(said.server_stabilization_time());
-        out.set_enable_redundancy_zones(said.enable_redundancy_zones());
-        out.set_disable_upgrade_migration(said.disable_upgrade_migration());
-        out.set_enable_custom_upgrades(said.enable_custom_upgrades());
+        out.set_cleanup_dead_servers(configured.cleanup_dead_servers());
+        out.set_last_contact_threshold(configured.last_contact_threshold());
+        out.set_max_trailing_logs(static_cast<uint64_t>(configured.max_trailing_logs()));
+        out.set_min_quorum(static_cast<uint64_t>(configured.min_quorum()));
+        out.set_server_stabilization_time(configured.server_stabilization_time());
+        out.set_enable_redundancy_zones(configured.enable_redundancy_zones());
+        out.set_disable_upgrade_migration(configured.disable_upgrade_migration());
+        out.set_enable_custom_upgrades(configured.enable_custom_upgrades());
         term_.propose_quietly(std::move(command), "write the autopilot's configuration");
     }
     if (state.config().modify_index() != 0) return;
-    const auto& wanted = term_.core.config.default_scheduler_config();
+    const auto& wanted = replica_.config.default_scheduler_config();
     cmd::Command command;
     auto& out = *command.mutable_scheduler_config()->mutable_config();
     const std::string& algorithm = wanted.scheduler_algorithm();

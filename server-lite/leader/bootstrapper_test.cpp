@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: what was stored when there were no namespaces is in one afterwards. Method: a state as such a release
-// left it takes the place of the server's.
+// Checks that namespaces are created for objects in a state from a release without stored namespaces.
 #include "server-lite/fsm/apply.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/testing/core_fixture.h"
@@ -10,10 +9,10 @@ namespace {
 
 using testing::eventually;
 
-class FounderTest : public CoreTest {
+class BootstrapperTest : public CoreTest {
  protected:
-    // Since `change`, which an earlier term could not hear of.
-    void lead_anew(const std::function<void()>& change = [] {}) {
+    // Runs `change` between two leadership terms.
+    void restart_term(const std::function<void()>& change = [] {}) {
         log_->lose();
         change();
         log_->regain();
@@ -23,7 +22,7 @@ class FounderTest : public CoreTest {
     }
 };
 
-TEST_F(FounderTest, GivesWhatIsInNoNamespaceOneOnce) {
+TEST_F(BootstrapperTest, CreatesMissingNamespacesOnce) {
     start();
     job_.set_namespace_("attic");
     State old;
@@ -42,7 +41,7 @@ TEST_F(FounderTest, GivesWhatIsInNoNamespaceOneOnce) {
         records.emplace_back(record);
         return {};
     }));
-    lead_anew([&] {
+    restart_term([&] {
         size_t next = 0;
         EXPECT_TRUE(core_->fsm.restore([&]() -> Result<std::optional<std::string>> {
             return next == records.size() ? std::optional<std::string>() : std::optional(records[next++]);
@@ -50,14 +49,14 @@ TEST_F(FounderTest, GivesWhatIsInNoNamespaceOneOnce) {
     });
     EXPECT_TRUE(eventually([&] { return found("attic") && found("cellar"); }));
 
-    // Who deletes one does not get it back, though a job that has ended is still there.
+    // A deleted namespace is not created again, even though it still has a dead job.
     cmd::Command stop, removal;
     stop.mutable_job_deregister()->set_namespace_("attic");
     stop.mutable_job_deregister()->set_job_id("web");
     put(stop);
     removal.mutable_namespace_change()->add_removed_namespaces("attic");
     put(removal);
-    lead_anew();
+    restart_term();
     put(register_node_command());
     EXPECT_FALSE(found("attic"));
     EXPECT_TRUE(core_->store.snapshot()->job("attic", "web"));

@@ -1,33 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
-// CsiAttacher: has controllers attach volumes to the nodes that claim them, and detach them when the last
-// claim there has ended. It tries until that succeeds. It also ends the claims of allocations that were lost
-// with their node, which cannot give them back.
+// Calls CSI controllers to attach volumes to the nodes that claim them, and to detach them after a node's
+// last claim is released, retrying until they succeed. Also releases the claims of allocations on lost nodes.
 #pragma once
 #include <map>
 #include <mutex>
 #include <string>
 
+#include "server-lite/leader/csi_calls.h"
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
 
 namespace drover::server {
 
 class CsiAttacher final : public Duty {
  public:
-    using Duty::Duty;
+    CsiAttacher(Term& term, CsiCalls& csi_calls) : Duty(term), csi_calls_(csi_calls) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
 
  private:
-    void look_at_all();
-    void look(const std::string& key);
-    // One chain of tries for a volume and a node at a time: controllers need not cope with more.
-    void attempt(const std::string& key, const std::string& node_id, int64_t pause_ns);
-    void tried(const std::string& key, model::CSIAttachment attachment, const Status& status,
-               int64_t pause_ns);
+    void reconcile_all();
+    void reconcile(const std::string& key);
+    // Only one attempt per volume and node is in flight, because controllers need not support concurrent
+    // calls.
+    void attempt(const std::string& key, const std::string& node_id, int64_t retries);
+    void record_attempt(const std::string& key, model::CSIAttachment attachment, const Status& status,
+                        int64_t retries);
 
+    CsiCalls& csi_calls_;
     std::mutex mutex_;
-    std::set<std::pair<std::string, std::string>> under_way_;  // volume, node
+    std::set<std::pair<std::string, std::string>> in_flight_;  // (volume key, node ID)
 };
 
 }  // namespace drover::server

@@ -4,34 +4,33 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/replica/new_evals.h"
 
 namespace drover::server {
 namespace {
-constexpr int64_t kReleaseRest = 100 * kMillisecond;
-constexpr int64_t kBatchPatience = 2 * kSecond;
+constexpr int64_t kReleaseIntervalNs = 100 * kMillisecond;
+constexpr int64_t kBatchTurnTimeoutNs = 2 * kSecond;
 }  // namespace
 
 Evaluations::Evaluations(Term& term)
     : Duty(term),
-      broker(
-          {term.core.options.eval_nack_timeout_ns, term.core.options.eval_delivery_limit, &term.core.runtime},
-          [this] { attention(); }),
+      broker({replica_.options.eval_nack_timeout_ns, replica_.options.eval_delivery_limit, &replica_.runtime},
+             [this] { on_queue_event(); }),
       blocked(
           [this](std::vector<EvalPtr> evals) {
               for (auto& eval : evals) broker.enqueue(std::move(eval), now());
           },
-          [this] { attention(); }) {}
+          [this] { on_queue_event(); }) {}
 
 Now Evaluations::now() const {
-    auto& runtime = term_.core.runtime;
+    auto& runtime = replica_.runtime;
     return {runtime.mono_now(), runtime.unix_now()};
 }
 
 void Evaluations::begin(const State& state) {
     const bool is_new =
-        state.config().modify_index() == 0;  // its founder is about to write what is configured
-    const bool paused = is_new ? term_.core.config.default_scheduler_config().pause_eval_broker()
+        state.config().modify_index() == 0;  // Bootstrapper has not stored the configuration yet
+    const bool paused = is_new ? replica_.config.default_scheduler_config().pause_eval_broker()
                                : state.config().pause_eval_broker();
     broker.set_enabled(!paused);
     blocked.set_enabled(!paused);
@@ -40,10 +39,10 @@ void Evaluations::begin(const State& state) {
 }
 
 void Evaluations::end() {
-    broker.stop();  // the workers go home
+    broker.stop();  // makes the workers exit
 }
 
-// What waited for room is tried again: room may have come while nobody looked.
+// Rebuilds the queues. Blocked evaluations are retried, since capacity may have been freed meanwhile.
 void Evaluations::restore(const State& state) {
     if (!broker.enabled()) return;
     batch.capacity_freed_anywhere(state.index);
@@ -79,7 +78,7 @@ void Evaluations::changed(const Effects& effects) {
         batch.quota_freed(quota, state.index);
     }
     if (effects.rules_changed) {
-        blocked.unblock("", state.index);  // a class that is hopeless to none
+        blocked.unblock("", state.index);  // no evaluation excludes the empty class, so all are unblocked
         batch.capacity_freed_anywhere(state.index);
     }
     serve_batch(state);
@@ -97,38 +96,39 @@ void Evaluations::block(EvalPtr eval, const State& state) {
 }
 
 void Evaluations::block_again(EvalPtr eval) {
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     block(std::move(eval), *state);
-    serve_batch(*term_.core.store.snapshot());
+    serve_batch(*replica_.store.snapshot());
     release_blocked();
 }
 
 void Evaluations::skip(const std::string& eval_id) {
     batch.finished(eval_id);
-    serve_batch(*term_.core.store.snapshot());
+    serve_batch(*replica_.store.snapshot());
 }
 
 void Evaluations::serve_batch(const State& state) {
     for (auto& eval : batch.next(state)) broker.enqueue(std::move(eval), now());
     const uint64_t turn = batch.turn();
     if (turn == 0 || batch_watched_.exchange(true)) return;
-    term_.after(kBatchPatience, [this, turn] {
+    term_.after(kBatchTurnTimeoutNs, [this, turn] {
         batch_watched_ = false;
         for (auto& eval : batch.expire_turn(turn)) broker.enqueue(std::move(eval), now());
-        serve_batch(*term_.core.store.snapshot());
+        serve_batch(*replica_.store.snapshot());
     });
 }
 
 void Evaluations::config_changed(std::function<void()> then) {
-    // Not by the term's post(): that may drop it, and somebody waits for `then`.
-    const bool posted = term_.core.pool.post([this, self = term_.shared_from_this(), then] {
-        const auto state = term_.core.store.snapshot();
+    // Term::post() may drop work, but `then` must always run.
+    const bool posted = replica_.pool.post([this, self = term_.shared_from_this(), then] {
+        const auto state = replica_.store.snapshot();
         const bool enable = !state->config().pause_eval_broker();
         if (broker.enabled() != enable) {
             broker.set_enabled(enable);
             blocked.set_enabled(enable);
             batch.clear();
-            if (enable) restore(*term_.core.store.snapshot());  // taken after enabling: none falls between
+            // A snapshot taken after enabling misses no evaluation.
+            if (enable) restore(*replica_.store.snapshot());
         }
         then();
     });
@@ -142,19 +142,19 @@ void Evaluations::unblock_max_plans_later() {
     });
 }
 
-// Whatever ends makes room, and then each job that waits for some costs a run of the scheduler. So the first
-// room is used at once, and what comes within a moment after it is used together.
+// Rate-limits unblocking, because every stopped allocation frees capacity and every blocked job then costs a
+// scheduler run. The first release is immediate; later ones are batched per interval.
 void Evaluations::release_blocked() {
-    if (release_rests_ || !blocked.has_room() || release_rests_.exchange(true)) return;
+    if (release_throttled_ || !blocked.has_room() || release_throttled_.exchange(true)) return;
     blocked.release();
-    term_.after(kReleaseRest, [this] {
-        release_rests_ = false;
+    term_.after(kReleaseIntervalNs, [this] {
+        release_throttled_ = false;
         release_blocked();
     });
 }
 
-// Something is due sooner, or there is something to write about evaluations that were dropped.
-void Evaluations::attention() {
+// Called when a queue's next deadline moves earlier, or when it has dropped evaluations.
+void Evaluations::on_queue_event() {
     rearm();
     if (!reap_posted_.exchange(true))
         term_.post([this] {
@@ -164,18 +164,18 @@ void Evaluations::attention() {
 }
 
 void Evaluations::rearm() {
-    std::lock_guard lock(rearm_mutex_);  // before the tick: the newest answer arms the timer
+    std::lock_guard lock(rearm_mutex_);  // lock before tick(), so that the latest deadline sets the timer
     const Now at = now();
     const int64_t due = broker.tick(at);
     if (timer_ != 0) term_.cancel(timer_);
-    timer_ = due == INT64_MAX ? 0 : term_.after(due - at.mono, [this] { attention(); });
+    timer_ = due == INT64_MAX ? 0 : term_.after(due - at.mono, [this] { on_queue_event(); });
 }
 
-// Nobody else knows of these evaluations any more: until they are written they would count as pending.
+// Marks dropped evaluations as canceled or failed. No queue holds them, so they would otherwise stay pending.
 void Evaluations::reap(Dropped dropped) {
     cmd::Command command;
     auto& evals = *command.mutable_eval_upsert();
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     auto cancel = [&](const EvalPtr& eval, std::string description) {
         const auto current = state->eval(eval->id());
         if (!current || model::eval_terminal(current->status())) return;
@@ -193,14 +193,14 @@ void Evaluations::reap(Dropped dropped) {
         auto failed = *current;
         failed.set_status(std::string(model::kEvalStatusFailed));
         failed.set_status_description(
-            fmt::format("evaluation reached delivery limit ({})", term_.core.options.eval_delivery_limit));
+            fmt::format("evaluation reached delivery limit ({})", replica_.options.eval_delivery_limit));
         auto job = state->job(eval->namespace_(), eval->job_id());
-        if (!job)  // purged, and what still runs must end
+        if (!job)  // the job was purged, but its allocations must still be stopped
             job = state->job_of_live_alloc(eval->namespace_(), eval->job_id());
         if (job) {
-            auto next = term_.core.new_eval(*job, model::kTriggerFailedFollowUp);
+            auto next = new_eval(replica_.runtime, *job, model::kTriggerFailedFollowUp);
             next.set_previous_eval(eval->id());
-            const uint64_t spread = term_.core.runtime.random() % static_cast<uint64_t>(5 * kMinute);
+            const uint64_t spread = replica_.runtime.random() % static_cast<uint64_t>(5 * kMinute);
             next.set_wait_until(next.create_time() + kMinute + static_cast<int64_t>(spread));
             failed.set_next_eval(next.id());
             *evals.add_evals() = std::move(next);

@@ -4,59 +4,59 @@
 #include "base/clock.h"
 #include "proto/agent/config.pb.h"
 #include "rpc/server_channel.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/membership/autopilot.h"
-#include "server-lite/membership/members.h"
+#include "server-lite/membership/known_servers.h"
 
 namespace drover::server {
 namespace {
-constexpr int64_t kAskEveryNs = kSecond;
+constexpr int64_t kProbeIntervalNs = kSecond;
 // With etcd, the last contact is the last renewal of the server's lease, which lasts this long.
 constexpr int64_t kEtcdContactNs = 3 * kSecond;
 }  // namespace
 
-struct HealthMonitor::Asked {
+struct HealthMonitor::Probes {
     std::mutex mutex;
-    bool over = false;
-    std::map<std::string, std::shared_ptr<ports::CancelToken>> open;  // by id: not answered yet
-    std::map<std::string, cluster::ProgressResponse> answers;
-    std::map<std::string, uint64_t> leader_index;  // by id: the leader's last index when it sent that request
+    bool ended = false;
+    std::map<std::string, std::shared_ptr<ports::CancelToken>> in_flight;  // probes in flight, by server ID
+    std::map<std::string, cluster::ProgressResponse> responses;
+    // By server ID: the leader's last index when it sent the probe.
+    std::map<std::string, uint64_t> leader_index;
 
-    void forget(const std::string& id) {
+    void cancel_probe(const std::string& id) {
         std::shared_ptr<ports::CancelToken> late;
         {
             const std::lock_guard lock(mutex);
-            if (const auto found = open.find(id); found != open.end()) {
+            if (const auto found = in_flight.find(id); found != in_flight.end()) {
                 late = found->second;
-                open.erase(found);
-                answers.erase(id);
+                in_flight.erase(found);
+                responses.erase(id);
             }
         }
         if (late) late->cancel();
     }
 };
 
-HealthMonitor::HealthMonitor(Term& term) : Duty(term), asked_(std::make_shared<Asked>()) {}
-HealthMonitor::~HealthMonitor() = default;
+HealthMonitor::HealthMonitor(Term& term, const Membership& membership)
+    : Duty(term), membership_(membership), probes_(std::make_shared<Probes>()) {}
 
 void HealthMonitor::begin(const State& /*state*/) {
-    began_ = term_.core.runtime.mono_now();
-    term_.post([this] { look(); });
+    began_ = replica_.runtime.mono_now();
+    term_.post([this] { probe_all(); });
 }
 
 void HealthMonitor::end() {
-    std::vector<std::shared_ptr<ports::CancelToken>> open;
+    std::vector<std::shared_ptr<ports::CancelToken>> in_flight;
     {
-        const std::lock_guard lock(asked_->mutex);
-        asked_->over = true;
-        for (const auto& [id, cancel] : asked_->open) open.push_back(cancel);
+        const std::lock_guard lock(probes_->mutex);
+        probes_->ended = true;
+        for (const auto& [id, cancel] : probes_->in_flight) in_flight.push_back(cancel);
     }
-    for (const auto& cancel : open) cancel->cancel();
+    for (const auto& cancel : in_flight) cancel->cancel();
 }
 
-void HealthMonitor::look() {
-    const auto health = now();
-    const auto mono = term_.core.runtime.mono_now();
+void HealthMonitor::probe_all() {
+    const auto health = report();
+    const auto mono = replica_.runtime.mono_now();
     {
         const std::lock_guard lock(mutex_);
         std::erase_if(healthy_since_, [&](const auto& known) {
@@ -65,93 +65,91 @@ void HealthMonitor::look() {
             });
         });
         for (const auto& server : health.servers())
-            if (server.healthy())
-                healthy_since_.try_emplace(server.id(), mono, term_.core.runtime.unix_now());
+            if (server.healthy()) healthy_since_.try_emplace(server.id(), mono, replica_.runtime.unix_now());
     }
     for (const auto& server : health.servers())
-        if (!server.leader()) ask(server.id(), server.address());
-    term_.after(kAskEveryNs, [this] { look(); });
+        if (!server.leader()) probe(server.id(), server.address());
+    term_.after(kProbeIntervalNs, [this] { probe_all(); });
 }
 
-void HealthMonitor::ask(const std::string& id, const std::string& address) {
-    asked_->forget(id);
+void HealthMonitor::probe(const std::string& id, const std::string& address) {
+    probes_->cancel_probe(id);
     if (address.empty()) return;
     const auto cancel = std::make_shared<ports::CancelToken>();
     {
-        const std::lock_guard lock(asked_->mutex);
-        if (asked_->over) return;
-        asked_->open[id] = cancel;
+        const std::lock_guard lock(probes_->mutex);
+        if (probes_->ended) return;
+        probes_->in_flight[id] = cancel;
     }
     auto& channel = channels_[address];
     if (!channel)
-        channel = std::make_shared<ports::ServerChannel>(address, term_.core.tls, term_.core.region);
-    const auto index = term_.core.log->standing().last_index;
+        channel = std::make_shared<ports::ServerChannel>(address, replica_.options.tls, replica_.region);
+    const auto index = replica_.log().standing().last_index;
     channel->call(
         ports::cluster_method<cluster::StatusRequest, cluster::ProgressResponse>("Operator.Progress"),
         std::make_shared<cluster::StatusRequest>(), 1,
-        [asked = asked_, id, cancel, index](Result<std::unique_ptr<google::protobuf::Message>> result) {
-            const std::lock_guard lock(asked->mutex);
-            const auto found = asked->open.find(id);
-            if (found == asked->open.end() || found->second != cancel) return;
-            asked->open.erase(found);
-            asked->leader_index[id] = index;
+        [probes = probes_, id, cancel, index](Result<std::unique_ptr<google::protobuf::Message>> result) {
+            const std::lock_guard lock(probes->mutex);
+            const auto found = probes->in_flight.find(id);
+            if (found == probes->in_flight.end() || found->second != cancel) return;
+            probes->in_flight.erase(found);
+            probes->leader_index[id] = index;
             if (result)
-                asked->answers[id] = static_cast<const cluster::ProgressResponse&>(**result);
+                probes->responses[id] = static_cast<const cluster::ProgressResponse&>(**result);
             else
-                asked->answers.erase(id);
+                probes->responses.erase(id);
         },
         cancel);
 }
 
 void HealthMonitor::fill(cluster::OperatorHealth& out) const {
-    const auto& core = term_.core;
-    const auto standing = core.log->standing();
-    const auto members = server_members(core);
+    const auto standing = replica_.log().standing();
+    const auto members = membership_.members();
     out.set_leader(standing.id);
-    // Responses are up to a second old. Compared with the current index, a busy cluster would always lag.
+    // Use the leader's index at probe time. Responses are up to a second old, so against the current index
+    // the followers of a busy cluster would always seem to lag.
     auto leader_index = standing.last_index;
-    for (const auto& peer : core.log->peers()) {
+    for (const auto& peer : replica_.log().peers()) {
         auto& server = *out.add_servers();
         server.set_id(peer.id);
         server.set_address(peer.address);
         server.set_voter(peer.voter);
         server.set_leader(peer.id == standing.id);
-        if (core.config.log().engine() == "etcd") server.set_serf_status("alive");  // gossip is optional
+        // Gossip is optional with etcd.
+        if (replica_.config.log().engine() == "etcd") server.set_serf_status("alive");
         for (const auto& member : members.members()) {
-            const auto id = member.tags().find("id");
-            if (id == member.tags().end() || id->second != peer.id) continue;
+            if (member_tag(member, "id") != peer.id) continue;
             server.set_name(member.name());
             server.set_serf_status(member.status());
-            const auto build = member.tags().find("build");
-            if (build != member.tags().end()) server.set_version(build->second);
+            server.set_version(member_tag(member, "build"));
         }
         if (server.leader()) {
-            server.set_address(core.rpc_address());
+            server.set_address(replica_.rpc_address());
             server.set_last_term(standing.term);
             continue;
         }
-        const std::lock_guard lock(asked_->mutex);
-        const auto answer = asked_->answers.find(peer.id);
-        if (answer == asked_->answers.end()) continue;
-        server.set_last_contact(answer->second.last_contact_ns());
-        server.set_last_term(answer->second.last_term());
-        server.set_last_index(answer->second.last_index());
-        leader_index = std::min(leader_index, asked_->leader_index.at(peer.id));
+        const std::lock_guard lock(probes_->mutex);
+        const auto response = probes_->responses.find(peer.id);
+        if (response == probes_->responses.end()) continue;
+        server.set_last_contact(response->second.last_contact_ns());
+        server.set_last_term(response->second.last_term());
+        server.set_last_index(response->second.last_index());
+        leader_index = std::min(leader_index, probes_->leader_index.at(peer.id));
     }
     for (auto& server : *out.mutable_servers())
         if (server.leader()) server.set_last_index(leader_index);
 }
 
-cluster::OperatorHealth HealthMonitor::now() const {
+cluster::OperatorHealth HealthMonitor::report() const {
     cluster::OperatorHealth out;
     fill(out);
-    auto config = term_.core.store.snapshot()->autopilot();
-    if (term_.core.config.log().engine() == "etcd")
+    auto config = replica_.store.snapshot()->autopilot();
+    if (replica_.config.log().engine() == "etcd")
         config.set_last_contact_threshold(std::max(config.last_contact_threshold(), kEtcdContactNs));
     cluster::ServerHealth leader;
     for (const auto& server : out.servers())
         if (server.leader()) leader = server;
-    const bool log_works = term_.core.log->standing().failure.empty();
+    const bool log_works = replica_.log().standing().failure.empty();
     int64_t healthy_voters = 0;
     bool all = true;
     for (auto& server : *out.mutable_servers()) {
@@ -162,7 +160,7 @@ cluster::OperatorHealth HealthMonitor::now() const {
         const std::lock_guard lock(mutex_);
         const auto since = healthy_since_.find(server.id());
         if (server.healthy())
-            server.set_stable_since(since == healthy_since_.end() ? term_.core.runtime.unix_now()
+            server.set_stable_since(since == healthy_since_.end() ? replica_.runtime.unix_now()
                                                                   : since->second.second);
     }
     out.set_healthy(all);
@@ -172,14 +170,14 @@ cluster::OperatorHealth HealthMonitor::now() const {
 
 std::map<std::string, uint32_t> HealthMonitor::feature_levels() const {
     std::map<std::string, uint32_t> levels;
-    const std::lock_guard lock(asked_->mutex);
-    for (const auto& [id, answer] : asked_->answers) levels[id] = answer.feature_level();
+    const std::lock_guard lock(probes_->mutex);
+    for (const auto& [id, response] : probes_->responses) levels[id] = response.feature_level();
     return levels;
 }
 
-bool HealthMonitor::may_vote(const std::string& server_id) const {
-    const auto now = term_.core.runtime.mono_now();
-    const auto wanted = must_be_stable(term_.core.store.snapshot()->autopilot(), now - began_);
+bool HealthMonitor::is_stable(const std::string& server_id) const {
+    const auto now = replica_.runtime.mono_now();
+    const auto wanted = required_stable_time(replica_.store.snapshot()->autopilot(), now - began_);
     if (wanted == 0) return true;
     const std::lock_guard lock(mutex_);
     const auto since = healthy_since_.find(server_id);

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Heartbeats: one timer a node; a node that is not heard of in time goes down, with evaluations for its jobs
-// in the same log entry. The timers are not stored: after a start, and after
-// the server slept, every known node has the failover time to report. Also sees to what was placed on a node
-// while it went down.
+// Keeps one heartbeat timer per node. When a timer expires, marks the node down and creates evaluations for
+// its jobs in the same log entry. Timers are not persisted: after an election or a suspend, every node gets
+// the failover TTL to report.
 #pragma once
 #include <mutex>
 #include <optional>
@@ -10,45 +9,46 @@
 #include <unordered_map>
 
 #include "server-lite/leader/duty.h"
+#include "server-lite/runtime/suspend_detector.h"
 
 namespace drover::server {
 
 class Heartbeats final : public Duty {
  public:
-    using Duty::Duty;
+    Heartbeats(Term& term, SuspendDetector& awake) : Duty(term), awake_(awake) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
 
-    // Restarts the node's timer; answers the time (ns) within which it must report again.
+    // Restarts the node's timer. Returns the TTL in ns within which the next heartbeat is due.
     int64_t reset(const std::string& node_id);
-    void start(const std::string& node_id, int64_t ttl_ns, bool heard = false);
+    void start(const std::string& node_id, int64_t ttl_ns, bool from_heartbeat = false);
     size_t active() const;
 
     struct Contact {
-        std::optional<int64_t> age_ns;  // of the node's last heartbeat, if this leader received one
-        bool overdue = false;           // a running agent would have sent one by now
+        std::optional<int64_t> age_ns;  // time since the last heartbeat, if this leader received one
+        bool overdue = false;           // a running agent would have sent a heartbeat by now
     };
     Contact contact(const std::string& node_id) const;
 
  private:
     struct Timer {
-        uint64_t id = 0, turn = 0;
-        int64_t awake = 0;  // since when the server was, as it was started
+        uint64_t id = 0, generation = 0;
+        int64_t awake = 0;  // the server's last resume time when the timer started; detects a suspend
         int64_t started = 0;
-        bool heard = false;  // started by a heartbeat
+        bool from_heartbeat = false;  // started by a heartbeat
     };
-    int64_t base_ttl() const;  // needs the mutex; a node's TTL is up to twice this
-    void expired(const std::string& node_id, uint64_t turn);
+    int64_t base_ttl() const;  // requires mutex_; jitter makes a node's TTL up to twice this
+    void expired(const std::string& node_id, uint64_t generation);
     void mark_down(const std::string& node_id);
     void clear(const std::string& node_id);
-    // After something changed on a node that is down or gone. A placement and the end of its node may meet in
-    // the log, neither knowing of the other: then no evaluation speaks of the allocation, and here it gets
-    // one.
-    void look_at_lost(const std::string& node_id);
+    // Creates evaluations for live allocations on a node that is down or removed. A placement can race with
+    // the node's failure in the log, and no other evaluation would then cover the allocation.
+    void evaluate_lost_allocs(const std::string& node_id);
 
+    SuspendDetector& awake_;
     mutable std::mutex mutex_;
     std::unordered_map<std::string, Timer> timers_;
-    uint64_t turns_ = 0;
+    uint64_t generations_ = 0;
 };
 
 }  // namespace drover::server

@@ -4,7 +4,6 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/scheduler/handover.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/rollout.h"
@@ -13,15 +12,14 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kInterval = 5 * kMinute;  // of jobs it is configured
+constexpr int64_t kInterval = 5 * kMinute;  // jobs use job_gc_interval instead
 constexpr int kTokensAtOnce = 4096;
 
 bool job_over(const JobPtr& job) {
     return !job || job->stop() || job->status() == model::kJobStatusDead;
 }
 
-// May the allocation be forgotten? Not while its client may run it, and not while a replacement may still
-// need it.
+// An allocation cannot be collected while its client may run it or while rescheduling still needs it.
 bool alloc_collectible(const AllocRecord& record, const JobPtr& job, int64_t cutoff) {
     if (!record.brief.client_terminal || record.brief.modify_time > cutoff) return false;
     if (job_over(job)) return true;
@@ -47,10 +45,11 @@ struct Collector {
     cmd::Reap out;
     std::set<std::string> allocs, evals;
     std::map<std::string, uint64_t> kept_from =
-        {};  // by periodic job: the create index of the oldest run that stays
+        {};  // per periodic job: create index of the oldest child to keep
     std::map<const model::VolumeRequest*, StaticClaims> claims = {};
 
-    // Whether the allocation records which node has a sticky volume's data. It stays as long as its job.
+    // Returns true if the allocation records which node has a sticky volume's data. Such an allocation is
+    // kept as long as its job.
     bool is_volume_claim(const AllocPtr& record, const JobPtr& job) {
         const auto* group = job ? model::find_group(*job, record->alloc.task_group()) : nullptr;
         if (!group) return false;
@@ -63,11 +62,12 @@ struct Collector {
         return false;
     }
 
-    // True when the evaluation and all its allocations may go; those that may are noted either way.
+    // Collects the evaluation's eligible allocations. If all are eligible, also collects the evaluation and
+    // returns true.
     bool eval(const model::Evaluation& e, int64_t cutoff) {
         if (!model::eval_terminal(e.status()) || e.modify_time() > cutoff) return false;
         const auto job = state.job(e.namespace_(), e.job_id());
-        // What a batch job did is remembered as long as the job is.
+        // A batch job's history is kept as long as the job.
         const bool keep = model::runs_to_completion(e.type()) && job && !job->stop();
         bool all = true;
         for (const auto& record : state.eval_allocs(e.id())) {
@@ -83,7 +83,7 @@ struct Collector {
         return true;
     }
 
-    // Whether it is one of the last runs of a periodic job that asks to keep them.
+    // Returns true if `job` is among the latest `keep_runs` children of a periodic job.
     bool is_kept_run(const model::Job& job) {
         const auto parent = job.parent_id().empty() ? nullptr : state.job(job.namespace_(), job.parent_id());
         if (!parent || parent->periodic().keep_runs() == 0) return false;
@@ -141,7 +141,7 @@ struct Collector {
             if (model::deployment_active(deployment->status()) ||
                 deployment->modify_time() > cutoffs.deployment)
                 return;
-            // Without it a version that failed would be rolled out further.
+            // Keep the current version's failed deployment, or the scheduler would resume the rollout.
             const auto job = state.job(deployment->namespace_(), deployment->job_id());
             if (deployment->status() == model::kDeploymentFailed && job && !job->stop() &&
                 is_of_version(*deployment, *job))
@@ -171,7 +171,7 @@ cmd::Reap collectible(const State& state, const GcCutoffs& cutoffs) {
 
 void Janitor::schedule(int64_t interval, std::function<GcCutoffs(int64_t)> cutoffs) {
     term_.after(interval, [this, interval, cutoffs] {
-        auto reap = collectible(*term_.core.store.snapshot(), cutoffs(term_.core.runtime.unix_now()));
+        auto reap = collectible(*replica_.store.snapshot(), cutoffs(replica_.runtime.unix_now()));
         if (reap.ByteSizeLong() > 0) {
             cmd::Command command;
             *command.mutable_reap() = std::move(reap);
@@ -181,26 +181,27 @@ void Janitor::schedule(int64_t interval, std::function<GcCutoffs(int64_t)> cutof
     });
 }
 
-void Janitor::forget_tokens() {
+void Janitor::collect_expired_tokens() {
     term_.after(kInterval, [this] {
-        const int64_t cutoff = term_.core.runtime.unix_now() - term_.core.config.acl_token_gc_threshold();
+        const int64_t cutoff = replica_.runtime.unix_now() - replica_.config.acl_token_gc_threshold();
         cmd::Command command;
         auto& removed = *command.mutable_access_change()->mutable_removed_tokens();
-        const bool all = term_.core.authoritative_region == term_.core.region;  // else global ones are copies
-        term_.core.store.snapshot()->access_tokens.each(
+        // Elsewhere, replication removes global tokens.
+        const bool all = replica_.authoritative_region == replica_.region;
+        replica_.store.snapshot()->access_tokens.each(
             [&](std::string_view accessor, const RowPtr<AccessTokens>& token) {
                 if ((all || !token->global()) && token->expiration_time() != 0 &&
                     token->expiration_time() < cutoff && removed.size() < kTokensAtOnce)
                     removed.Add(std::string(accessor));
             });
-        if (!removed.empty()) term_.propose_quietly(std::move(command), "forget expired tokens");
-        forget_tokens();
+        if (!removed.empty()) term_.propose_quietly(std::move(command), "remove expired tokens");
+        collect_expired_tokens();
     });
 }
 
 void Janitor::begin(const State& /*state*/) {
-    forget_tokens();
-    const auto& config = term_.core.config;  // lives as long as the timers
+    collect_expired_tokens();
+    const auto& config = replica_.config;  // outlives the timers
     schedule(kInterval, [&config](int64_t now) {
         return GcCutoffs{now - config.eval_gc_threshold(), now - config.batch_eval_gc_threshold(), 0, 0, 0};
     });
@@ -216,9 +217,9 @@ void Janitor::begin(const State& /*state*/) {
 }
 
 void Janitor::collect_all(std::function<void(Result<uint64_t>)> done) {
-    const int64_t now = term_.core.runtime.unix_now() - kMillisecond;
-    auto reap = collectible(*term_.core.store.snapshot(), {now, now, now, now, now});
-    if (reap.ByteSizeLong() == 0) return done(term_.core.store.snapshot()->index);
+    const int64_t now = replica_.runtime.unix_now() - kMillisecond;
+    auto reap = collectible(*replica_.store.snapshot(), {now, now, now, now, now});
+    if (reap.ByteSizeLong() == 0) return done(replica_.store.snapshot()->index);
     cmd::Command command;
     *command.mutable_reap() = std::move(reap);
     term_.propose(std::move(command), std::move(done));

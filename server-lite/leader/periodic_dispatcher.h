@@ -1,20 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Launcher: launches periodic jobs when they are due. When each was launched last is in the log, together
-// with what was launched: a new leader goes on from there. What was due while nobody led is launched once,
-// however often it was.
+// Launches periodic jobs when they are due. The launch time is committed together with the child job, so a
+// new leader continues the schedule. Launches missed while there was no leader are collapsed into one.
 #pragma once
 #include <map>
 #include <mutex>
 
 #include "server-lite/leader/duty.h"
-#include "server-lite/state/state.h"
 
 namespace drover::server {
 
-struct Core;
-
-// A job that is `parent` once, at this time (unix ns), and its evaluation.
-cmd::JobLaunch periodic_launch(const Core& core, const model::Job& parent, int64_t at);
+// Returns a child job of `parent` for the launch time `at` (Unix ns), with its evaluation.
+cmd::JobLaunch periodic_launch(Runtime& runtime, const model::Job& parent, int64_t at);
 
 class PeriodicDispatcher final : public Duty {
  public:
@@ -23,7 +19,7 @@ class PeriodicDispatcher final : public Duty {
     void changed(const Effects& effects) override;
 
  private:
-    void look(const JobId& id);
+    void reconcile(const JobId& id);
     void wait(const JobId& id, int64_t time);
 
     std::mutex mutex_;

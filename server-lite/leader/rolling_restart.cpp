@@ -3,12 +3,11 @@
 
 #include "base/clock.h"
 #include "model/status.h"
-#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
 
-constexpr int64_t kReportedNs = 2 * kSecond;  // by then an agent has told of a restart that it was allowed
+constexpr int64_t kRestartReportNs = 2 * kSecond;  // time for a client to report a granted restart
 
 bool is_restarting(const model::TaskState& state) {
     for (int i = state.events_size() - 1; i >= 0; --i) {
@@ -18,7 +17,7 @@ bool is_restarting(const model::TaskState& state) {
     return false;
 }
 
-bool runs_well(const model::TaskGroup& group, const model::Allocation& alloc) {
+bool tasks_healthy(const model::TaskGroup& group, const model::Allocation& alloc) {
     return std::all_of(group.tasks().begin(), group.tasks().end(), [&](const model::Task& task) {
         const auto& hook = task.lifecycle().hook();
         if (hook == model::kLifecyclePoststop) return true;
@@ -31,7 +30,7 @@ bool runs_well(const model::TaskGroup& group, const model::Allocation& alloc) {
 }
 
 bool is_serving(const State& state, const model::TaskGroup& group, const model::Allocation& alloc) {
-    if (alloc.client_status() != model::kAllocClientRunning || !runs_well(group, alloc)) return false;
+    if (alloc.client_status() != model::kAllocClientRunning || !tasks_healthy(group, alloc)) return false;
     if (group.update().health_check() != "checks") return true;
     return std::ranges::all_of(
         state.services.in(ServiceRegistrations::ByAlloc, alloc.id()), [](const ServicePtr& service) {
@@ -51,7 +50,7 @@ int64_t min_uptime(const model::Allocation& alloc, int64_t now) {
 }
 
 int64_t settle_time(const model::TaskGroup& group) {
-    return std::max(group.update().min_healthy_time(), kReportedNs);
+    return std::max(group.update().min_healthy_time(), kRestartReportNs);
 }
 
 // The group's live allocations, and the failed ones that it still lacks a replacement for.
@@ -78,12 +77,12 @@ std::vector<AllocPtr> restart_peers(const State& state, const model::Job& job,
 
 void RollingRestart::begin(const State& /*state*/) {
     const std::lock_guard lock(mutex_);
-    term_start_ = term_.core.runtime.unix_now();
+    term_start_ = replica_.runtime.unix_now();
 }
 
 bool RollingRestart::is_down(const State& state, const model::TaskGroup& group,
                              const model::Allocation& alloc, int64_t now) const {
-    // A change before this term may have been a turn that the previous leader granted.
+    // An update before this term may have been a restart that the previous leader granted.
     const int64_t stable_for =
         std::min(min_uptime(alloc, now), now - std::min(alloc.modify_time(), term_start_));
     return settling_.contains(alloc.id()) || stable_for < settle_time(group) ||
@@ -103,36 +102,36 @@ std::string RollingRestart::blocker(const State& state, const model::Job& job, c
 
 void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     std::unique_lock lock(mutex_);
-    const auto state = term_.core.store.snapshot();
+    const auto state = replica_.store.snapshot();
     const auto record = state->alloc(alloc_id);
     if (!record) return done(make_error(Code::NotFound, "alloc not found"));
     const auto& alloc = *record->alloc;
     const auto group = pair_key(job_key(alloc.namespace_(), alloc.job_id()), alloc.task_group());
     const auto job = state->job(alloc.namespace_(), alloc.job_id());
     const auto* spec = job ? model::find_group(*job, alloc.task_group()) : nullptr;
-    const int64_t now = term_.core.runtime.unix_now();
+    const int64_t now = replica_.runtime.unix_now();
     std::erase_if(settling_, [&](const auto& turn) { return turn.second <= now; });
-    std::string before;
-    if (const auto given = given_.find(group); given != given_.end())
-        before = given->second;
+    std::string blocked_by;
+    if (const auto granting = granting_.find(group); granting != granting_.end())
+        blocked_by = granting->second;
     else if (spec)
-        before = blocker(*state, *job, *spec, alloc, now);
-    if (!before.empty()) {
+        blocked_by = blocker(*state, *job, *spec, alloc, now);
+    if (!blocked_by.empty()) {
         cluster::TakeTurnResponse response;
         response.mutable_meta()->set_index(state->index);
-        response.set_held_by(std::move(before));
+        response.set_held_by(std::move(blocked_by));
         return done(std::move(response));
     }
-    given_[group] = alloc.id();
+    granting_[group] = alloc.id();
     lock.unlock();
-    cmd::Command command;  // nothing but news of it: from now on it has to get healthy anew
+    cmd::Command command;  // an empty transition updates the modify time, which a new leader sees
     (*command.mutable_alloc_transition()->mutable_transitions())[alloc.id()];
     const int64_t settle = spec ? settle_time(*spec) : 0;
     term_.propose(std::move(command), [this, group, alloc_id, settle, done](const Result<uint64_t>& index) {
         {
             const std::lock_guard again(mutex_);
-            given_.erase(group);
-            if (index) settling_[alloc_id] = term_.core.runtime.unix_now() + settle;
+            granting_.erase(group);
+            if (index) settling_[alloc_id] = replica_.runtime.unix_now() + settle;
         }
         if (!index) return done(index.error());
         cluster::TakeTurnResponse response;

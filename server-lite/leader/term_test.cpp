@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a leader that loses its leadership in the middle of anything loses nothing. Method: something is
-// begun, the term ends at once, and a later term of the same server must bring it to its end.
+// Checks that no work is lost with leadership. Each test starts an operation, ends the term, and expects a
+// later term to finish it.
 #include "server-lite/leader/term.h"
 
 #include "server-lite/fsm/apply.h"
@@ -17,18 +17,19 @@ class TermTest : public CoreTest {
  protected:
     explicit TermTest(Runtime& runtime = testing::simulation()) : CoreTest(runtime) {}
 
-    // What was written last is left undone by the term in which it was.
+    // Starts a new term before the current one has reacted to the last write.
     void change_terms() {
         log_->lose();
         EXPECT_EQ(core_->term(), nullptr);
         log_->regain();
         EXPECT_NE(core_->term(), nullptr);
     }
-    // As a client does whose server did not lead, or could not say what became of the request.
-    void insist(const cmd::Command& command) {
+    // Retries a proposal across leader changes, as a client would.
+    void propose_until_applied(const cmd::Command& command) {
         for (;;) {
             std::promise<Result<uint64_t>> promise;
-            core_->propose(command, [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
+            core_->replica.propose(command,
+                                   [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
             const auto index = testing::await(promise.get_future());
             if (index) return;
             ASSERT_TRUE(index.error().code() == Code::Unavailable || index.error().code() == Code::Cancelled)
@@ -45,26 +46,26 @@ class ThreadedTermTest : public TermTest {
     ThreadedTermTest() : TermTest(system_runtime()) {}
 };
 
-TEST_F(TermTest, TakesNothingWhileItDoesNotLead) {
+TEST_F(TermTest, RejectsProposalsAfterLosingLeadership) {
     start();
     put(register_node_command());
     const auto old = core_->term();
     log_->lose();
     EXPECT_FALSE(core_->leader());
     std::promise<Code> refused, of_old_term;
-    core_->propose(register_job_command(),
-                   [&](const Result<uint64_t>& index) { refused.set_value(index.error().code()); });
+    core_->replica.propose(register_job_command(),
+                           [&](const Result<uint64_t>& index) { refused.set_value(index.error().code()); });
     EXPECT_EQ(testing::await(refused.get_future()), Code::Unavailable);
     EXPECT_EQ(old->plans.submit({}).error().code(), Code::Cancelled);
     log_->regain();
-    // What was decided in one term does not get into the log in another.
+    // A proposal from an old term is rejected in the new one.
     old->propose(register_job_command(),
                  [&](const Result<uint64_t>& index) { of_old_term.set_value(index.error().code()); });
     EXPECT_EQ(testing::await(of_old_term.get_future()), Code::Cancelled);
     put(register_job_command());
 }
 
-TEST_F(TermTest, PlacesWhatWasAskedForInAnEarlierOne) {
+TEST_F(TermTest, ResumesPendingEvaluations) {
     start();
     put(register_node_command());
     put(register_job_command());
@@ -73,7 +74,7 @@ TEST_F(TermTest, PlacesWhatWasAskedForInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
 }
 
-TEST_F(TermTest, GivesRoomToWhatHasWaitedSinceAnEarlierOne) {
+TEST_F(TermTest, ResumesBlockedEvaluations) {
     start();
     put(register_job_command());
     evaluate();
@@ -83,7 +84,7 @@ TEST_F(TermTest, GivesRoomToWhatHasWaitedSinceAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
 }
 
-TEST_F(TermTest, EndsADrainThatBeganInAnEarlierOne) {
+TEST_F(TermTest, ResumesADrain) {
     start();
     put(register_job_command());
     put(register_node_command());
@@ -100,7 +101,7 @@ TEST_F(TermTest, EndsADrainThatBeganInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return !draining(); }));
 }
 
-TEST_F(TermTest, FailsADeploymentWhoseTimeEndedInAnEarlierOne) {
+TEST_F(TermTest, ResumesProgressDeadlines) {
     start();
     put(register_job_command());
     put(register_node_command());
@@ -113,13 +114,13 @@ TEST_F(TermTest, FailsADeploymentWhoseTimeEndedInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return deployment_status() == "failed"; }));
 }
 
-TEST_F(TermTest, PromotesCanariesThatBecameHealthyInAnEarlierOne) {
+TEST_F(TermTest, ResumesAutoPromotion) {
     start();
     put(register_job_command());
     put(register_node_command());
     auto command = rollout();
     auto& deployment = *command.mutable_plan()->mutable_deployment();
-    deployment.set_job_create_index(came_at());
+    deployment.set_job_create_index(job_create_index());
     auto& group = deployment.mutable_task_groups()->at("g");
     group.set_auto_promote(true);
     group.set_desired_canaries(1);
@@ -140,7 +141,7 @@ TEST_F(TermTest, PromotesCanariesThatBecameHealthyInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return deployment_status() == "successful"; }));
 }
 
-TEST_F(TermTest, MissesANodeThatWentSilentInAnEarlierOne) {
+TEST_F(TermTest, ResumesHeartbeatTimers) {
     start(testing::options(
         "", [](auto& config) { config.mutable_server()->set_failover_heartbeat_ttl(50 * kMillisecond); }));
     put(register_job_command());
@@ -151,7 +152,7 @@ TEST_F(TermTest, MissesANodeThatWentSilentInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return lost(); }));
 }
 
-TEST_F(TermTest, EndsALockThatWasTakenInAnEarlierOne) {
+TEST_F(TermTest, ResumesLockExpiry) {
     start();
     std::promise<std::string> key;
     core_->term()->keys.active([&](const Result<std::string>& id) { key.set_value(id ? *id : ""); });
@@ -176,12 +177,12 @@ TEST_F(TermTest, EndsALockThatWasTakenInAnEarlierOne) {
     EXPECT_TRUE(eventually([&] { return !locked(); }));
 }
 
-TEST_F(TermTest, KnowsNothingOfATurnThatDidNotGetIntoTheLog) {
+TEST_F(TermTest, IgnoresAnUncommittedRestartGrant) {
     start();
     put(register_job_command());
     put(register_node_command());
     put(placement());
-    const auto take = [&](Term& term) {
+    const auto take = [&](Leader& term) {
         std::promise<Result<cluster::TakeTurnResponse>> answer;
         term.restarts.take(alloc_id_, [&](auto result) { answer.set_value(std::move(result)); });
         return testing::await(answer.get_future());
@@ -195,7 +196,7 @@ TEST_F(TermTest, KnowsNothingOfATurnThatDidNotGetIntoTheLog) {
     EXPECT_EQ(taken->held_by(), "");
 }
 
-TEST_F(ThreadedTermTest, MakesAKeyThatTheNextOneUses) {
+TEST_F(ThreadedTermTest, KeepsARootKeyCreatedDuringALeaderChange) {
     start();
     for (int i = 0; i < 20; ++i) {
         std::promise<Result<std::string>> answer;
@@ -210,13 +211,13 @@ TEST_F(ThreadedTermTest, MakesAKeyThatTheNextOneUses) {
     }
 }
 
-// A server that fell behind gets the state from another one, and then leads.
-TEST_F(TermTest, BeginsWithAStateThatWasInstalledWhileItFollowed) {
+// A lagging server installs a snapshot and then becomes leader.
+TEST_F(TermTest, BeginsFromAnInstalledSnapshot) {
     start();
     put(register_node_command());
     put(register_job_command());
     cmd::Command asks;
-    *asks.mutable_eval_upsert()->add_evals() = core_->new_eval(job_, model::kTriggerJobRegister);
+    *asks.mutable_eval_upsert()->add_evals() = new_eval(core_->runtime, job_, model::kTriggerJobRegister);
     std::vector<std::string> records;
     {
         State ahead = *core_->store.snapshot();
@@ -242,7 +243,7 @@ TEST_F(TermTest, BeginsWithAStateThatWasInstalledWhileItFollowed) {
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
 }
 
-TEST_F(ThreadedTermTest, LosesNothingWhileTermsComeAndGoUnderLoad) {
+TEST_F(ThreadedTermTest, LosesNoWorkAcrossLeaderChangesUnderLoad) {
     constexpr int kTerms = 300, kJobs = 80, kCount = 3;
     start();
     put(register_node_command());
@@ -262,17 +263,17 @@ TEST_F(ThreadedTermTest, LosesNothingWhileTermsComeAndGoUnderLoad) {
         cmd::Command command;
         *command.mutable_job_upsert()->mutable_job() = jobs.back();
         *command.mutable_job_upsert()->mutable_eval() =
-            core_->new_eval(jobs.back(), model::kTriggerJobRegister);
-        insist(command);
+            new_eval(core_->runtime, jobs.back(), model::kTriggerJobRegister);
+        propose_until_applied(command);
         if (i != kJobs / 2) continue;
         cmd::Command down;
         down.mutable_node_status()->set_node_id(leaving);
         down.mutable_node_status()->set_status("down");
-        insist(down);
+        propose_until_applied(down);
     }
     registered = true;
     terms.join();
-    // Each is placed as often as it was asked for, on the node that is left.
+    // Every job has exactly its count of allocations, all on the remaining node.
     const auto settled = [&] {
         const auto state = core_->store.snapshot();
         return std::all_of(jobs.begin(), jobs.end(), [&](const model::Job& job) {

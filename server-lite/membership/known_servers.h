@@ -15,11 +15,12 @@ inline constexpr size_t kKnownServersMax = 256;
 
 struct ServerSources {
     std::vector<cmd::KnownServer> stored;
-    std::vector<model::AgentMember> members;  // of this region
+    std::vector<model::AgentMember> members;  // gossip members in this region
     std::vector<raft::Peer> peers;            // voters and non-voters
     std::map<std::string, uint32_t> probed;   // levels from the leader's health probes, by server ID
 };
 
+std::string member_tag(const model::AgentMember& member, const std::string& name);  // empty if missing
 uint32_t announced_level(const model::AgentMember& member);
 
 // Returns the servers, oldest first. One that is not a peer is dropped when it has left the gossip pool, when

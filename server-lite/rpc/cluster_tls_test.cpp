@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who gets into a server whose port speaks TLS, and what the others are told: each side of every refusal.
+// Tests which certificates the RPC port accepts, and the errors that both sides report.
 #include "rpc/cluster_tls.h"
 
 #include <grpcpp/generic/generic_stub.h>
@@ -22,7 +22,7 @@ tls::Authority authority(const std::string& name) {
 
 class ClusterTlsTest : public ::testing::Test {
  protected:
-    // The files of an agent with this name.
+    // Writes a certificate for `name` and configures the agent to use it.
     void describe(agentconfig::AgentConfig& config, const std::string& name, bool tls = true) {
         const auto own = *ca_.issue(name, {"localhost"}, 1);
         const auto path = dir_.path + "/" + name;
@@ -33,14 +33,15 @@ class ClusterTlsTest : public ::testing::Test {
         config.mutable_tls()->set_cert_file(path);
         config.mutable_tls()->set_key_file(path + "-key");
     }
-    void start(const std::string& name, const std::function<void(agentconfig::AgentConfig&)>& say = nullptr) {
+    void start(const std::string& name,
+               const std::function<void(agentconfig::AgentConfig&)>& configure = nullptr) {
         auto options = testing::options(dir_.path + "/data", [&](auto& config) {
             config.mutable_addresses()->set_rpc("127.0.0.1");
             config.mutable_ports()->set_rpc(0);
-            // One of three, so that it speaks to others about their log.
+            // Expecting peers enables the Raft transport.
             config.mutable_server()->set_bootstrap_expect(3);
             describe(config, name);
-            if (say) say(config);
+            if (configure) configure(config);
         });
         auto tls = ports::ClusterTls::create(*options.config);
         ASSERT_TRUE(tls) << tls.error().message();
@@ -48,7 +49,7 @@ class ClusterTlsTest : public ::testing::Test {
         server_ = testing::start_threaded(std::move(options));
     }
 
-    // Whatever credentials; the answer to a call of this method with an empty message.
+    // Calls `method` with an empty request and the given credentials.
     grpc::Status call(const std::shared_ptr<grpc::ChannelCredentials>& credentials,
                       const std::string& method) {
         grpc::ChannelArguments arguments;
@@ -69,7 +70,7 @@ class ClusterTlsTest : public ::testing::Test {
         return call_as(*ca_.issue(name, {"localhost"}, 1), method);
     }
 
-    // As agents do; empty: it has been answered.
+    // Calls the server as an agent would. Returns the error message, or "" on success.
     std::string ask(const std::string& name, bool tls = true) {
         agentconfig::AgentConfig config = *testing::options().config;
         describe(config, name, tls);
@@ -89,11 +90,11 @@ class ClusterTlsTest : public ::testing::Test {
     std::unique_ptr<Server> server_;
 };
 
-TEST_F(ClusterTlsTest, RoleAndRegionAreInTheName) {
+TEST_F(ClusterTlsTest, ChecksTheCertificatesRoleAndRegion) {
     start("server.global.nomad");
     EXPECT_EQ(ask("client.global.nomad"), "");
     EXPECT_EQ(ask("server.global.nomad"), "");
-    EXPECT_EQ(ask("server.eu.nomad"), "");  // it passes on what its own clients ask
+    EXPECT_EQ(ask("server.eu.nomad"), "");  // other regions' servers forward requests
     const std::string expected = "; expected client.global.nomad or server.global.nomad";
     EXPECT_EQ(ask("client.eu.nomad"),
               "it refuses this agent: the certificate is for client.eu.nomad, localhost" + expected);
@@ -101,7 +102,7 @@ TEST_F(ClusterTlsTest, RoleAndRegionAreInTheName) {
               "it refuses this agent: the certificate is for cli.global.nomad, localhost" + expected);
 }
 
-TEST_F(ClusterTlsTest, OnlyServersOfTheRegionKeepTheLog) {
+TEST_F(ClusterTlsTest, OnlyLocalServersMayUseRaft) {
     start("server.global.nomad");
     for (const auto& [name, names] : {std::pair{"client.global.nomad", "client.global.nomad, localhost"},
                                       std::pair{"server.eu.nomad", "localhost, server.eu.nomad"}}) {
@@ -113,7 +114,7 @@ TEST_F(ClusterTlsTest, OnlyServersOfTheRegionKeepTheLog) {
     EXPECT_NE(call_as("server.global.nomad", kRaft).error_code(), grpc::StatusCode::UNAUTHENTICATED);
 }
 
-TEST_F(ClusterTlsTest, OnlyServersLearnHowFarARolloutIs) {
+TEST_F(ClusterTlsTest, OnlyServersMayReadDeploymentProgress) {
     start("server.global.nomad");
     const std::string progress = "/drover.cluster.Rollouts/Progress";
     EXPECT_EQ(call_as("client.global.nomad", progress).error_message(),
@@ -121,7 +122,7 @@ TEST_F(ClusterTlsTest, OnlyServersLearnHowFarARolloutIs) {
     EXPECT_NE(call_as("server.eu.nomad", progress).error_code(), grpc::StatusCode::UNAUTHENTICATED);
 }
 
-TEST_F(ClusterTlsTest, CertificatesOfOthersAndOldOnesAreRefused) {
+TEST_F(ClusterTlsTest, RejectsUntrustedAndExpiredCertificates) {
     std::vector<std::string> lines;
     std::mutex mutex;
     const int tap = log::add_tap(log::Level::Warn, [&](std::string_view line) {
@@ -148,7 +149,7 @@ TEST_F(ClusterTlsTest, CertificatesOfOthersAndOldOnesAreRefused) {
     EXPECT_EQ(ask("client.global.nomad"), "");
 }
 
-TEST_F(ClusterTlsTest, APortSpeaksTlsOrNot) {
+TEST_F(ClusterTlsTest, ReportsATlsMismatch) {
     start("server.global.nomad");
     EXPECT_EQ(ask("client.global.nomad", false),
               "it refuses this agent: the call came without TLS, and this server takes no others (tls.rpc)");
@@ -160,7 +161,7 @@ TEST_F(ClusterTlsTest, APortSpeaksTlsOrNot) {
         << ask("client.global.nomad");
 }
 
-TEST_F(ClusterTlsTest, BothAreTakenWhileAClusterChangesOver) {
+TEST_F(ClusterTlsTest, UpgradeModeAcceptsTlsAndPlaintext) {
     start("server.global.nomad", [](auto& config) {
         config.mutable_tls()->set_rpc(false);
         config.mutable_tls()->set_rpc_upgrade_mode(true);
@@ -170,13 +171,13 @@ TEST_F(ClusterTlsTest, BothAreTakenWhileAClusterChangesOver) {
     EXPECT_EQ(call_as("client.global.nomad", kRaft).error_code(), grpc::StatusCode::UNAUTHENTICATED);
 }
 
-TEST_F(ClusterTlsTest, AClientIsNoServer) {
+TEST_F(ClusterTlsTest, RejectsAServerWithAClientCertificate) {
     start("client.global.nomad");
     EXPECT_EQ(ask("client.global.nomad"),
               "the certificate is for client.global.nomad, localhost; expected server.global.nomad");
 }
 
-TEST_F(ClusterTlsTest, AnOpenPortIsSaidAtEachStart) {
+TEST_F(ClusterTlsTest, WarnsOfAnExposedPlaintextPort) {
     std::vector<std::string> lines;
     std::mutex mutex;
     const int tap = log::add_tap(log::Level::Warn, [&](std::string_view line) {
@@ -197,8 +198,8 @@ TEST_F(ClusterTlsTest, AnOpenPortIsSaidAtEachStart) {
     log::remove_tap(tap);
 }
 
-// Described in a file of its own, which clients on other machines ask for as well.
-TEST_F(ClusterTlsTest, AllServicesOfTheClusterAreAnswered) {
+// The listener must also serve services that are declared outside cluster.proto.
+TEST_F(ClusterTlsTest, ServesAllClusterServices) {
     start("server.global.nomad");
     EXPECT_NE(call_as("client.global.nomad", "/drover.cluster.Restarts/TakeTurn").error_code(),
               grpc::StatusCode::UNIMPLEMENTED);

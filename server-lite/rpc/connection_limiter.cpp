@@ -12,12 +12,12 @@
 namespace drover::server {
 namespace {
 
-constexpr size_t kCallersMax = 10'000;  // that are remembered; then it begins anew
-constexpr int64_t kAskAgainNs = 100 * kMillisecond;
+constexpr size_t kCallersMax = 10'000;  // all counts are reset at this many addresses
+constexpr int64_t kRecountNs = 100 * kMillisecond;
 constexpr uint64_t kTableBytesMax = 64u << 20;
 
 struct Peer {
-    std::string address;  // as the kernel's tables write it; empty for this machine
+    std::string address;  // in /proc/net/tcp format; empty for loopback
     bool v6 = false;
 };
 
@@ -39,7 +39,8 @@ Peer peer_of(int connection) {
 }  // namespace
 
 int64_t count_connections(const std::string& table, uint16_t port, const std::string& address) {
-    // "  12: 0100007F:1226 0500000A:C98B 01 ...": number, this end, the other end, state (01: open).
+    // Rows look like " 12: 0100007F:1226 0500000A:C98B 01 ...": slot, local address, remote address and state
+    // (01 is established).
     const auto own = fmt::format(":{:04X} {}:", port, address);
     int64_t count = 0;
     for (size_t at = table.find(own); at != std::string::npos; at = table.find(own, at + 1)) {
@@ -50,17 +51,17 @@ int64_t count_connections(const std::string& table, uint16_t port, const std::st
 }
 
 int64_t ConnectionLimiter::too_many(int connection) {
-    if (most_ == 0) return 0;
+    if (limit_ == 0) return 0;
     const auto peer = peer_of(connection);
     if (peer.address.empty()) return 0;
     if (callers_.size() >= kCallersMax) callers_.clear();
     auto& caller = callers_[peer.address];
-    if (++caller.made <= most_) return 0;
-    if (const int64_t now = runtime_.mono_now(); now - caller.counted_ns >= kAskAgainNs) {
+    if (++caller.connections <= limit_) return 0;
+    if (const int64_t now = runtime_.mono_now(); now - caller.counted_ns >= kRecountNs) {
         const auto table = read_file(peer.v6 ? "/proc/net/tcp6" : "/proc/net/tcp", kTableBytesMax);
         caller = {table ? count_connections(*table, port_, peer.address) : 0, now};
     }
-    return caller.made > most_ ? caller.made : 0;
+    return caller.connections > limit_ ? caller.connections : 0;
 }
 
 }  // namespace drover::server

@@ -1,26 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/rpc/rpc_router.h"
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/home.pb.h"
 #include "proto/cluster/policy.pb.h"
 #include "rpc/server_channel.h"
 #include "server-lite/auth/authoritative_region.h"
-#include "server-lite/endpoints/endpoints.h"
-#include "server-lite/leader/core.h"
-#include "server-lite/rpc/servers.h"
+#include "server-lite/rpc/endpoints.h"
 
 namespace drover::server {
 namespace {
 
-constexpr int64_t kLeaderlessNs = 5 * kSecond;       // that a caller waits for a leader, or another region
-constexpr int64_t kRegionNs = 10 * kSecond;          // that a server of another region has for an answer
-constexpr int64_t kLookNs = 50 * kMillisecond;       // how often is looked for one, while somebody waits
-constexpr int64_t kPauseMaxNs = 500 * kMillisecond;  // between two tries at one that does not answer
+// How long a call waits for a leader or an unreachable region.
+constexpr int64_t kLeaderlessNs = 5 * kSecond;
+constexpr int64_t kRegionTimeoutNs = 10 * kSecond;  // timeout for a call forwarded to another region
+constexpr int64_t kPollNs = 50 * kMillisecond;      // how often pending calls are checked
+constexpr int64_t kRetryMaxNs = 500 * kMillisecond;
 constexpr size_t kLeaderlessMax = 100'000;
 constexpr int64_t kCheckBlockedNs = kSecond;
-constexpr int64_t kUnhealthyWaitNs = 3 * kSecond;  // longer than an election, which should move no client
+// Longer than an election, so that elections do not make clients switch servers.
+constexpr int64_t kUnhealthyWaitNs = 3 * kSecond;
 
 template <class Options>
 const Options* options_of(const google::protobuf::Message& request, const char* name) {
@@ -36,13 +37,12 @@ std::string region_of(const google::protobuf::Message& request) {
     return field ? request.GetReflection()->GetString(request, field) : "";
 }
 
-// A client's own calls: it asks the servers that it was given, whatever region it thinks they are of,
-// and repeats without harm.
-bool is_clients(const cluster::Policy& policy) {
+// Client agents' RPCs are idempotent, and are never forwarded to another region.
+bool is_client_rpc(const cluster::Policy& policy) {
     return policy.right() == "client";
 }
 
-// The same question, to be answered at once.
+// Returns a copy of a blocking query that responds immediately.
 std::shared_ptr<const google::protobuf::Message> without_wait(const google::protobuf::Message& request) {
     std::shared_ptr<google::protobuf::Message> copy(request.New());
     copy->CopyFrom(request);
@@ -58,9 +58,9 @@ Error shutting_down() {
 
 }  // namespace
 
-// One call on its way. At any time one thing has it: an endpoint, another server, or those that wait.
-struct RpcRouter::Visit {
-    Visit(const google::protobuf::MethodDescriptor& m, std::shared_ptr<const Message> r, int h, Done d)
+// A call in progress. It has one owner at a time: an endpoint, a forwarded RPC or the retry queue.
+struct RpcRouter::PendingCall {
+    PendingCall(const google::protobuf::MethodDescriptor& m, std::shared_ptr<const Message> r, int h, Done d)
         : method(m),
           policy(m.options().GetExtension(cluster::policy)),
           request(std::move(r)),
@@ -78,16 +78,17 @@ struct RpcRouter::Visit {
     const int hops;
     const Done done;
 
-    std::string request_id;   // of a write
-    std::string region;       // that it is for; empty: this one
-    bool blocks = false;      // a question that may wait for long
-    bool any_server = false;  // need not lead to answer
-    std::string sent_to;      // the server that was asked last
+    std::string request_id;   // set for writes
+    std::string region;       // the target region; empty if local
+    bool blocks = false;      // true for a blocking query
+    bool any_server = false;  // a follower may serve it
+    std::string sent_to;      // address of the last server that it was forwarded to
     int64_t sent_at = 0;
-    int64_t wait_until = 0, try_at = 0, pause = kLookNs;
-    std::optional<Error> why;  // it waits
+    int64_t wait_until = 0, try_at = 0;
+    Backoff backoff{kPollNs, kRetryMaxNs};
+    std::optional<Error> error;  // returned if the call times out in the retry queue
 
-    // Of the caller's wish to end it, which may come at any time.
+    // Guards the cancellation state, since the caller can cancel from any thread.
     std::mutex mutex;
     bool cancelled = false;
     std::shared_ptr<ports::CancelToken> attempt;
@@ -96,7 +97,7 @@ struct RpcRouter::Visit {
         std::lock_guard lock(mutex);
         return cancelled;
     }
-    // For whoever has the call now.
+    // Returns the cancel token for the next attempt.
     std::shared_ptr<ports::CancelToken> new_attempt() {
         std::lock_guard lock(mutex);
         attempt = std::make_shared<ports::CancelToken>();
@@ -120,12 +121,15 @@ struct RpcRouter::Visit {
     }
 };
 
-RpcRouter::RpcRouter(Core& core, Region region)
-    : core_(core),
-      endpoints_(std::make_unique<Endpoints>(core, *this)),
-      region_(std::move(region)),
-      choice_(core.runtime.random()) {
-    for (const auto* method : endpoints_->methods()) judges_.emplace(method, *method);
+RpcRouter::RpcRouter(Replica& replica, TokenResolver& resolver, WorkPool& read_pool,
+                     RegionLookup region_lookup, const std::function<void(Endpoints&)>& register_endpoints)
+    : replica_(replica),
+      resolver_(resolver),
+      endpoints_(std::make_unique<Endpoints>(replica, resolver, read_pool, *this)),
+      region_lookup_(std::move(region_lookup)),
+      choice_(replica.runtime.random()) {
+    register_endpoints(*endpoints_);
+    for (const auto* method : endpoints_->methods()) authorizers_.emplace(method, *method);
 }
 
 RpcRouter::~RpcRouter() {
@@ -135,102 +139,103 @@ RpcRouter::~RpcRouter() {
 void RpcRouter::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
                      int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel) {
     const auto& policy = method.options().GetExtension(cluster::policy);
-    const bool write = policy.answers() == cluster::LEADER && !is_clients(policy);
-    if (write) request = ports::with_request_id(std::move(request), [&] { return core_.runtime.new_uuid(); });
-    auto visit = std::make_shared<Visit>(method, std::move(request), hops, std::move(done));
-    auto region = region_of(*visit->request);
-    // Where no region says for all, each is its own. What another server passes on has found its place.
-    const bool has_home = hops > 0 || !core_.config.authoritative_region().empty();
-    if (has_home && method.options().HasExtension(cluster::home) &&
-        is_for_authoritative(method, *visit->request, *core_.store.snapshot()))
-        region = core_.authoritative_region;
-    if (region != core_.region && !is_clients(policy)) visit->region = std::move(region);
+    const bool write = policy.answers() == cluster::LEADER && !is_client_rpc(policy);
     if (write)
-        if (const auto* options = options_of<cluster::WriteOptions>(*visit->request, "write"))
-            visit->request_id = options->request_id();
+        request = ports::with_request_id(std::move(request), [&] { return replica_.runtime.new_uuid(); });
+    auto rpc = std::make_shared<PendingCall>(method, std::move(request), hops, std::move(done));
+    auto region = region_of(*rpc->request);
+    // Without authoritative_region, each region is its own authority. A forwarded request is then served
+    // here, whichever region it names.
+    const bool has_authority = hops > 0 || !replica_.config.authoritative_region().empty();
+    if (has_authority && method.options().HasExtension(cluster::home) &&
+        is_for_authoritative(method, *rpc->request, *replica_.store.snapshot()))
+        region = replica_.authoritative_region;
+    if (region != replica_.region && !is_client_rpc(policy)) rpc->region = std::move(region);
+    if (write)
+        if (const auto* options = options_of<cluster::WriteOptions>(*rpc->request, "write"))
+            rpc->request_id = options->request_id();
     if (cancel)
-        cancel->on_cancel([weak = std::weak_ptr(visit)] {
+        cancel->on_cancel([weak = std::weak_ptr(rpc)] {
             if (const auto open = weak.lock()) open->cancel();
         });
-    enter(visit);
+    route(rpc);
 }
 
-void RpcRouter::enter(const VisitPtr& visit) {
-    if (visit->is_cancelled()) return visit->done(Error(Code::Cancelled, "cancelled"));
-    if (visit->policy.answers() == cluster::ITSELF) return answer(visit);
-    if (!visit->region.empty()) {
-        const auto servers = region_(visit->region);
-        if (!servers) return visit->done(servers.error());
-        if (visit->hops > 0)
-            return visit->done(make_error(Code::Unknown,
-                                          "this server is of region \"{}\", asked was for \"{}\"",
-                                          core_.region, visit->region));
-        // The same one as long as it answers: who asks again and again sees no older state in between.
-        const auto choice = visit->sent_to.empty() ? choice_ : core_.runtime.random();
-        return pass_on(visit, (*servers)[choice % servers->size()]);
+void RpcRouter::route(const CallPtr& rpc) {
+    if (rpc->is_cancelled()) return rpc->done(Error(Code::Cancelled, "cancelled"));
+    if (rpc->policy.answers() == cluster::ITSELF) return serve(rpc);
+    if (!rpc->region.empty()) {
+        const auto servers = region_lookup_(rpc->region);
+        if (!servers) return rpc->done(servers.error());
+        if (rpc->hops > 0)
+            return rpc->done(make_error(Code::Unknown,
+                                        "this server is in region \"{}\", but the request is for \"{}\"",
+                                        replica_.region, rpc->region));
+        // Stick to one server until it fails, so that repeated reads do not go back in time.
+        const auto choice = rpc->sent_to.empty() ? choice_ : replica_.runtime.random();
+        return forward(rpc, (*servers)[choice % servers->size()]);
     }
-    const auto standing = core_.log->standing();
+    const auto standing = replica_.log().standing();
     // An outdated state could revive a deleted token, so only status requests are answered locally.
-    const bool is_status = visit->policy.answers() == cluster::ANY && visit->policy.right() == "open";
+    const bool is_status = rpc->policy.answers() == cluster::ANY && rpc->policy.right() == "open";
     // With ACLs off there are no tokens, and the agent's own routes must work without a leader.
     const bool is_trivial_authorization =
-        !standing.leader && !core_.callers.enabled() && visit->method.service()->name() == "Access";
-    if (visit->any_server && (!standing.outdated || is_status || is_trivial_authorization))
-        return answer(visit);
+        !standing.leader && !resolver_.enabled() && rpc->method.service()->name() == "Access";
+    if (rpc->any_server && (!standing.outdated || is_status || is_trivial_authorization)) return serve(rpc);
     if (standing.role == raft::Role::Leader) {
-        const auto* query = options_of<cluster::QueryOptions>(*visit->request, "query");
-        if (!query || !query->consistent()) return answer(visit);
-        return core_.log->barrier([this, visit](const Result<uint64_t>& index) {
-            index ? answer(visit) : answered(visit, index.error());
+        const auto* query = options_of<cluster::QueryOptions>(*rpc->request, "query");
+        if (!query || !query->consistent()) return serve(rpc);
+        return replica_.log().barrier([this, rpc](const Result<uint64_t>& index) {
+            index ? serve(rpc) : on_local_result(rpc, index.error());
         });
     }
-    // It may be this one, which has not begun yet.
+    // The known leader may be this server, elected but not yet ready.
     const bool elsewhere =
         standing.leader && standing.leader->id != standing.id && !standing.leader->address.empty();
-    if (elsewhere && visit->hops < kHopsMax) return pass_on(visit, standing.leader->address);
-    try_again_later(visit, Error(Code::Unavailable, std::string(ports::kNoLeader)));
+    if (elsewhere && rpc->hops < kHopsMax) return forward(rpc, standing.leader->address);
+    retry_later(rpc, no_leader_error());
 }
 
-bool RpcRouter::answer_again(const VisitPtr& visit) {
-    const auto index = core_.store.snapshot()->done_at(visit->request_id);
+bool RpcRouter::replay_response(const CallPtr& rpc) {
+    const auto index = replica_.store.snapshot()->done_at(rpc->request_id);
     if (!index) return false;
-    auto response = endpoints_->again(visit->method, *visit->request, *index);
+    auto response = endpoints_->again(rpc->method, *rpc->request, *index);
     if (!response) return false;
-    visit->done(std::move(response));
+    rpc->done(std::move(response));
     return true;
 }
 
-// Whether the caller may do this, as far as this server knows.
-Status RpcRouter::judge(const Visit& visit) const {
-    if (!core_.callers.enabled()) return {};
-    const auto judge = judges_.find(&visit.method);
-    if (judge == judges_.end() || judge->second.open()) return {};
-    const auto state = core_.store.snapshot();
-    DROVER_TRY(const auto caller, core_.callers.of(*state, judge->second.secret(*visit.request)));
-    return judge->second.may(*caller, *state, *visit.request);
+// Authorizes the call against this server's state.
+Status RpcRouter::authorize(const PendingCall& rpc) const {
+    if (!resolver_.enabled()) return {};
+    const auto authorizer = authorizers_.find(&rpc.method);
+    if (authorizer == authorizers_.end() || authorizer->second.open()) return {};
+    const auto state = replica_.store.snapshot();
+    DROVER_TRY(const auto caller, resolver_.resolve(*state, authorizer->second.secret(*rpc.request)));
+    return authorizer->second.authorize(*caller, *state, *rpc.request);
 }
 
-void RpcRouter::answer(const VisitPtr& visit) {
-    if (auto allowed = judge(*visit); !allowed) return visit->done(std::move(allowed).error());
-    if (answer_again(visit)) return;
-    const auto attempt = visit->new_attempt();
-    const uint64_t id = visit->blocks ? add_blocked(visit, attempt) : 0;
+void RpcRouter::serve(const CallPtr& rpc) {
+    if (auto allowed = authorize(*rpc); !allowed) return rpc->done(std::move(allowed).error());
+    if (replay_response(rpc)) return;
+    const auto attempt = rpc->new_attempt();
+    const uint64_t id = rpc->blocks ? add_blocked(rpc, attempt) : 0;
     endpoints_->call(
-        visit->method, visit->request,
-        [this, visit, id](Result<std::unique_ptr<Message>> result) {
+        rpc->method, rpc->request,
+        [this, rpc, id](Result<std::unique_ptr<Message>> result) {
             if (id != 0 && !remove_blocked(id) && !result && result.error().code() == Code::Cancelled)
-                return interrupted(visit);
-            answered(visit, std::move(result));
+                return interrupted(rpc);
+            on_local_result(rpc, std::move(result));
         },
         attempt);
 }
 
-uint64_t RpcRouter::add_blocked(const VisitPtr& visit, std::shared_ptr<ports::CancelToken> attempt) {
-    const auto now = core_.runtime.mono_now();
+uint64_t RpcRouter::add_blocked(const CallPtr& rpc, std::shared_ptr<ports::CancelToken> attempt) {
+    const auto now = replica_.runtime.mono_now();
     const std::lock_guard lock(mutex_);
-    blocked_[++last_blocked_] = {std::move(attempt), !visit->any_server, now};
+    blocked_[++last_blocked_] = {std::move(attempt), !rpc->any_server, now};
     if (!stopped_ && !std::exchange(checking_blocked_, true))
-        core_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
+        replica_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
     return last_blocked_;
 }
 
@@ -242,9 +247,9 @@ bool RpcRouter::remove_blocked(uint64_t id) {
 
 // Interrupts the queries that wait for a change which this server may never see.
 void RpcRouter::check_blocked() {
-    const bool leads = core_.log->standing().role == raft::Role::Leader;
-    const bool healthy = server_health(core_).has_value();
-    const auto now = core_.runtime.mono_now();
+    const bool leads = replica_.log().standing().role == raft::Role::Leader;
+    const bool healthy = replica_.health().has_value();
+    const auto now = replica_.runtime.mono_now();
     std::vector<std::shared_ptr<ports::CancelToken>> attempts;
     {
         const std::lock_guard lock(mutex_);
@@ -258,165 +263,163 @@ void RpcRouter::check_blocked() {
             return ends;
         });
         checking_blocked_ = !blocked_.empty();
-        if (checking_blocked_) core_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
+        if (checking_blocked_) replica_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
     }
     for (const auto& attempt : attempts) attempt->cancel();
 }
 
 // A query for the leader continues at the next one. A client's stale query fails, which moves the client to
 // another server. Other callers get the current state, as if their wait had timed out.
-void RpcRouter::interrupted(const VisitPtr& visit) {
-    visit->wait_until = 0;
-    if (!visit->any_server && core_.log->standing().role != raft::Role::Leader) return enter(visit);
-    if (visit->any_server && is_clients(visit->policy))
-        if (auto health = server_health(core_); !health) return visit->done(std::move(health).error());
-    visit->request = without_wait(*visit->request);
-    visit->blocks = false;
-    enter(visit);
+void RpcRouter::interrupted(const CallPtr& rpc) {
+    rpc->wait_until = 0;
+    if (!rpc->any_server && replica_.log().standing().role != raft::Role::Leader) return route(rpc);
+    if (rpc->any_server && is_client_rpc(rpc->policy))
+        if (auto health = replica_.health(); !health) return rpc->done(std::move(health).error());
+    rpc->request = without_wait(*rpc->request);
+    rpc->blocks = false;
+    route(rpc);
 }
 
-void RpcRouter::answered(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
-    if (result && visit->blocks && !visit->any_server && core_.log->standing().role != raft::Role::Leader) {
-        // It has waited here while another server began to lead: what this one says may be old.
-        visit->request = without_wait(*visit->request);
-        visit->blocks = false;
-        return enter(visit);
+void RpcRouter::on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result) {
+    if (result && rpc->blocks && !rpc->any_server && replica_.log().standing().role != raft::Role::Leader) {
+        // Leadership was lost while the query blocked, so the result may be stale.
+        rpc->request = without_wait(*rpc->request);
+        rpc->blocks = false;
+        return route(rpc);
     }
-    if (result && visit->blocks)  // rights may have changed while it waited
-        if (auto allowed = judge(*visit); !allowed) return visit->done(std::move(allowed).error());
-    if (result || visit->is_cancelled()) return visit->done(std::move(result));
-    if (answer_again(visit)) return;  // the same request came twice, and the other was faster
+    if (result && rpc->blocks)  // the token's capabilities may have changed while the query blocked
+        if (auto allowed = authorize(*rpc); !allowed) return rpc->done(std::move(allowed).error());
+    if (result || rpc->is_cancelled()) return rpc->done(std::move(result));
+    if (replay_response(rpc)) return;  // a concurrent duplicate of this write was applied first
     const auto code = result.error().code();
-    // Refused, or cut off in the middle, because this server does not lead any more, or only begins to.
-    // The leader there is next knows what became of it.
+    // The call failed because this server is no longer, or not yet, the leader. Retrying is safe: the next
+    // leader deduplicates writes.
     if (((code == Code::Unavailable || code == Code::Cancelled) &&
-         core_.log->standing().role != raft::Role::Leader) ||
+         replica_.log().standing().role != raft::Role::Leader) ||
         (code == Code::Unavailable && result.error().message() == ports::kNoLeader))
-        return try_again_later(visit, Error(Code::Unavailable, std::string(ports::kNoLeader)));
-    visit->done(std::move(result));
+        return retry_later(rpc, no_leader_error());
+    rpc->done(std::move(result));
 }
 
-void RpcRouter::pass_on(const VisitPtr& visit, const std::string& address) {
+void RpcRouter::forward(const CallPtr& rpc, const std::string& address) {
     std::shared_ptr<ports::ServerChannel> channel;
-    const auto cancel = visit->new_attempt();
+    const auto cancel = rpc->new_attempt();
     {
         std::lock_guard lock(mutex_);
         if (!stopped_) {
             auto& known = channels_[address];
-            const auto& region = visit->region.empty() ? core_.region : visit->region;
-            if (!known) known = std::make_shared<ports::ServerChannel>(address, core_.tls, region);
+            const auto& region = rpc->region.empty() ? replica_.region : rpc->region;
+            if (!known) known = std::make_shared<ports::ServerChannel>(address, replica_.options.tls, region);
             channel = known;
-            visit->sent_to = address;
-            visit->sent_at = core_.runtime.mono_now();
-            away_.emplace(cancel, visit);
-            look_later();
+            rpc->sent_to = address;
+            rpc->sent_at = replica_.runtime.mono_now();
+            forwarded_.emplace(cancel, rpc);
+            schedule_poll();
         }
     }
-    if (!channel) return visit->done(shutting_down());
+    if (!channel) return rpc->done(shutting_down());
     channel->call(
-        visit->method, visit->request, visit->hops + 1,
-        [this, visit, cancel](Result<std::unique_ptr<Message>> result) {
-            came_back(visit, std::move(result));
-            // Last: stop() may be waiting for it, and then all of this goes.
+        rpc->method, rpc->request, rpc->hops + 1,
+        [this, rpc, cancel](Result<std::unique_ptr<Message>> result) {
+            on_forward_result(rpc, std::move(result));
+            // This must come last: once stop() is notified, this object may be destroyed.
             std::lock_guard lock(mutex_);
-            away_.erase(cancel);
-            if (away_.empty()) none_away_.notify_all();
+            forwarded_.erase(cancel);
+            if (forwarded_.empty()) none_forwarded_.notify_all();
         },
         cancel);
 }
 
-void RpcRouter::came_back(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
-    if (result || visit->is_cancelled()) return visit->done(std::move(result));
-    const bool recalled = result.error().code() == Code::Cancelled;  // by look()
-    if (result.error().code() != Code::Unavailable && !recalled) return visit->done(std::move(result));
-    // Who was served for long and lost the server only now has all the time to wait for the next.
-    const auto took = core_.runtime.mono_now() - visit->sent_at;
-    if (took > kLeaderlessNs && (visit->region.empty() || visit->blocks)) visit->wait_until = 0;
+void RpcRouter::on_forward_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result) {
+    if (result || rpc->is_cancelled()) return rpc->done(std::move(result));
+    const bool recalled = result.error().code() == Code::Cancelled;  // canceled by poll_pending()
+    if (result.error().code() != Code::Unavailable && !recalled) return rpc->done(std::move(result));
+    // A long-running call that has only now lost its server gets a new retry deadline.
+    const auto took = replica_.runtime.mono_now() - rpc->sent_at;
+    if (took > kLeaderlessNs && (rpc->region.empty() || rpc->blocks)) rpc->wait_until = 0;
     const auto& text = result.error().message();
-    if (!visit->region.empty())  // not Unavailable: this server is well, and another one could do no more
-        return try_again_later(
-            visit, make_error(Code::Unknown, "region \"{}\" does not answer: {}: {}", visit->region,
-                              visit->sent_to, took > kRegionNs ? "it takes too long" : text));
-    if (recalled || text == ports::kNoLeader)
-        return try_again_later(visit, Error(Code::Unavailable, std::string(ports::kNoLeader)));
-    try_again_later(visit, make_error(Code::Unavailable, "leader {}: {}", visit->sent_to, text));
+    if (!rpc->region.empty())  // not Unavailable, since retrying on another local server would not help
+        return retry_later(
+            rpc, make_error(Code::Unknown, "region \"{}\" does not answer: {}: {}", rpc->region, rpc->sent_to,
+                            took > kRegionTimeoutNs ? "it takes too long" : text));
+    if (recalled || text == ports::kNoLeader) return retry_later(rpc, no_leader_error());
+    retry_later(rpc, make_error(Code::Unavailable, "leader {}: {}", rpc->sent_to, text));
 }
 
-void RpcRouter::try_again_later(const VisitPtr& visit, Error why) {
-    const auto now = core_.runtime.mono_now();
-    if (visit->wait_until == 0) visit->wait_until = now + kLeaderlessNs;
-    visit->try_at = now + visit->pause;
-    visit->pause = std::min(2 * visit->pause, kPauseMaxNs);
-    // Another server that has passed it on waits itself.
-    if (visit->hops > 0 || now >= visit->wait_until) return visit->done(std::move(why));
+void RpcRouter::retry_later(const CallPtr& rpc, Error error) {
+    const auto now = replica_.runtime.mono_now();
+    if (rpc->wait_until == 0) rpc->wait_until = now + kLeaderlessNs;
+    rpc->try_at = now + rpc->backoff.next();
+    // A forwarded call is retried by the server that first received it.
+    if (rpc->hops > 0 || now >= rpc->wait_until) return rpc->done(std::move(error));
     {
         std::lock_guard lock(mutex_);
         if (!stopped_ && waiting_.size() < kLeaderlessMax) {
-            visit->why = std::move(why);
-            waiting_.push_back(visit);
-            return look_later();
+            rpc->error = std::move(error);
+            waiting_.push_back(rpc);
+            return schedule_poll();
         }
-        if (stopped_) why = shutting_down();
+        if (stopped_) error = shutting_down();
     }
-    visit->done(std::move(why));
+    rpc->done(std::move(error));
 }
 
-// The caller holds the mutex.
-void RpcRouter::look_later() {
-    if (std::exchange(looking_, true)) return;
-    core_.timers.schedule(core_.runtime.mono_now() + kLookNs, [this] { look(); });
+// Requires mutex_.
+void RpcRouter::schedule_poll() {
+    if (std::exchange(poll_scheduled_, true)) return;
+    replica_.timers.schedule(replica_.runtime.mono_now() + kPollNs, [this] { poll_pending(); });
 }
 
-// Whether there is a leader now for those that wait, or another one than those have asked who are away. What
-// another region does not answer in time is asked of another server there.
-void RpcRouter::look() {
-    const auto standing = core_.log->standing();
+// Retries or times out waiting calls. Also cancels and retries forwarded calls whose leader has changed, or
+// whose remote region has not responded in time.
+void RpcRouter::poll_pending() {
+    const auto standing = replica_.log().standing();
     const std::string leader = standing.leader ? standing.leader->address : "";
-    const auto now = core_.runtime.mono_now();
-    std::vector<VisitPtr> go_on, give_up, recall;
+    const auto now = replica_.runtime.mono_now();
+    std::vector<CallPtr> ready, timed_out, recall;
     {
         std::lock_guard lock(mutex_);
-        looking_ = false;
+        poll_scheduled_ = false;
         if (stopped_) return;
-        for (const auto& visit : std::exchange(waiting_, {})) {
-            const bool elsewhere = !visit->region.empty();
-            const bool is_new = !elsewhere && standing.leader && leader != visit->sent_to;
-            if (visit->is_cancelled() || is_new || ((elsewhere || standing.leader) && now >= visit->try_at))
-                go_on.push_back(visit);
-            else if (now >= visit->wait_until)
-                give_up.push_back(visit);
+        for (const auto& rpc : std::exchange(waiting_, {})) {
+            const bool elsewhere = !rpc->region.empty();
+            const bool is_new = !elsewhere && standing.leader && leader != rpc->sent_to;
+            if (rpc->is_cancelled() || is_new || ((elsewhere || standing.leader) && now >= rpc->try_at))
+                ready.push_back(rpc);
+            else if (now >= rpc->wait_until)
+                timed_out.push_back(rpc);
             else
-                waiting_.push_back(visit);
+                waiting_.push_back(rpc);
         }
-        for (const auto& [cancel, visit] : away_) {
+        for (const auto& [cancel, rpc] : forwarded_) {
             // Without a leader, a user's write still waits for its result: it may have been applied.
             const bool leader_gone =
-                standing.leader ? leader != visit->sent_to : visit->blocks || is_clients(visit->policy);
-            if (visit->region.empty() ? leader_gone : !visit->blocks && now - visit->sent_at > kRegionNs)
-                recall.push_back(visit);
+                standing.leader ? leader != rpc->sent_to : rpc->blocks || is_client_rpc(rpc->policy);
+            if (rpc->region.empty() ? leader_gone : !rpc->blocks && now - rpc->sent_at > kRegionTimeoutNs)
+                recall.push_back(rpc);
         }
-        if (!waiting_.empty() || !away_.empty()) look_later();
+        if (!waiting_.empty() || !forwarded_.empty()) schedule_poll();
     }
-    for (const auto& visit : recall) visit->end_attempt();
-    for (const auto& visit : give_up) visit->done(std::move(*visit->why));
-    for (const auto& visit : go_on)
-        if (!core_.pool.post([this, visit] { enter(visit); })) visit->done(shutting_down());
+    for (const auto& rpc : recall) rpc->end_attempt();
+    for (const auto& rpc : timed_out) rpc->done(std::move(*rpc->error));
+    for (const auto& rpc : ready)
+        if (!replica_.pool.post([this, rpc] { route(rpc); })) rpc->done(shutting_down());
 }
 
 void RpcRouter::stop() {
-    std::vector<VisitPtr> waiting;
-    std::vector<VisitPtr> away;
+    std::vector<CallPtr> waiting;
+    std::vector<CallPtr> forwarded;
     {
         std::lock_guard lock(mutex_);
         stopped_ = true;
         waiting.swap(waiting_);
-        for (const auto& [cancel, visit] : away_) away.push_back(visit);
+        for (const auto& [cancel, rpc] : forwarded_) forwarded.push_back(rpc);
     }
     endpoints_->stop();
-    for (const auto& visit : waiting) visit->done(shutting_down());
-    for (const auto& visit : away) visit->cancel();
+    for (const auto& rpc : waiting) rpc->done(shutting_down());
+    for (const auto& rpc : forwarded) rpc->cancel();
     std::unique_lock lock(mutex_);
-    none_away_.wait(lock, [this] { return away_.empty(); });
+    none_forwarded_.wait(lock, [this] { return forwarded_.empty(); });
 }
 
 }  // namespace drover::server

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Door: what every call passes before an endpoint sees it, whoever calls: this process or another, over
-// gRPC. Applies what the method says of itself in cluster.proto (its Policy): who answers, and when.
+// Routes every RPC, in-process or gRPC, according to its method's policy option:
+// 1. Forwards it if it is for another region.
+// 2. Forwards it to the leader if it needs one, waiting through an election.
+// 3. Waits for a log barrier if it is a consistent read.
+// 4. Authorizes the caller.
+// 5. Replays the earlier response if it is a duplicate write, and otherwise calls the endpoint.
 //
-//     call -> another region?    a server of that region
-//             needs the leader?  this server, if it leads; else the one that does; while none does, wait
-//             consistent?        barrier
-//             may the caller?    403, with access control
-//             done before?       the same answer again
-//             endpoint
-//
-// What fails because a leader was lost is asked again, of the next one, under the same request_id: so it is
-// done once. A blocking query does not stay on a server that is cut off (check_blocked). Thread-safe.
+// A write interrupted by a leader change is retried under the same request_id, so it is applied once.
+// Blocking queries are interrupted if this server is partitioned. Thread-safe.
 #pragma once
 #include <condition_variable>
 #include <functional>
@@ -23,41 +20,38 @@
 #include "ports/cluster_port.h"
 #include "server-lite/auth/authorizer.h"
 
-namespace drover::cluster {
-class Policy;
-}
 namespace drover::ports {
 class ServerChannel;
 }
 
 namespace drover::server {
 
-struct Core;
+class Replica;
 class Endpoints;
 
 class RpcRouter final : public ports::ClusterPort {
  public:
-    // Where servers of another region are (host:port), at least one; or why it cannot be asked.
-    using Region = std::function<Result<std::vector<std::string>>(const std::string& region)>;
+    // Returns at least one server address (host:port) in another region, or an error.
+    using RegionLookup = std::function<Result<std::vector<std::string>>(const std::string& region)>;
 
-    static constexpr int kHopsMax = 2;  // into another region, and to its leader
+    static constexpr int kHopsMax = 2;  // one hop to another region, and one to its leader
 
-    RpcRouter(Core& core, Region region);
+    RpcRouter(Replica& replica, TokenResolver& resolver, WorkPool& read_pool, RegionLookup region_lookup,
+              const std::function<void(Endpoints&)>& register_endpoints);
     ~RpcRouter() override;
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> cancel) override {
         call(method, std::move(request), 0, std::move(done), cancel);
     }
-    // `hops` servers have passed it on to this one.
+    // `hops` is the number of times that the request has been forwarded.
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel);
-    // What waits is answered with Cancelled, and what comes later too. Blocks until no other server has
-    // a call of this one.
+    // Fails pending and later calls with Cancelled. Blocks until all forwarded calls have ended.
     void stop();
 
  private:
-    struct Visit;
-    using VisitPtr = std::shared_ptr<Visit>;
+    struct PendingCall;
+    using CallPtr = std::shared_ptr<PendingCall>;
     // A blocking query that waits on this server's state.
     struct Blocked {
         std::shared_ptr<ports::CancelToken> attempt;
@@ -65,32 +59,33 @@ class RpcRouter final : public ports::ClusterPort {
         int64_t since = 0;
     };
 
-    void enter(const VisitPtr& visit);
-    Status judge(const Visit& visit) const;
-    void answer(const VisitPtr& visit);
-    bool answer_again(const VisitPtr& visit);
-    void answered(const VisitPtr& visit, Result<std::unique_ptr<Message>> result);
-    void pass_on(const VisitPtr& visit, const std::string& address);
-    void came_back(const VisitPtr& visit, Result<std::unique_ptr<Message>> result);
-    void try_again_later(const VisitPtr& visit, Error why);
-    void look();
-    void look_later();
-    uint64_t add_blocked(const VisitPtr& visit, std::shared_ptr<ports::CancelToken> attempt);
+    void route(const CallPtr& rpc);
+    Status authorize(const PendingCall& rpc) const;
+    void serve(const CallPtr& rpc);
+    bool replay_response(const CallPtr& rpc);
+    void on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result);
+    void forward(const CallPtr& rpc, const std::string& address);
+    void on_forward_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result);
+    void retry_later(const CallPtr& rpc, Error error);
+    void poll_pending();
+    void schedule_poll();
+    uint64_t add_blocked(const CallPtr& rpc, std::shared_ptr<ports::CancelToken> attempt);
     bool remove_blocked(uint64_t id);
     void check_blocked();
-    void interrupted(const VisitPtr& visit);
+    void interrupted(const CallPtr& rpc);
 
-    Core& core_;
+    const Replica& replica_;
+    TokenResolver& resolver_;
     const std::unique_ptr<Endpoints> endpoints_;
-    std::unordered_map<const google::protobuf::MethodDescriptor*, Authorizer> judges_;
-    const Region region_;
-    const uint64_t choice_;  // among the servers of another region
+    std::unordered_map<const google::protobuf::MethodDescriptor*, Authorizer> authorizers_;
+    const RegionLookup region_lookup_;
+    const uint64_t choice_;  // selects the preferred server in other regions
     std::mutex mutex_;
-    std::condition_variable none_away_;
-    bool stopped_ = false, looking_ = false;
-    std::vector<VisitPtr> waiting_;  // for a leader, or to ask another region again
-    // At another server, by what calls it back.
-    std::map<std::shared_ptr<ports::CancelToken>, VisitPtr> away_;
+    std::condition_variable none_forwarded_;
+    bool stopped_ = false, poll_scheduled_ = false;
+    std::vector<CallPtr> waiting_;  // calls waiting for a leader or for a retry
+    // Calls in flight at other servers, keyed by their cancel token.
+    std::map<std::shared_ptr<ports::CancelToken>, CallPtr> forwarded_;
     std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;
     std::map<uint64_t, Blocked> blocked_;
     uint64_t last_blocked_ = 0;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// For tests of what the leader does: a core without a network, one node and one job, and the log entries of
-// their lives, to be put in any order. Time is simulated unless a subclass passes system_runtime().
+// A fixture for leader tests: a Core without a network, one node, one job, and commands that tests can apply
+// in any order. Time is simulated unless a subclass passes system_runtime().
 #pragma once
 #include <gtest/gtest.h>
 
@@ -8,8 +8,10 @@
 
 #include "model/canonicalize.h"
 #include "model/status.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/core.h"
+#include "server-lite/leader/leader.h"
 #include "server-lite/log/open_log.h"
+#include "server-lite/replica/new_evals.h"
 #include "server-lite/testing/faulty_log.h"
 #include "server-lite/testing/server_fixture.h"
 
@@ -25,14 +27,14 @@ class CoreTest : public ::testing::Test {
     void start(ServerOptions options = testing::options()) {
         options.runtime = &runtime_;
         core_ = std::make_unique<Core>(std::move(options));
-        auto opened = open_log(*core_);
+        auto opened = open_log(core_->options, runtime_, core_->fsm);
         ASSERT_TRUE(opened) << opened.error().message();
         auto log = std::make_unique<raft::FaultyLog>(std::move(*opened));
         log_ = log.get();
         ASSERT_TRUE(core_->start(std::move(log)));
         if (testing::active_simulation) testing::run_until_idle();
     }
-    // Refuses, as a full disk does, the first command that `refused` holds for.
+    // Simulates a full disk for the first command that matches `refused`.
     void refuse(std::function<bool(const cmd::Command&)> refused) {
         log_->refuse([refused = std::move(refused)](std::string_view bytes) {
             cmd::Command command;
@@ -40,40 +42,40 @@ class CoreTest : public ::testing::Test {
             return refused(command);
         });
     }
-    // Until those that are due have fired.
     void run_due_timers() {
         std::promise<void> passed;
-        core_->timers.schedule(runtime_.mono_now(), [&] { passed.set_value(); });
+        core_->replica.timers.schedule(runtime_.mono_now(), [&] { passed.set_value(); });
         testing::await(passed.get_future());
     }
     // Returns once the entry is applied, before the leader reacts, so that the next step can race with that.
     uint64_t put(cmd::Command command) {
         std::promise<Result<uint64_t>> promise;
-        core_->propose(std::move(command),
-                       [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
+        core_->replica.propose(std::move(command),
+                               [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
         auto index = testing::await(promise.get_future());
         EXPECT_TRUE(index) << index.error().message();
         return index ? *index : 0;
     }
     void evaluate() {
         cmd::Command command;
-        *command.mutable_eval_upsert()->add_evals() = core_->new_eval(job_, model::kTriggerJobRegister);
+        *command.mutable_eval_upsert()->add_evals() =
+            new_eval(core_->runtime, job_, model::kTriggerJobRegister);
         put(std::move(command));
     }
-    // The job's evaluation waits, and nobody is about to look at it.
+    // Returns true if the job's evaluation is blocked and is not about to be processed.
     bool is_blocked() const {
         const auto stats = core_->term()->evaluations.broker.stats();
         return core_->term()->evaluations.blocked.size() == 1 &&
                !core_->term()->evaluations.blocked.has_room() && stats.ready + stats.unacked == 0;
     }
-    uint64_t came_at() const {
+    uint64_t job_create_index() const {
         return core_->store.snapshot()->job(job_.namespace_(), job_.id())->create_index();
     }
     size_t placed() const { return core_->store.snapshot()->job_allocs(job_.namespace_(), job_.id()).size(); }
     AllocPtr alloc() const { return core_->store.snapshot()->alloc(alloc_id_); }
     bool lost() const { return alloc()->alloc->client_status() == model::kAllocClientLost; }
 
-    // Nothing of these speaks of an evaluation.
+    // None of these commands creates an evaluation.
     cmd::Command register_job_command() const {
         cmd::Command command;
         *command.mutable_job_upsert()->mutable_job() = job_;
@@ -101,7 +103,7 @@ class CoreTest : public ::testing::Test {
         placed.set_client_status("pending");
         return command;
     }
-    // The placement as part of deployment "d".
+    // Like placement(), but as part of deployment "d".
     cmd::Command rollout() const {
         auto command = placement();
         auto& deployment = *command.mutable_plan()->mutable_deployment();
@@ -136,7 +138,7 @@ class CoreTest : public ::testing::Test {
     model::Node node_;
     model::Job job_;
     std::unique_ptr<Core> core_;
-    raft::FaultyLog* log_ = nullptr;  // the core's
+    raft::FaultyLog* log_ = nullptr;  // owned by core_
 };
 
 }  // namespace drover::server

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Signed identities as agents ask for them, and as the servers judge who shows one.
+// Tests signing workload identities, and authorizing requests that present them.
 #include <gtest/gtest.h>
 
 #include "base/log.h"
@@ -28,7 +28,8 @@ class IdentitiesTest : public ::testing::Test {
             testing::ask<TokenResponse>(server_->port(), "Access.Bootstrap", AccessBootstrapRequest())
                 .token()
                 .secret_id();
-        (*node_.mutable_attributes())["nomad.version"] = "2.0.0";  // jobs with identities ask for it
+        // Jobs with identities have a version constraint.
+        (*node_.mutable_attributes())["nomad.version"] = "2.0.0";
         NodeRegisterRequest request;
         *request.mutable_node() = node_;
         testing::ask<NodeHeartbeatResponse>(server_->port(), "Node.Register", request);
@@ -48,7 +49,7 @@ class IdentitiesTest : public ::testing::Test {
         return response ? "" : response.error().message();
     }
 
-    // The id of its allocation.
+    // Runs a job and returns its allocation's ID.
     std::string run(const std::string& id) {
         JobRegisterRequest request;
         *request.mutable_job() = service_job(id, 1);
@@ -69,7 +70,7 @@ class IdentitiesTest : public ::testing::Test {
         return alloc;
     }
 
-    SignIdentityRequest asking(const std::string& alloc, const std::string& identity = "default") {
+    SignIdentityRequest sign_request(const std::string& alloc, const std::string& identity = "default") {
         SignIdentityRequest request;
         request.set_node_id(node_.id());
         request.set_secret_id(node_.secret_id());
@@ -79,7 +80,8 @@ class IdentitiesTest : public ::testing::Test {
         return request;
     }
     std::string sign(const std::string& alloc, const std::string& identity = "default") {
-        return testing::ask<SignIdentityResponse>(server_->port(), "Identities.Sign", asking(alloc, identity))
+        return testing::ask<SignIdentityResponse>(server_->port(), "Identities.Sign",
+                                                  sign_request(alloc, identity))
             .token();
     }
     std::string refuse_to_sign(const SignIdentityRequest& request) {
@@ -112,7 +114,7 @@ class IdentitiesTest : public ::testing::Test {
     std::string management_;
 };
 
-TEST_F(IdentitiesTest, OthersCanCheckWhoATaskIs) {
+TEST_F(IdentitiesTest, ThirdPartiesCanVerifyAnIdentity) {
     const auto web = run("web");
     jwt::Expected expected;
     expected.issuer = "https://drover.example";
@@ -127,16 +129,16 @@ TEST_F(IdentitiesTest, OthersCanCheckWhoATaskIs) {
     EXPECT_FALSE(jwt::verify(keys(), sign(web), expected, runtime().unix_now()))
         << "that one is for the cluster";
 
-    auto request = asking(web);
+    auto request = sign_request(web);
     request.set_secret_id(runtime().new_uuid());
     EXPECT_NE(refuse_to_sign(request), "");
-    request = asking(runtime().new_uuid());
+    request = sign_request(runtime().new_uuid());
     EXPECT_NE(refuse_to_sign(request).find("does not run on this node"), std::string::npos);
-    EXPECT_EQ(refuse_to_sign(asking(web, "other")), "job \"web\" has no identity \"other\" for \"t\"");
-    EXPECT_NE(refuse_to_sign(asking(web, "vault_default")), "") << "it has no vault block";
+    EXPECT_EQ(refuse_to_sign(sign_request(web, "other")), "job \"web\" has no identity \"other\" for \"t\"");
+    EXPECT_NE(refuse_to_sign(sign_request(web, "vault_default")), "") << "it has no vault block";
 }
 
-TEST_F(IdentitiesTest, ATaskMayReadWhatIsItsOwnAndWhatAPolicyOfItsJobSays) {
+TEST_F(IdentitiesTest, GrantOwnVariablesAndAttachedPolicies) {
     const auto web = sign(run("web")), api = sign(run("api")), other = sign(run("other"));
     for (const char* path : {"nomad/jobs", "nomad/jobs/web", "nomad/jobs/web/g", "nomad/jobs/web/g/t"})
         EXPECT_EQ(read_variable(path, web), "") << path;
@@ -172,7 +174,7 @@ TEST_F(IdentitiesTest, ATaskMayReadWhatIsItsOwnAndWhatAPolicyOfItsJobSays) {
     EXPECT_EQ(seen->policies_size(), 1);
 }
 
-TEST_F(IdentitiesTest, ANodeReadsVariablesWithTheRightsOfItsTask) {
+TEST_F(IdentitiesTest, ANodeReadsVariablesWithItsTasksPermissions) {
     for (const auto* path : {"nomad/jobs", "nomad/jobs/web", "listed", "other"}) {
         VariableWriteRequest write;
         write.mutable_variable()->set_path(path);
@@ -203,7 +205,7 @@ TEST_F(IdentitiesTest, ANodeReadsVariablesWithTheRightsOfItsTask) {
             text += fmt::format("{}:{} ", one.path(), one.items_size());
         return text;
     };
-    EXPECT_EQ(read(), "nomad/jobs/web:1 ");  // released clients send no selector
+    EXPECT_EQ(read(), "nomad/jobs/web:1 ");  // older clients send neither a path nor a prefix
     request.set_prefix("");
     EXPECT_EQ(read(), "listed:0 nomad/jobs/web:0 ");
     for (const auto* path : {"nomad/jobs", "listed", "other", "absent", ""}) {
@@ -219,7 +221,7 @@ TEST_F(IdentitiesTest, ANodeReadsVariablesWithTheRightsOfItsTask) {
     EXPECT_EQ(refusal<VariableGetResponse>("Variable.Get", direct, node_.secret_id()), kRefused);
 }
 
-TEST_F(IdentitiesTest, WhatIsNotSignedForARunningTaskIsRefusedAlike) {
+TEST_F(IdentitiesTest, AllInvalidTokensGetTheSameError) {
     const auto alloc = run("web"), token = sign(alloc), bank = sign(alloc, "bank");
     const std::string path = "nomad/jobs/web";
     ASSERT_EQ(read_variable(path, token), "");
@@ -231,7 +233,7 @@ TEST_F(IdentitiesTest, WhatIsNotSignedForARunningTaskIsRefusedAlike) {
         EXPECT_EQ(read_variable("nomad/jobs/none", bad), kRefused);
     }
 
-    // Rotation takes nothing from who has a token; a key that is taken out by force does.
+    // Tokens stay valid after a key rotation, but not after their key is force-removed.
     const auto before = keys().all();
     ASSERT_EQ(before.size(), 1u);
     ASSERT_EQ(refusal<KeyringRotateResponse>("Keyring.Rotate", KeyringRotateRequest(), management_), "");

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a whole server takes for a job, and what a job may become.
+// Tests job validation and the allowed job updates on a whole server.
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
@@ -46,7 +46,7 @@ TEST(ServerJobs, RevertsAPeriodicJobWithoutLaunchingIt) {
     EXPECT_EQ(reverted.eval_id(), "");
 }
 
-TEST(ServerJobs, AJobThatRunsDoesNotBecomeOneToBeDispatched) {
+TEST(ServerJobs, ARunningJobCannotBecomeParameterized) {
     auto server = start();
     auto job = testing::batch_job("tool", 1);
     run(*server, job);
@@ -56,7 +56,7 @@ TEST(ServerJobs, AJobThatRunsDoesNotBecomeOneToBeDispatched) {
     const auto refused = call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request);
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().message(), "cannot update non-parameterized job to being parameterized");
-    // Once it is stopped it may; and then it does not become what it was, either.
+    // The change is allowed once the job is stopped. Reverting it while the job is active is rejected.
     JobDeregisterRequest stop;
     stop.set_job_id("tool");
     ask<JobDeregisterResponse>(server->port(), "Job.Deregister", stop);
@@ -80,8 +80,8 @@ TEST(ServerJobs, KeepTheirTypeAlsoWhileStopped) {
     EXPECT_TRUE(call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request));
 }
 
-// Libraries for Nomad's API look into these without asking whether they are there.
-TEST(ServerJobs, HaveTheObjectsThatClientsLookInto) {
+// Nomad API client libraries dereference these fields without a null check.
+TEST(ServerJobs, IncludeFieldsThatApiClientsDereference) {
     auto server = start();
     run(*server, testing::batch_job("tool", 1));
     EXPECT_TRUE(get_job(*server, "tool").has_update());
@@ -90,7 +90,7 @@ TEST(ServerJobs, HaveTheObjectsThatClientsLookInto) {
     EXPECT_TRUE(listed.jobs(0).job_summary().has_children());
 }
 
-TEST(ServerJobs, AreToldWhatNoNodeHasAndWhatIsSwitchedOff) {
+TEST(ServerJobs, WarnOfUnmetRequirementsAndDisabledFeatures) {
     auto server = start();
     FakeClient client(server->port());
     ASSERT_TRUE(client.register_node());
@@ -108,7 +108,7 @@ TEST(ServerJobs, AreToldWhatNoNodeHasAndWhatIsSwitchedOff) {
     }
 }
 
-TEST(ServerJobs, GetDevicesInWhateverOrderTheyAsk) {
+TEST(ServerJobs, GetDevicesRegardlessOfRequestOrder) {
     auto server = start();
     FakeClient client(server->port());
     for (const char* name : {"a", "b"}) {

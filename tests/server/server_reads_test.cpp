@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// What users ask a server, and that it keeps nobody else waiting.
+// Tests read RPCs, and that they do not delay writes or clients.
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/search.pb.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/core.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/testing/server_fixture.h"
 
@@ -16,38 +16,37 @@ using testing::run;
 using testing::start;
 
 // Uses real threads, because it blocks a thread pool.
-TEST(Reads, WritesAndNodesDoNotWaitForThem) {
+TEST(Reads, DoNotDelayWritesOrClients) {
     Core core{testing::options()};
     ASSERT_TRUE(core.start());
-    RpcRouter door(core, nullptr);
-    // Everybody who answers questions is busy.
+    auto& router = core.start_rpc(nullptr);
+    // Block every thread of the read pool.
     std::promise<void> go_on;
     const auto held = go_on.get_future().share();
     for (unsigned i = 0; i < 2 * std::max(2u, std::thread::hardware_concurrency()); ++i)
         ASSERT_TRUE(core.reads.post([held] { held.wait(); }));
     std::promise<Result<SearchResponse>> search;
-    ports::call<SearchResponse>(door, "Cluster.Search", SearchRequest(),
+    ports::call<SearchResponse>(router, "Cluster.Search", SearchRequest(),
                                 [&](auto r) { search.set_value(std::move(r)); });
     JobRegisterRequest request;
     *request.mutable_job() = testing::batch_job("j", 1);
-    EXPECT_FALSE(ask<JobRegisterResponse>(door, "Job.Register", request).eval_id().empty());
-    testing::FakeClient client(door);
+    EXPECT_FALSE(ask<JobRegisterResponse>(router, "Job.Register", request).eval_id().empty());
+    testing::FakeClient client(router);
     ASSERT_TRUE(client.register_node());
     EXPECT_EQ(client.wait_for_allocs(1).size(), 1u);
-    // Nor does who asks for one thing, or for a list of few, wait for them.
+    // Single-row reads and short lists bypass the read pool too.
     JobGetRequest one;
     one.set_job_id("j");
-    EXPECT_TRUE(ask<JobGetResponse>(door, "Job.Get", one).has_job());
-    EXPECT_EQ(ask<JobListResponse>(door, "Job.List", ListRequest()).jobs_size(), 1);
+    EXPECT_TRUE(ask<JobGetResponse>(router, "Job.Get", one).has_job());
+    EXPECT_EQ(ask<JobListResponse>(router, "Job.List", ListRequest()).jobs_size(), 1);
     auto answer = search.get_future();
     EXPECT_EQ(answer.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
     go_on.set_value();
     EXPECT_EQ(answer.get()->contexts().at("jobs").ids_size(), 1);
-    door.stop();
     core.stop();
 }
 
-TEST(Reads, NamesAreFoundByAnyPartOfThemTheClosestFirst) {
+TEST(Reads, FuzzySearchRanksSubstringMatches) {
     auto server = start(testing::options("", [](auto& config) {
         auto& search = *config.mutable_server()->mutable_search();
         search.set_fuzzy_enabled(true);
@@ -107,7 +106,7 @@ TEST(Reads, ListsComeInPages) {
     }
 }
 
-TEST(Reads, FiltersSeeMoreThanListsShow) {
+TEST(Reads, FiltersCanUseFieldsOutsideTheStub) {
     auto server = start();
     testing::FakeClient client(server->port());
     ASSERT_TRUE(client.register_node());
@@ -135,8 +134,8 @@ TEST(Reads, FiltersSeeMoreThanListsShow) {
     EXPECT_EQ(jobs("Nonsense == 1"), -1);
 }
 
-// Without waiting for the list to change.
-TEST(Reads, ABadQuestionIsRefusedAtOnce) {
+// An invalid blocking query fails without waiting for a change.
+TEST(Reads, AnInvalidQueryFailsImmediately) {
     auto server = start();
     ListRequest request;
     request.mutable_query()->set_min_index(1'000'000);
@@ -146,7 +145,7 @@ TEST(Reads, ABadQuestionIsRefusedAtOnce) {
     EXPECT_EQ(answer.error().code(), Code::InvalidArgument);
 }
 
-TEST(Reads, AJobDescribesSoMuchAndNotMore) {
+TEST(Reads, JobSizeAndErrorCountAreLimited) {
     auto server = start();
     JobRegisterRequest request;
     for (int i = 0; i < 10'000; ++i) request.mutable_job()->add_task_groups();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Variables, their locks and keys, as agents and the HTTP API meet them.
+// Tests variables, variable locks and root key rotation through the RPCs.
 #include "base/log.h"
-#include "server-lite/leader/core.h"
+#include "server-lite/core.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
@@ -59,7 +59,7 @@ Status remove_key(Server& server, const std::string& id, bool force = false) {
     return removed ? Status() : Status(std::move(removed).error());
 }
 
-TEST(Variables, AWriteWithAnOldIndexIsAnsweredWithWhatIsThere) {
+TEST(Variables, ACheckAndSetConflictReturnsTheCurrentValue) {
     auto server = start();
     auto request = writing("app/db", "one");
     request.set_check_index(0);
@@ -86,7 +86,7 @@ TEST(Variables, AWriteWithAnOldIndexIsAnsweredWithWhatIsThere) {
     EXPECT_FALSE(get(*server, "app/db").has_variable());
 }
 
-TEST(Variables, WhatCannotBeAVariableIsRefused) {
+TEST(Variables, InvalidVariablesAreRejected) {
     auto server = start();
     const auto refusal = [&](const VariableWriteRequest& request) {
         auto response = testing::call_rpc<VariableWriteResponse>(server->port(), "Variable.Write", request);
@@ -111,7 +111,7 @@ TEST(Variables, WhatCannotBeAVariableIsRefused) {
     EXPECT_NE(refusal(request).find("TTL is 1 seconds"), std::string::npos);
 }
 
-TEST(Variables, AWaitingReaderHearsOfAChange) {
+TEST(Variables, ABlockingQueryReturnsOnChange) {
     auto server = start();
     const auto index = write(*server, writing("a", "one")).meta().index();
     auto promise = std::make_shared<std::promise<std::string>>();
@@ -145,7 +145,7 @@ TEST(Variables, ListsShowNoItemsAndComeInPages) {
               1);
 }
 
-TEST(Variables, TheEventStreamTellsThatOneWasWrittenNotWhat) {
+TEST(Variables, EventsOmitItemsAndLockIds) {
     auto server = start();
     auto request = writing("app", "secret");
     request.set_action(VariableWriteRequest::LOCK);
@@ -196,8 +196,8 @@ TEST(Variables, OnlyTheHolderOfALockWrites) {
     EXPECT_TRUE(as("", VariableWriteRequest::LOCK));
 }
 
-// The API takes no lock for less than ten seconds, the log does.
-TEST(Variables, ALockThatIsNotRenewedEndsAfterItsTimeAndDelay) {
+// Proposes commands directly, because the API rejects lock TTLs under ten seconds.
+TEST(Variables, ALockExpiresAfterItsTtlAndDelay) {
     Core core(testing::simulated(testing::options()));
     ASSERT_TRUE(core.start());
     cmd::Command key, lock;
@@ -213,7 +213,8 @@ TEST(Variables, ALockThatIsNotRenewedEndsAfterItsTimeAndDelay) {
     change.mutable_lock()->set_lock_delay(100 * kMillisecond);
     const auto propose = [&](const cmd::Command& command) {
         std::promise<bool> done;
-        core.propose(command, [&](const Result<uint64_t>& index) { done.set_value(index.has_value()); });
+        core.replica.propose(command,
+                             [&](const Result<uint64_t>& index) { done.set_value(index.has_value()); });
         return testing::await(done.get_future());
     };
     ASSERT_TRUE(propose(key));
@@ -223,7 +224,7 @@ TEST(Variables, ALockThatIsNotRenewedEndsAfterItsTimeAndDelay) {
     const auto written = stored()->meta().modify_index();
     change.set_lock_id("second");
     EXPECT_FALSE(propose(lock));
-    // First the holder loses it; others wait for the delay.
+    // The lock expires first. Others can acquire it only after the lock delay.
     EXPECT_TRUE(eventually([&] { return stored()->lock_id().empty(); }));
     const int64_t expired_at = core.runtime.mono_now();
     EXPECT_GE(expired_at - locked_at, change.lock().ttl());
@@ -233,7 +234,7 @@ TEST(Variables, ALockThatIsNotRenewedEndsAfterItsTimeAndDelay) {
     EXPECT_GT(stored()->meta().modify_index(), written);
 }
 
-TEST(Variables, AFullRotationLeavesOldKeysWithoutUse) {
+TEST(Variables, AFullRotationReencryptsAllVariables) {
     TempDir dir;
     auto server = start(dir.path);
     EXPECT_TRUE(key_states(*server).empty()) << "the first key is made when it is needed";
@@ -251,7 +252,7 @@ TEST(Variables, AFullRotationLeavesOldKeysWithoutUse) {
     EXPECT_EQ(remove_key(*server, first).error().code(), Code::FailedPrecondition);
     EXPECT_EQ(remove_key(*server, second).error().code(), Code::FailedPrecondition);
 
-    // Killed in the middle of it, as far as the log can tell: the next start goes on.
+    // Stop the server during re-encryption. It must resume after the restart.
     cluster::KeyringRotateRequest full;
     full.set_full(true);
     ASSERT_TRUE(testing::await(  // rotate() would let the re-encryption finish
@@ -267,7 +268,7 @@ TEST(Variables, AFullRotationLeavesOldKeysWithoutUse) {
         EXPECT_EQ(value_of(get(*server, fmt::format("v/{}", i)).variable()), std::to_string(i));
 }
 
-TEST(Variables, AKeyMadeInAdvanceIsUsedWhenItIsDue) {
+TEST(Variables, APrepublishedKeyBecomesActiveWhenDue) {
     auto server = start();
     write(*server, writing("a", "x"));
     const auto first = key_states(*server).begin()->first;
@@ -299,7 +300,7 @@ TEST(Variables, OldKeysAreReplacedAndRemovedWhenNothingNeedsThem) {
     EXPECT_EQ(value_of(get(*server, "a").variable()), "y");
 }
 
-TEST(Variables, WithoutItsKeyAVariableIsLostButTheServerIsNot) {
+TEST(Variables, ALostRootKeyAffectsOnlyItsVariables) {
     log::configure({.level = log::Level::Off});
     TempDir dir;
     auto server = start(dir.path);
@@ -349,11 +350,11 @@ TEST(Variables, ATaskReadsItsOwnAndNoOthers) {
     EXPECT_TRUE(refused([](auto& r) { r.set_secret_id("x"); }));
     EXPECT_TRUE(refused([](auto& r) { r.set_task("other"); }));
     EXPECT_TRUE(refused([](auto& r) { r.set_alloc_id(testing::runtime().new_uuid()); }));
-    testing::FakeClient neighbour(server->port());
-    ASSERT_TRUE(neighbour.register_node());
+    testing::FakeClient other_node(server->port());
+    ASSERT_TRUE(other_node.register_node());
     EXPECT_TRUE(refused([&](auto& r) {
-        r.set_node_id(neighbour.node.id());
-        r.set_secret_id(neighbour.node.secret_id());
+        r.set_node_id(other_node.node.id());
+        r.set_secret_id(other_node.node.secret_id());
     }));
     EXPECT_TRUE(client.report({alloc}, "failed"));
     EXPECT_TRUE(eventually([&] { return refused([](auto&) {}); }));

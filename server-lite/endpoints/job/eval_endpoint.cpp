@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Eval service, and reading deployments.
 #include "model/status.h"
-#include "server-lite/endpoints/endpoints.h"
-#include "server-lite/leader/term.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/leader/evaluations.h"
 
 namespace drover::server {
 namespace {
@@ -48,40 +48,40 @@ void add_related(const State& s, model::Evaluation& eval) {
 // result, so it cannot probe hidden fields.
 template <class T, class Shown, class Add>
 Status list_whole(const Table<std::shared_ptr<const T>>& table, const cluster::QueryOptions& query,
-                  const ListFilter& sight, cluster::QueryMeta& meta, Shown&& shown, Add&& add) {
+                  const ListFilter& scope, cluster::QueryMeta& meta, Shown&& shown, Add&& add) {
     static const Filter::View kViews[] = {{T::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(query, kViews, meta));
-    const Status walked = each_by_age(
+    const Status walked = each_by_creation(
         table, query, [](const auto& item) { return item->create_index(); },
-        [&](const Age& age, const std::shared_ptr<const T>& row) {
-            const std::shared_ptr<const T> item = sight.sees(row->namespace_()) ? shown(row) : nullptr;
+        [&](const CreationKey& age, const std::shared_ptr<const T>& row) {
+            const std::shared_ptr<const T> item = scope.includes(row->namespace_()) ? shown(row) : nullptr;
             if (!item) return true;
-            if (page.takes([&](size_t) { return item; }, [&] { return age.token(); })) add(*item);
+            if (page.accepts([&](size_t) { return item; }, [&] { return age.token(); })) add(*item);
             return !page.full();
         });
     return walked ? page.status() : walked;
 }
 
 Status eval_list(const Endpoints& e, const cluster::EvalListRequest& r, const State& s,
-                 const ListFilter& sight, cluster::EvalListResponse& out) {
+                 const ListFilter& scope, cluster::EvalListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "eval"));
-    const auto onlooker = e.onlooker(r.query(), s);
+    const auto redactor = e.redactor(r.query(), s);
     const auto shown = [&](const EvalPtr& eval) -> EvalPtr {
         if (!r.status().empty() && eval->status() != r.status()) return nullptr;
         if (!r.job_id().empty() && eval->job_id() != r.job_id()) return nullptr;
-        if (eval->failed_tg_allocs().empty() || onlooker.reads_nodes()) return eval;
+        if (eval->failed_tg_allocs().empty() || redactor.can_read_nodes()) return eval;
         auto copy = std::make_shared<model::Evaluation>(*eval);
-        onlooker.hide_nodes(*copy);
+        redactor.redact_nodes(*copy);
         return copy;
     };
-    return list_whole(s.evals, r.query(), sight, *out.mutable_meta(), shown,
+    return list_whole(s.evals, r.query(), scope, *out.mutable_meta(), shown,
                       [&](const model::Evaluation& eval) { *out.add_evals() = eval; });
 }
 
 Status eval_count(const Endpoints& e, const cluster::EvalListRequest& r, const State& s,
-                  const ListFilter& sight, cluster::EvalCountResponse& out) {
+                  const ListFilter& scope, cluster::EvalCountResponse& out) {
     cluster::EvalListResponse list;
-    DROVER_CHECK(eval_list(e, r, s, sight, list));
+    DROVER_CHECK(eval_list(e, r, s, scope, list));
     out.set_count(list.evals_size());
     return {};
 }
@@ -119,64 +119,65 @@ Result<std::vector<std::string>> evals_to_delete(const cluster::EvalDeleteReques
 }
 
 // Some thousands in each entry of the log, one entry after the other. The last has the request's id.
-void delete_evals(Core& core, const std::string& request_id,
+void delete_evals(Replica& replica, const std::string& request_id,
                   const std::shared_ptr<const std::vector<std::string>>& ids, size_t from,
-                  std::function<void(Result<cluster::EvalDeleteResponse>)> done) {
+                  Reply<cluster::EvalDeleteResponse> done) {
     const size_t to = std::min(ids->size(), from + kEvalsDeletedAtOnce);
     cmd::Command command;
     if (to == ids->size()) command.set_request_id(request_id);
     auto& evals = *command.mutable_reap()->mutable_evals();
     for (size_t i = from; i < to; ++i) evals.Add(std::string((*ids)[i]));
-    core.propose(std::move(command),
-                 [&core, request_id, ids, to, done = std::move(done)](Result<uint64_t> index) {
-                     if (!index) return done(std::move(index).error());
-                     if (to < ids->size()) return delete_evals(core, request_id, ids, to, done);
-                     cluster::EvalDeleteResponse response;
-                     response.mutable_meta()->set_index(*index);
-                     response.set_count(std::ssize(*ids));
-                     done(std::move(response));
-                 });
+    replica.propose(std::move(command),
+                    [&replica, request_id, ids, to, done = std::move(done)](Result<uint64_t> index) {
+                        if (!index) return done(std::move(index).error());
+                        if (to < ids->size()) return delete_evals(replica, request_id, ids, to, done);
+                        cluster::EvalDeleteResponse response;
+                        response.mutable_meta()->set_index(*index);
+                        response.set_count(std::ssize(*ids));
+                        done(std::move(response));
+                    });
 }
 
-Status deployment_list(const cluster::ListRequest& r, const State& s, const ListFilter& sight,
+Status deployment_list(const cluster::ListRequest& r, const State& s, const ListFilter& scope,
                        cluster::DeploymentListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "deployment"));
-    return list_whole(s.deployments, r.query(), sight, *out.mutable_meta(), std::identity(),
+    return list_whole(s.deployments, r.query(), scope, *out.mutable_meta(), std::identity(),
                       [&](const model::Deployment& deployment) { *out.add_deployments() = deployment; });
 }
 
 }  // namespace
 
-void add_stubs(std::vector<AllocPtr> records, const Redactor& onlooker, cluster::AllocListResponse& out) {
+void add_stubs(std::vector<AllocPtr> records, const Redactor& redactor, cluster::AllocListResponse& out) {
     std::sort(records.begin(), records.end(), [](const AllocPtr& a, const AllocPtr& b) {
         return std::pair(a->alloc->create_index(), a->alloc->id()) <
                std::pair(b->alloc->create_index(), b->alloc->id());
     });
-    for (const auto& record : records) *out.add_allocs() = onlooker.shown(alloc_stub(*record));
+    for (const auto& record : records) *out.add_allocs() = redactor.redact(alloc_stub(*record));
 }
 
-model::Evaluation shown_eval(const Core& core, const Redactor& onlooker, model::Evaluation eval) {
-    onlooker.hide_nodes(eval);
-    const auto term = eval.status() == model::kEvalStatusBlocked ? core.term() : nullptr;
-    if (!term) return eval;
+model::Evaluation redacted_eval(const DutyRef<Evaluations>& current_evaluations, const Redactor& redactor,
+                                model::Evaluation eval) {
+    redactor.redact_nodes(eval);
+    const auto evaluations = eval.status() == model::kEvalStatusBlocked ? current_evaluations() : nullptr;
+    if (!evaluations) return eval;
     std::map<std::string, bool> seen;  // it is asked for each waiting job, under the queue's lock
-    term->evaluations.batch.set_queue_position(eval, [&](const std::string& ns) {
+    evaluations->batch.set_queue_position(eval, [&](const std::string& ns) {
         const auto [known, fresh] = seen.try_emplace(ns);
-        return fresh ? known->second = onlooker.reads(ns) : known->second;
+        return fresh ? known->second = redactor.can_read_jobs(ns) : known->second;
     });
     return eval;
 }
 
-void register_eval_endpoints(Endpoints& e) {
+void register_eval_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_evaluations) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
-    auto& core = e.core();
+    auto& replica = e.replica();
     e.look_up<EvalGetRequest, EvalGetResponse>(
         "Eval.Get", [](const auto& r) { return Keys{watch::row<Evals>(r.eval_id())}; },
-        [&e, &core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&e, current_evaluations](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto eval = s.eval(r.eval_id());
             if (!eval) return s.table(TableId::Evals);
-            *out.mutable_eval() = shown_eval(core, e.onlooker(r.query(), s), *eval);
+            *out.mutable_eval() = redacted_eval(current_evaluations, e.redactor(r.query(), s), *eval);
             if (r.related()) add_related(s, *out.mutable_eval());
             return eval->modify_index();
         });
@@ -186,10 +187,10 @@ void register_eval_endpoints(Endpoints& e) {
                                                std::bind_front(eval_count, std::cref(e)));
     e.write<EvalDeleteRequest, EvalDeleteResponse>(
         "Eval.Delete",
-        [&core](const auto& r, auto done) {
-            auto ids = evals_to_delete(*r, *core.store.snapshot());
+        [&replica](const auto& r, auto done) {
+            auto ids = evals_to_delete(*r, *replica.store.snapshot());
             if (!ids) return done(std::move(ids).error());
-            delete_evals(core, r->write().request_id(),
+            delete_evals(replica, r->write().request_id(),
                          std::make_shared<const std::vector<std::string>>(std::move(*ids)), 0,
                          std::move(done));
         },
@@ -203,9 +204,9 @@ void register_eval_endpoints(Endpoints& e) {
         "Eval.Allocations",
         [](const auto& r) { return Keys{watch::group<Allocs>(Allocs::ByEval, r.eval_id())}; },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            const auto onlooker = e.onlooker(r.query(), s);
-            if (const auto eval = s.eval(r.eval_id()); !eval || onlooker.reads(eval->namespace_()))
-                add_stubs(s.eval_allocs(r.eval_id()), onlooker, out);
+            const auto redactor = e.redactor(r.query(), s);
+            if (const auto eval = s.eval(r.eval_id()); !eval || redactor.can_read_jobs(eval->namespace_()))
+                add_stubs(s.eval_allocs(r.eval_id()), redactor, out);
             return s.table(TableId::Allocs);
         });
     e.look_up<DeploymentGetRequest, DeploymentGetResponse>(
@@ -220,12 +221,12 @@ void register_eval_endpoints(Endpoints& e) {
     e.read<DeploymentGetRequest, AllocListResponse>(
         "Deployment.Allocations", [](const auto&) { return Keys{watch::table(TableId::Allocs)}; },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            const auto onlooker = e.onlooker(r.query(), s);
+            const auto redactor = e.redactor(r.query(), s);
             std::vector<AllocPtr> records;
-            if (const auto d = s.deployment(r.deployment_id()); d && onlooker.reads(d->namespace_()))
+            if (const auto d = s.deployment(r.deployment_id()); d && redactor.can_read_jobs(d->namespace_()))
                 for (auto& record : s.job_allocs(d->namespace_(), d->job_id()))
                     if (record->alloc->deployment_id() == d->id()) records.push_back(std::move(record));
-            add_stubs(std::move(records), onlooker, out);
+            add_stubs(std::move(records), redactor, out);
             return s.table(TableId::Allocs);
         });
 }

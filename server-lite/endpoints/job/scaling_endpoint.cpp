@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Scaling service: the counts of a job's groups, and the policies that an autoscaler changes them by.
+// The Scaling service: changes task group counts, and lists scaling policies for autoscalers.
 #include "base/hash.h"
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/scaling.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/scheduler/place.h"
 
 namespace drover::server {
@@ -18,15 +18,15 @@ JobRegisterResponse scaled_at(const JobScaleRequest& request, const State& state
     const auto ns = namespace_of(request.write());
     JobRegisterResponse response;
     response.mutable_meta()->set_index(index);
-    response.set_eval_id(eval_made_at(index, state, ns, request.job_id()));
+    response.set_eval_id(eval_created_at(index, state, ns, request.job_id()));
     if (!response.eval_id().empty()) response.set_eval_create_index(index);
     if (const auto job = state.job(ns, request.job_id()))
         response.set_job_modify_index(job->job_modify_index());
     return response;
 }
 
-// The job with the new count.
-Result<cmd::JobUpsert> with_count(const Core& core, const State& state, const model::Job& job,
+// Returns a job update that sets the count of the task group `name`.
+Result<cmd::JobUpsert> with_count(const Replica& replica, const State& state, const model::Job& job,
                                   const std::string& name, const JobScaleRequest& request) {
     if (request.error())
         return make_error(Code::InvalidArgument, "scaling action should not contain count if error is true");
@@ -50,21 +50,21 @@ Result<cmd::JobUpsert> with_count(const Core& core, const State& state, const mo
         group.set_count(request.count());
     }
     DROVER_CHECK(
-        model::validate(upsert.job(), {core.config.job_max_priority(), core.config.job_max_count()}));
+        model::validate(upsert.job(), {replica.config.job_max_priority(), replica.config.job_max_count()}));
     if (!model::is_periodic(job) && !model::is_parameterized(job))
-        *upsert.mutable_eval() = core.new_eval(job, model::kTriggerScaling);
+        *upsert.mutable_eval() = new_eval(replica.runtime, job, model::kTriggerScaling);
     if (const auto submission = state.submission(job.namespace_(), job.id(), job.version()))
         *upsert.mutable_submission() = *submission;
     upsert.set_enforce_index(true);
     upsert.set_job_modify_index(request.job_modify_index() ? request.job_modify_index()
                                                            : job.job_modify_index());
-    upsert.set_versions_kept(static_cast<uint32_t>(core.config.job_tracked_versions()));
+    upsert.set_versions_kept(static_cast<uint32_t>(replica.config.job_tracked_versions()));
     return upsert;
 }
 
-void scale(Core& core, const std::shared_ptr<const JobScaleRequest>& request,
-           std::function<void(Result<JobRegisterResponse>)> done) {
-    const auto state = core.store.snapshot();
+void scale(Replica& replica, const std::shared_ptr<const JobScaleRequest>& request,
+           Reply<JobRegisterResponse> done) {
+    const auto state = replica.store.snapshot();
     if (state->config().reject_job_registration())
         return done(make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled"));
     const auto ns = namespace_of(request->write());
@@ -77,8 +77,7 @@ void scale(Core& core, const std::shared_ptr<const JobScaleRequest>& request,
     if (!group)
         return done(make_error(Code::InvalidArgument,
                                "task group {:?} specified for scaling does not exist in job", named->second));
-    cmd::Command command;
-    command.set_request_id(request->write().request_id());
+    auto command = command_for(request->write());
     command.set_in_namespace(ns);
     auto& scaling = *command.mutable_job_scaling();
     scaling.set_namespace_(ns);
@@ -90,19 +89,16 @@ void scale(Core& core, const std::shared_ptr<const JobScaleRequest>& request,
     event.set_error(request->error());
     if (request->has_meta()) *event.mutable_meta() = request->meta();
     if (request->has_count()) {
-        auto upsert = with_count(core, *state, *job, group->name(), *request);
+        auto upsert = with_count(replica, *state, *job, group->name(), *request);
         if (!upsert) return done(std::move(upsert).error());
         event.set_count(request->count());
         if (upsert->has_eval()) event.set_eval_id(upsert->eval().id());
         *scaling.mutable_job() = std::move(*upsert);
     }
-    core.propose(std::move(command), [&core, request, done = std::move(done)](Result<uint64_t> index) {
-        if (!index) return done(std::move(index).error());
-        done(scaled_at(*request, *core.store.snapshot(), *index));
-    });
+    propose_and_reply(replica, std::move(command), std::move(done), std::bind_front(scaled_at, *request));
 }
 
-// Without canaries: they are there beside the count.
+// Excludes canaries, which run in addition to the group's count.
 Result<uint64_t> scale_status(const cluster::JobGetRequest& request, const State& state,
                               cluster::JobScaleStatusResponse& response) {
     const auto ns = namespace_of(request.query());
@@ -138,8 +134,8 @@ Result<uint64_t> scale_status(const cluster::JobGetRequest& request, const State
     return index;
 }
 
-// Policies are not stored apart from their jobs. Their ids follow from what they scale, so they stay the same
-// over all versions.
+// Calls fn(policy) for each scaling policy in the job. IDs are derived from the policy's target, so they are
+// stable across job versions.
 template <class Fn>
 void each_policy(const model::Job& job, Fn&& fn) {
     const auto visit = [&](model::ScalingPolicy policy, const std::string& group, const std::string& task) {
@@ -152,7 +148,7 @@ void each_policy(const model::Job& job, Fn&& fn) {
         policy.set_modify_index(job.job_modify_index());
         fn(std::move(policy));
     };
-    if (!job.parent_id().empty()) return;  // its runs are not scaled, the job itself is
+    if (!job.parent_id().empty()) return;  // only parent jobs are scaled
     for (const auto& group : job.task_groups()) {
         if (group.has_scaling()) visit(group.scaling(), group.name(), "");
         for (const auto& task : group.tasks())
@@ -160,10 +156,10 @@ void each_policy(const model::Job& job, Fn&& fn) {
     }
 }
 
-Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const ListFilter& sight,
+Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const ListFilter& scope,
                      cluster::ScalingPoliciesResponse& out) {
     s.jobs.each([&](std::string_view, const JobPtr& job) {
-        if (!sight.sees(job->namespace_()) || (!r.job_id().empty() && job->id() != r.job_id())) return;
+        if (!scope.includes(job->namespace_()) || (!r.job_id().empty() && job->id() != r.job_id())) return;
         each_policy(*job, [&](model::ScalingPolicy policy) {
             if (!policy.type().starts_with(r.type()) || !policy.id().starts_with(r.query().prefix())) return;
             policy.clear_policy();
@@ -173,15 +169,15 @@ Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const
     return {};
 }
 
-// The autoscaler asks by the id alone, whatever the namespace.
+// Searches all namespaces, because the autoscaler sends only the policy ID.
 Result<uint64_t> find_policy(const Endpoints& e, const cluster::ScalingPolicyQuery& r, const State& s,
                              cluster::ScalingPoliciesResponse& out) {
     auto query = r.query();
     query.set_namespace_("*");
-    DROVER_TRY(const auto sight, e.sight(query, right_of("Scaling.Policy")));
+    DROVER_TRY(const auto scope, e.list_filter(query, capability_of("Scaling.Policy")));
     s.jobs.each([&](std::string_view, const JobPtr& job) {
         each_policy(*job, [&](model::ScalingPolicy policy) {
-            if (policy.id() == r.id() && sight.sees(job->namespace_()))
+            if (policy.id() == r.id() && scope.includes(job->namespace_()))
                 *out.add_policies() = std::move(policy);
         });
         return out.policies().empty();
@@ -193,7 +189,7 @@ Result<uint64_t> find_policy(const Endpoints& e, const cluster::ScalingPolicyQue
 
 void register_scaling_endpoints(Endpoints& e) {
     e.write<JobScaleRequest, JobRegisterResponse>(
-        "Scaling.Scale", [&core = e.core()](auto r, auto done) { scale(core, r, std::move(done)); },
+        "Scaling.Scale", [&replica = e.replica()](auto r, auto done) { scale(replica, r, std::move(done)); },
         scaled_at);
     e.read<cluster::JobGetRequest, cluster::JobScaleStatusResponse>(
         "Scaling.Status",

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Service service, and what nodes say of the services that they run.
+// The service catalog: registration by nodes, queries and deletion.
 #include "base/hash.h"
 #include "base/strings.h"
 #include "model/status.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 
 namespace drover::server {
 namespace {
 
 using model::ServiceRegistration;
 
-// In one call, and of one service: outputs are cut, what else is longer is not taken.
+// Limits per request and per service. Long check output is truncated; anything else over a limit is rejected.
 constexpr int kServicesMax = 20'000;
 constexpr size_t kNameBytesMax = 512;
 constexpr size_t kOutputBytesMax = 4 << 10;
 constexpr size_t kServiceBytesMax = 64 << 10;
 
-// Why it cannot be registered, whatever its allocation does; empty when it can.
-std::string fault_of(const ServiceRegistration& service) {
+// Returns why the registration is invalid, or an empty string.
+std::string registration_error(const ServiceRegistration& service) {
     if (service.id().empty() || service.id().size() > kNameBytesMax)
         return fmt::format("the ID has {} bytes: 1 to {} are expected", service.id().size(), kNameBytesMax);
     if (service.service_name().empty() || service.service_name().size() > kNameBytesMax)
@@ -36,20 +36,20 @@ std::string fault_of(const ServiceRegistration& service) {
     return {};
 }
 
-void cut_outputs(ServiceRegistration& service) {
+void truncate_outputs(ServiceRegistration& service) {
     for (auto& check : *service.mutable_checks()) {
         auto& output = *check.mutable_output();
         if (check.status() == model::kServicePassing) output.clear();
         if (output.size() <= kOutputBytesMax) continue;
         size_t end = kOutputBytesMax;
-        while (end > 0 && (output[end] & 0xc0) == 0x80) --end;  // not in the middle of a character
+        while (end > 0 && (output[end] & 0xc0) == 0x80) --end;  // do not split a UTF-8 character
         output.resize(end);
     }
 }
 
-void update_services(Core& core, const cluster::NodeUpdateServicesRequest& r,
-                     std::function<void(Result<cluster::NodeUpdateServicesResponse>)> done) {
-    const auto state = core.store.snapshot();
+void update_services(Replica& replica, const cluster::NodeUpdateServicesRequest& r,
+                     Reply<cluster::NodeUpdateServicesResponse> done) {
+    const auto state = replica.store.snapshot();
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
@@ -67,43 +67,44 @@ void update_services(Core& core, const cluster::NodeUpdateServicesRequest& r,
     std::vector<std::string> ids;
     for (const auto& given : r.services()) {
         auto service = given;
-        cut_outputs(service);
-        if (auto fault = fault_of(service); !fault.empty()) {
+        truncate_outputs(service);
+        if (auto fault = registration_error(service); !fault.empty()) {
             (*response.mutable_not_taken())[given.id()] = std::move(fault);
             continue;
         }
         ids.push_back(service.id());
         *update.add_services() = std::move(service);
     }
-    core.propose(std::move(command), [&core, ids = std::move(ids), response = std::move(response),
-                                      done = std::move(done)](Result<uint64_t> index) mutable {
+    replica.propose(std::move(command), [&replica, ids = std::move(ids), response = std::move(response),
+                                         done = std::move(done)](Result<uint64_t> index) mutable {
         if (!index) return done(std::move(index).error());
-        const auto now = core.store.snapshot();
+        const auto now = replica.store.snapshot();
         for (const auto& id : ids)
             if (!now->services.find(id))
-                (*response.mutable_not_taken())[id] = "its allocation has ended, or is not of this node";
+                (*response.mutable_not_taken())[id] = "its allocation has ended, or is on another node";
         response.mutable_meta()->set_index(*index);
         done(std::move(response));
     });
 }
 
-void delete_service(Core& core, const cluster::ServiceDeleteRequest& r,
-                    std::function<void(Result<cluster::WriteMeta>)> done) {
-    const auto service = core.store.snapshot()->services.get(r.id());
+void delete_service(Replica& replica, const cluster::ServiceDeleteRequest& r,
+                    Reply<cluster::WriteMeta> done) {
+    const auto service = replica.store.snapshot()->services.get(r.id());
     if (!service || service->service_name() != r.service_name() ||
         service->namespace_() != namespace_of(r.write()))
         return done(make_error(Code::NotFound, "service registration not found"));
-    cmd::Command command;
-    command.set_request_id(r.write().request_id());
+    auto command = command_for(r.write());
     command.mutable_service_update()->add_removed(r.id());
-    propose_for_index(core, std::move(command), std::move(done));
+    replica.propose(std::move(command), reply_with_index(std::move(done)));
 }
 
-Status list_services(const cluster::ListRequest& r, const State& s, const ListFilter& sight,
+Status list_services(const cluster::ListRequest& r, const State& s, const ListFilter& scope,
                      cluster::ServiceListResponse& out) {
-    std::map<std::string, std::map<std::string, std::set<std::string>>> found;  // namespace, name, tags
+    // Namespace -> service name -> tags.
+    std::map<std::string, std::map<std::string, std::set<std::string>>> found;
     s.services.each([&](std::string_view, const ServicePtr& service) {
-        if (!sight.sees(service->namespace_()) || !service->service_name().starts_with(r.query().prefix()))
+        if (!scope.includes(service->namespace_()) ||
+            !service->service_name().starts_with(r.query().prefix()))
             return;
         auto& tags = found[service->namespace_()][service->service_name()];
         tags.insert(service->tags().begin(), service->tags().end());
@@ -120,8 +121,8 @@ Status list_services(const cluster::ListRequest& r, const State& s, const ListFi
     return {};
 }
 
-// "N|KEY": of each instance and the key a number is made, and the N lowest are taken (rendezvous hashing). So
-// who has the same key gets the same instances, and another one only for one that is gone.
+// Implements `choose=N|KEY` by rendezvous hashing: keeps the N instances with the lowest hash of key and ID.
+// A key's selection therefore changes little when instances come and go.
 Status choose(const std::string& text, std::vector<ServicePtr>& services) {
     const auto bar = text.find('|');
     const auto count = parse_uint(std::string_view(text).substr(0, bar));
@@ -143,9 +144,9 @@ Status choose(const std::string& text, std::vector<ServicePtr>& services) {
     return {};
 }
 
-// The smallest group that has all that is asked for: what to look at, and what to wait for.
-struct Narrowest {
-    explicit Narrowest(const cluster::ServiceInstancesRequest& r) {
+// The most selective secondary index for a request, used both to read and to watch.
+struct ServiceIndex {
+    explicit ServiceIndex(const cluster::ServiceInstancesRequest& r) {
         const auto ns = namespace_of(r.query());
         if (!r.alloc_id().empty())
             set(ServiceRegistrations::ByAlloc, r.alloc_id());
@@ -164,29 +165,29 @@ struct Narrowest {
     std::string of;
 };
 
-Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const State& s, const ListFilter& sight,
+Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const State& s, const ListFilter& scope,
                            cluster::ServiceInstancesResponse& out) {
     static const Filter::View kViews[] = {{ServiceRegistration::descriptor(), ""}};
     std::vector<ServicePtr> found;
     auto add = [&](const ServicePtr& service) {
-        if (sight.sees(service->namespace_()) &&
+        if (scope.includes(service->namespace_()) &&
             (r.service_name().empty() || service->service_name() == r.service_name()) &&
             (r.job_id().empty() || service->job_id() == r.job_id()) &&
             (r.node_id().empty() || service->node_id() == r.node_id()))
             found.push_back(service);
     };
-    if (const Narrowest narrowest(r); narrowest.group)
-        s.services.each_in(*narrowest.group, narrowest.of, add);
+    if (const ServiceIndex index(r); index.group)
+        s.services.each_in(*index.group, index.of, add);
     else
         s.services.each([&](std::string_view, const ServicePtr& service) { add(service); });
 
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
-    std::map<std::string, ServicePtr> in_order;  // by token
+    std::map<std::string, ServicePtr> in_order;  // by page token
     for (const auto& service : found) in_order.emplace(service->namespace_() + "." + service->id(), service);
     found.clear();
     const auto& next = r.query().next_token();
     auto take = [&](const auto& item) {
-        if (page.takes([&](size_t) { return item.second; }, [&] { return item.first; }))
+        if (page.accepts([&](size_t) { return item.second; }, [&] { return item.first; }))
             found.push_back(item.second);
         return !page.full();
     };
@@ -206,23 +207,22 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
 void register_service_endpoints(Endpoints& e) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
-    auto& core = e.core();
-    e.write<NodeUpdateServicesRequest, NodeUpdateServicesResponse>(
-        "Node.UpdateServices", [&core](auto r, auto done) { update_services(core, *r, done); });
-    e.write<ServiceDeleteRequest, WriteMeta>("Service.Delete",
-                                             [&core](auto r, auto done) { delete_service(core, *r, done); });
+    auto& replica = e.replica();
+    e.write<NodeUpdateServicesRequest, NodeUpdateServicesResponse>("Node.UpdateServices",
+                                                                   bind_handler(update_services, replica));
+    e.write<ServiceDeleteRequest, WriteMeta>("Service.Delete", bind_handler(delete_service, replica));
     e.list<ListRequest, ServiceListResponse>("Service.List", {TableId::ServiceRegistrations}, list_services);
     e.read<ServiceInstancesRequest, ServiceInstancesResponse>(
         "Service.Instances",
         [](const auto& r) {
-            const Narrowest narrowest(r);
-            return Keys{narrowest.group ? watch::group<ServiceRegistrations>(*narrowest.group, narrowest.of)
-                                        : watch::table(TableId::ServiceRegistrations)};
+            const ServiceIndex index(r);
+            return Keys{index.group ? watch::group<ServiceRegistrations>(*index.group, index.of)
+                                    : watch::table(TableId::ServiceRegistrations)};
         },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            DROVER_TRY(const auto sight, e.sight(r.query(), right_of("Service.Instances")));
-            out.set_acl_enabled(e.core().callers.enabled());
-            return instances(r, s, sight, out);
+            DROVER_TRY(const auto scope, e.list_filter(r.query(), capability_of("Service.Instances")));
+            out.set_acl_enabled(e.resolver().enabled());
+            return instances(r, s, scope, out);
         });
 }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Replication service: what other regions copy from this one (leader/region_copy.h).
+// The Replication service: serves the data that other regions replicate (leader/region_replicator.h).
 #include "proto/cluster/replication.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 
 namespace drover::server {
 namespace {
@@ -19,17 +19,17 @@ void register_replication_endpoints(Endpoints& e) {
         "Replication.Read",
         {TableId::Namespaces, TableId::Quotas, TableId::AccessPolicies, TableId::AccessRoles,
          TableId::AccessTokens, TableId::AuthMethods, TableId::BindingRules},
-        [&core = e.core()](const ListRequest& r, const State& s, const ListFilter&,
-                           ReplicationResponse& out) -> Status {
+        [&resolver = e.resolver()](const ListRequest& r, const State& s, const ListFilter&,
+                                   ReplicationResponse& out) -> Status {
             copy_rows<Namespaces>(s, *out.mutable_namespaces());
             copy_rows<Quotas>(s, *out.mutable_quotas());
-            out.set_access_control(core.callers.enabled());
+            out.set_access_control(resolver.enabled());
             if (!out.access_control()) return {};
             copy_rows<AccessPolicies>(s, *out.mutable_policies());
             copy_rows<AccessRoles>(s, *out.mutable_roles());
             copy_rows<AuthMethods>(s, *out.mutable_auth_methods());
             copy_rows<BindingRules>(s, *out.mutable_binding_rules());
-            // Rows of a restored state are as old as they were.
+            // Restored rows keep their old indexes, so send all tokens after a snapshot restore.
             const auto since = s.restored > r.query().min_index() ? 0 : r.query().min_index();
             s.access_tokens.each([&](std::string_view, const RowPtr<AccessTokens>& token) {
                 if (!token->global()) return;

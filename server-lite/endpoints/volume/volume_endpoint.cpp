@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Volumes service: host volumes that are made while the cluster runs, and the claims on them.
+// The Volumes service: dynamic host volumes and their claims.
 #include "base/uuid.h"
 #include "model/status.h"
 #include "model/volumes.h"
 #include "proto/cluster/volumes.pb.h"
-#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/common.h"
 #include "server-lite/scheduler/feasible.h"
 
 namespace drover::server {
@@ -19,8 +19,8 @@ RowPtr<Volumes> volume_in(const State& state, const std::string& ns, const std::
     return found && found->namespace_() == ns ? found : nullptr;
 }
 
-// Why the volume cannot be made there; empty when it can.
-std::string volume_misfit(const State& state, const HostVolume& volume, const model::Node& node) {
+// Returns why the volume cannot be created on `node`, or an empty string.
+std::string infeasible_reason(const State& state, const HostVolume& volume, const model::Node& node) {
     const auto& pool = volume.node_pool();
     if (!pool.empty() && pool != model::kNodePoolAll && pool != node.node_pool())
         return "in another node pool";
@@ -41,15 +41,15 @@ std::string volume_misfit(const State& state, const HostVolume& volume, const mo
     return "";
 }
 
-// Of those that suit, the one with the fewest volumes.
+// Returns the feasible node with the fewest volumes.
 Result<NodePtr> node_for_volume(const State& state, const HostVolume& volume) {
     NodePtr best;
     size_t fewest = SIZE_MAX;
-    std::map<std::string, int> misfits;
+    std::map<std::string, int> reasons;
     state.nodes.each([&](std::string_view id, const NodePtr& node) {
         if (!volume.node_id().empty() && volume.node_id() != id) return;
-        if (const auto why = volume_misfit(state, volume, *node); !why.empty()) {
-            ++misfits[why];
+        if (const auto why = infeasible_reason(state, volume, *node); !why.empty()) {
+            ++reasons[why];
         } else if (const size_t has = state.volumes.in(Volumes::ByNode, id).size(); has < fewest) {
             best = node;
             fewest = has;
@@ -57,14 +57,15 @@ Result<NodePtr> node_for_volume(const State& state, const HostVolume& volume) {
     });
     if (best) return best;
     std::string text =
-        misfits.empty() ? (volume.node_id().empty() ? ": there is none" : ": none has this id") : "";
-    for (const auto& [why, nodes] : misfits)
+        reasons.empty() ? (volume.node_id().empty() ? ": there is none" : ": none has this id") : "";
+    for (const auto& [why, nodes] : reasons)
         text += fmt::format("{} {} {}", text.empty() ? ":" : ",", nodes, why);
     return make_error(Code::InvalidArgument, "no node can take volume {:?}{}", volume.name(), text);
 }
 
-Result<HostVolume> admit_volume(Core& core, const cluster::VolumeWriteRequest& request, bool registers) {
-    const auto state = core.store.snapshot();
+Result<HostVolume> admit_volume(Replica& replica, const cluster::VolumeWriteRequest& request,
+                                bool registers) {
+    const auto state = replica.store.snapshot();
     HostVolume volume = request.volume();
     volume.set_namespace_(namespace_of(request.write()));
     volume.set_state(std::string(model::kVolumePending));
@@ -72,13 +73,13 @@ Result<HostVolume> admit_volume(Core& core, const cluster::VolumeWriteRequest& r
         volume.clear_plugin_id();
     } else {
         volume.clear_host_path();
-        volume.clear_capacity_bytes();  // the plugin says it
+        volume.clear_capacity_bytes();  // reported by the plugin
         if (volume.plugin_id().empty()) volume.set_plugin_id(std::string(model::kMkdirPlugin));
     }
     DROVER_CHECK(model::validate_volume(volume));
     if (volume.id().empty()) {
         DROVER_TRY(const auto node, node_for_volume(*state, volume));
-        volume.set_id(core.runtime.new_uuid());
+        volume.set_id(replica.runtime.new_uuid());
         volume.set_node_id(node->id());
         volume.set_node_pool(node->node_pool());
         return volume;
@@ -118,47 +119,44 @@ VolumeWriteResponse volume_written(const cluster::VolumeWriteRequest& request, c
 void add_volume_write(Endpoints& e, std::string_view name, bool registers) {
     e.write<cluster::VolumeWriteRequest, VolumeWriteResponse>(
         name,
-        [&core = e.core(), registers](auto r, auto done) {
-            auto volume = admit_volume(core, *r, registers);
+        [&replica = e.replica(), registers](auto r, auto done) {
+            auto volume = admit_volume(replica, *r, registers);
             if (!volume) return done(std::move(volume).error());
-            cmd::Command command;
-            command.set_request_id(r->write().request_id());
+            auto command = command_for(r->write());
             command.set_in_namespace(volume->namespace_());
             *command.mutable_volume_change()->mutable_put() = std::move(*volume);
-            core.propose(std::move(command), [&core, r, done](Result<uint64_t> index) {
-                index ? done(volume_written(*r, *core.store.snapshot(), *index))
-                      : done(std::move(index).error());
-            });
+            propose_and_reply(replica, std::move(command), std::move(done),
+                              std::bind_front(volume_written, *r));
         },
         volume_written);
 }
 
-Status list_volumes(const VolumeQuery& r, const State& s, const ListFilter& sight,
+Status list_volumes(const VolumeQuery& r, const State& s, const ListFilter& scope,
                     cluster::VolumeListResponse& out) {
     static const Filter::View kViews[] = {{HostVolume::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
     const auto& prefix = r.query().prefix();
     each_by_key(s.volumes, "", r.query().next_token(), r.query().reverse(),
                 [&](std::string_view, const RowPtr<Volumes>& volume) {
-                    if (sight.sees(volume->namespace_()) &&
+                    if (scope.includes(volume->namespace_()) &&
                         (volume->id().starts_with(prefix) || volume->name().starts_with(prefix)) &&
                         (r.on_node().empty() || volume->node_id() == r.on_node()) &&
                         (r.node_pool().empty() || volume->node_pool() == r.node_pool()) &&
-                        page.takes([&](size_t) { return volume; }, [&] { return volume->id(); }))
+                        page.accepts([&](size_t) { return volume; }, [&] { return volume->id(); }))
                         *out.add_volumes() = *volume;
                     return !page.full();
                 });
     return page.status();
 }
 
-Status list_claims(const VolumeQuery& r, const State& s, const ListFilter& sight,
+Status list_claims(const VolumeQuery& r, const State& s, const ListFilter& scope,
                    cluster::VolumeClaimsResponse& out) {
     const auto is = [](const std::string& wanted, const std::string& found) {
         return wanted.empty() || wanted == found;
     };
     s.volumes.each([&](std::string_view, const RowPtr<Volumes>& volume) {
         for (const auto& claim : volume->claims())
-            if (sight.sees(claim.namespace_()) && claim.id().starts_with(r.query().prefix()) &&
+            if (scope.includes(claim.namespace_()) && claim.id().starts_with(r.query().prefix()) &&
                 is(r.job_id(), claim.job_id()) && is(r.task_group(), claim.task_group_name()) &&
                 is(r.volume_name(), claim.volume_name()))
                 *out.add_claims() = claim;
@@ -166,15 +164,16 @@ Status list_claims(const VolumeQuery& r, const State& s, const ListFilter& sight
     return {};
 }
 
-void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
-                 std::function<void(Result<cluster::VolumeListResponse>)> done) {
-    const auto state = core.store.snapshot();
-    if (auto node = asking_node(*state, r.node_id(), r.secret_id()); !node)
+void volume_work(Replica& replica, const cluster::VolumeWorkRequest& r,
+                 Reply<cluster::VolumeListResponse> done) {
+    const auto state = replica.store.snapshot();
+    if (auto node = authenticate_node(*state, r.node_id(), r.secret_id()); !node)
         return done(std::move(node).error());
-    const auto answer = [&core, id = r.node_id(), done = std::move(done)](const Result<uint64_t>& written) {
+    const auto answer = [&replica, id = r.node_id(),
+                         done = std::move(done)](const Result<uint64_t>& written) {
         if (!written) return done(written.error());
         cluster::VolumeListResponse out;
-        for (const auto& volume : core.store.snapshot()->volumes.in(Volumes::ByNode, id))
+        for (const auto& volume : replica.store.snapshot()->volumes.in(Volumes::ByNode, id))
             if (model::awaits_node(*volume)) *out.add_volumes() = *volume;
         done(std::move(out));
     };
@@ -183,7 +182,9 @@ void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
         const auto volume = state->volumes.get(one.id());
         if (!volume || volume->node_id() != r.node_id()) continue;
         if (one.modify_index() ==
-            0) {  // made again unasked: that counts if it is news, and nothing else is wanted
+            // The node recreated the volume itself; store that only if it changed and no operation is
+            // pending.
+            0) {
             if (model::awaits_node(*volume) ||
                 (one.error() == volume->error() && one.host_path() == volume->host_path() &&
                  one.capacity_bytes() == volume->capacity_bytes()))
@@ -192,36 +193,34 @@ void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
         }
         *command.mutable_volume_change()->add_done() = std::move(one);
     }
-    command.has_volume_change() ? core.propose(std::move(command), answer) : answer(state->index);
+    command.has_volume_change() ? replica.propose(std::move(command), answer) : answer(state->index);
 }
 
 }  // namespace
 
 void register_volume_endpoints(Endpoints& e) {
     using namespace cluster;
-    auto& core = e.core();
+    auto& replica = e.replica();
     add_volume_write(e, "Volumes.Create", false);
     add_volume_write(e, "Volumes.Register", true);
-    e.write<VolumeDeleteRequest, WriteMeta>("Volumes.Delete", [&core](auto r, auto done) {
-        if (!volume_in(*core.store.snapshot(), namespace_of(r->write()), r->id()))
+    e.write<VolumeDeleteRequest, WriteMeta>("Volumes.Delete", [&replica](auto r, auto done) {
+        if (!volume_in(*replica.store.snapshot(), namespace_of(r->write()), r->id()))
             return done(make_error(Code::NotFound, "volume not found"));
-        cmd::Command command;
-        command.set_request_id(r->write().request_id());
+        auto command = command_for(r->write());
         command.mutable_volume_change()->set_delete_id(r->id());
         command.mutable_volume_change()->set_force(r->force());
-        propose_for_index(core, std::move(command), std::move(done));
+        replica.propose(std::move(command), reply_with_index(std::move(done)));
     });
-    e.write<VolumeDeleteRequest, WriteMeta>("Volumes.DeleteClaim", [&core](auto r, auto done) {
-        cmd::Command command;
-        command.set_request_id(r->write().request_id());
-        core.store.snapshot()->volumes.each([&](std::string_view, const RowPtr<Volumes>& volume) {
+    e.write<VolumeDeleteRequest, WriteMeta>("Volumes.DeleteClaim", [&replica](auto r, auto done) {
+        auto command = command_for(r->write());
+        replica.store.snapshot()->volumes.each([&](std::string_view, const RowPtr<Volumes>& volume) {
             for (const auto& claim : volume->claims())
                 if (claim.id() == r->id() && claim.namespace_() == namespace_of(r->write()))
                     command.mutable_volume_change()->set_delete_id(volume->id());
         });
         if (!command.has_volume_change()) return done(make_error(Code::NotFound, "claim not found"));
         command.mutable_volume_change()->set_delete_claim(r->id());
-        propose_for_index(core, std::move(command), std::move(done));
+        replica.propose(std::move(command), reply_with_index(std::move(done)));
     });
     e.read<VolumeQuery, VolumeGetResponse>(
         "Volumes.Get", [](const auto& r) { return Endpoints::Keys{watch::row<Volumes>(r.id())}; },
@@ -229,17 +228,16 @@ void register_volume_endpoints(Endpoints& e) {
             const auto volume = volume_in(s, namespace_of(r.query()), r.id());
             if (!volume) return s.table(TableId::Volumes);
             *out.mutable_volume() = *volume;
-            DROVER_TRY(const auto sight, e.sight(r.query(), "read-job"));
-            const auto onlooker = e.onlooker(r.query(), s);
-            if (sight.may_look())
+            DROVER_TRY(const auto scope, e.list_filter(r.query(), "read-job"));
+            const auto redactor = e.redactor(r.query(), s);
+            if (scope.permitted())
                 for (const auto& record : s.volume_allocs(*volume))
-                    *out.mutable_volume()->add_allocations() = onlooker.shown(alloc_stub(*record));
+                    *out.mutable_volume()->add_allocations() = redactor.redact(alloc_stub(*record));
             return volume->modify_index();
         });
     e.list<VolumeQuery, VolumeListResponse>("Volumes.List", {TableId::Volumes}, list_volumes);
     e.list<VolumeQuery, VolumeClaimsResponse>("Volumes.Claims", {TableId::Volumes}, list_claims);
-    e.write<VolumeWorkRequest, VolumeListResponse>(
-        "Volumes.Work", [&core](auto r, auto done) { volume_work(core, *r, done); });
+    e.write<VolumeWorkRequest, VolumeListResponse>("Volumes.Work", bind_handler(volume_work, replica));
 }
 
 }  // namespace drover::server

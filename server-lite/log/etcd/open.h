@@ -1,21 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// How `server { log { } }` becomes an EtcdLog, and what a server that had a log of its own brings along.
+// Opens an EtcdLog from the `server { log { } }` block, and migrates an existing Raft log to etcd.
 #pragma once
 #include <memory>
 
 #include "server-lite/log/consensus.h"
-
-namespace drover::server {
-struct Core;
-}
+#include "server-lite/options.h"
 
 namespace drover::server::etcd {
 
-// For open_log alone. `dir` is where the server keeps its log, or kept it until now; empty: nowhere.
-Result<std::unique_ptr<raft::Consensus>> open(Core& core, const std::string& dir,
+// `dir` is the server's local log directory, or empty if it stores nothing on disk.
+Result<std::unique_ptr<raft::Consensus>> open(const ServerOptions& server, Runtime& runtime,
+                                              raft::StateMachine& fsm, const std::string& dir,
                                               uint64_t snapshot_threshold);
 
-// FailedPrecondition when the log of this directory has gone to etcd: what is there is old.
+// Fails with FailedPrecondition if the log in `dir` was migrated to etcd, which makes the local copy stale.
 Status check_not_in_etcd(const std::string& dir);
 
 }  // namespace drover::server::etcd

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/core.h"
+
+#include "base/clock.h"
+#include "base/files.h"
+#include "proto/agent/config.pb.h"
+#include "rpc/cluster_tls.h"
+#include "server-lite/auth/login/providers.h"
+#include "server-lite/endpoints/registry.h"
+#include "server-lite/keyring/key_exchange.h"
+#include "server-lite/keyring/keyring.h"
+#include "server-lite/leader/leader.h"
+#include "server-lite/log/open_log.h"
+#include "server-lite/telemetry/trace_sender.h"
+
+namespace drover::server {
+namespace {
+
+ServerOptions with_defaults(ServerOptions options) {
+    if (!options.runtime) options.runtime = &system_runtime();
+    if (!options.tls) options.tls = std::make_shared<ports::ClusterTls>();
+    return options;
+}
+
+unsigned scheduler_thread_count(const ServerOptions& options) {
+    const auto configured = options.config->server().num_schedulers();
+    return configured > 0 ? static_cast<unsigned>(configured) : options.runtime->cores();
+}
+
+}  // namespace
+
+Core::Core(ServerOptions o)
+    : options(with_defaults(std::move(o))),
+      scheduler_threads_(scheduler_thread_count(options)),
+      timers_(runtime.timers()),
+      pool_(runtime.pool(std::max(2u, runtime.cores()))),
+      reads_(runtime.pool(std::max(2u, runtime.cores()))),
+      workers_(runtime.waiting_pool(scheduler_threads_)),
+      replica(options, store, fsm.proposals(), *timers_, pool, metrics,
+              [this, upgrades = duty_of(leader_ref(), &Leader::upgrades)](const cmd::Command& command) {
+                  return check_feature_level(*store.snapshot(), upgrades, command);
+              }),
+      resolver_(runtime, options.config->acl().enabled()),
+      providers_(std::make_unique<IdentityProviders>(runtime)),
+      traces_(options.config->telemetry().otlp_endpoint().empty()
+                  ? nullptr
+                  : std::make_unique<TraceSender>(runtime, metrics, *options.config)) {}
+
+Core::~Core() {
+    stop();
+}
+
+Status Core::start(std::unique_ptr<raft::Consensus> opened, KeySharing sharing) {
+    if (!opened) {
+        DROVER_TRY(opened, open_log(options, runtime, fsm));
+    }
+    const auto& dir = options.data_dir;
+    DROVER_TRY(keyring,
+               Keyring::open(dir.empty() ? "" : join_path(dir, "server/keystore"), options.keystore_cipher));
+    log = std::move(opened);
+    replica.attach(*log);
+    if (sharing == KeySharing::On) key_exchange = std::make_unique<KeyExchange>(replica, *keyring);
+    stay_awake();
+    fsm.set_hook([this](const Changes& changes) {
+        if (key_exchange) key_exchange->changed(changes);
+        if (const auto leading = term()) leading->changed(changes);
+    });
+    // What the leader's duties know is of the former state.
+    fsm.set_restored([this] {
+        const auto leading = term();
+        if (!leading) return;
+        end();
+        begin(leading->number());
+    });
+    log->start(replica.rpc_address(), *this);
+    return {};
+}
+
+RpcRouter& Core::start_rpc(RpcRouter::RegionLookup region_lookup) {
+    router_ = std::make_unique<RpcRouter>(
+        replica, resolver_, reads, std::move(region_lookup), [this](Endpoints& endpoints) {
+            register_endpoints(
+                endpoints, {*keyring, key_exchange.get(), membership, *providers_, metrics, leader_ref()});
+        });
+    cluster_ = router_.get();
+    return *router_;
+}
+
+void Core::stop_rpc() {
+    if (!router_) return;
+    router_->stop();
+    if (const auto leading = term()) leading->csi_calls.end();  // ends the nodes' long polls
+}
+
+void Core::begin(uint64_t number) {
+    auto next = std::make_shared<Leader>(
+        replica, number,
+        Leader::Dependencies{*keyring, key_exchange.get(), membership, awake, metrics, traces_.get(),
+                             *workers_, scheduler_threads_, cluster_});
+    next->begin();
+    metrics.add(ServerMetrics::Count::Terms);
+    std::lock_guard lock(mutex_);
+    term_ = std::move(next);
+}
+
+void Core::end() {
+    std::shared_ptr<Leader> over;
+    {
+        std::lock_guard lock(mutex_);
+        over.swap(term_);
+    }
+    if (over) over->end();
+}
+
+std::shared_ptr<Leader> Core::term() const {
+    std::lock_guard lock(mutex_);
+    return term_;
+}
+
+void Core::stay_awake() {
+    awake.since();
+    timers_->schedule(runtime.mono_now() + kSecond, [this] { stay_awake(); });
+}
+
+void Core::stop() {
+    {
+        std::lock_guard lock(mutex_);
+        if (std::exchange(stopped_, true)) return;
+    }
+    stop_rpc();
+    if (log) log->stop();  // and with it the term
+    providers_->stop();
+    if (traces_) traces_->stop();
+    workers_->stop();
+    timers_->stop();
+    reads.stop();
+    pool.stop();
+}
+
+}  // namespace drover::server
