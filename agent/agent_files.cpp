@@ -35,7 +35,7 @@ Status hide_agent_files(const agentconfig::AgentConfig& config, const std::strin
     complete_directories(client, data_dir);
     const auto& server = config.server();
     auto paths = std::move(config_paths);
-    // The package's directory has keys even if -config names only one file in it.
+    // /etc/drover.d is always hidden: it holds keys even if -config names only one file in it.
     paths.insert(paths.end(),
                  {"/etc/drover.d", data_dir, data_dir + "/server", server.data_dir(), client.state_dir(),
                   client.alloc_dir(), client.alloc_mounts_dir(), client.host_volumes_dir(), config.log_file(),

@@ -12,8 +12,8 @@ class AgentConfig;
 
 namespace drover::agent {
 
-// Lists `config_paths` and the keys, logs and data directories that `config` names. It applies to tasks that
-// start afterwards. The caller holds the lock of the client's state directory.
+// Hides `config_paths`, and the keys, logs and data directories named in `config`, from tasks that start
+// afterwards. The caller must hold the lock on the client's state directory.
 Status hide_agent_files(const agentconfig::AgentConfig& config, const std::string& data_dir,
                         std::vector<std::string> config_paths);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The free-form `options` of the client's configuration, and its directories.
+// Helpers for the `client` configuration block: its free-form options and its directories.
 #pragma once
 #include "base/files.h"
 #include "base/strings.h"
@@ -8,7 +8,7 @@
 
 namespace drover::agent {
 
-// One that is a list with commas.
+// Parses an option that is a comma-separated list.
 inline std::vector<std::string> list_option(const agentconfig::Client& client, const std::string& key) {
     const auto found = client.options().find(key);
     std::vector<std::string> names;
@@ -31,13 +31,12 @@ inline Status make_directories(const agentconfig::Client& client, const std::str
     if (data_dir.empty() || data_dir[0] != '/') {
         return make_error(Code::InvalidArgument, "data_dir must be an absolute path, found {:?}", data_dir);
     }
-    // Tasks of other users must get to their directories; what is private below has modes of its own. A
-    // directory that the operator made stays as closed as it is.
+    // Mode 0711 lets non-root tasks reach their directories. Existing directories keep their modes.
     DROVER_CHECK(make_dirs(data_dir, 0711));
     DROVER_CHECK(make_dirs(client.state_dir(), 0700));
     DROVER_CHECK(make_dirs(client.state_dir() + "/tasks", 0700));
     DROVER_CHECK(make_dirs(client.state_dir() + "/fifos", 0700));
-    return make_dirs(client.alloc_dir(), 0711);  // tasks of other users pass through
+    return make_dirs(client.alloc_dir(), 0711);
 }
 
 }  // namespace drover::agent

@@ -49,7 +49,7 @@ bool AllocMachine::serving(const std::vector<TaskView>& tasks) const {
     });
 }
 
-// ---- before the tasks
+// ---- setup
 
 void AllocMachine::on(const alloc_event::Begin& begin) {
     if (phase_ != Phase::Waiting) return;
@@ -67,7 +67,7 @@ void AllocMachine::on(const alloc_event::Restarted&) {
         return task.dead || (task.steady && !task.rebooted);
     });
     if (as_left) return prepare_hooks();
-    build_dirs();  // not finished, or on a disk that forgets
+    build_dirs();  // they may be incomplete, or lost from a tmpfs in a reboot
 }
 
 void AllocMachine::on(const alloc_event::Stored&) {
@@ -93,8 +93,8 @@ void AllocMachine::prepare_hooks() {
 
 void AllocMachine::on(const alloc_event::HooksReady& ready) {
     if (phase_ == Phase::Setup) {
-        // What has run already is not given up: after a reboot, say, docker may not be there yet. Its tasks
-        // ask for the hooks again when they start, and their restart policies decide.
+        // A hook error does not fail an allocation that has already run: after a reboot, dockerd may not be
+        // up yet. Each task start retries the hooks, under the task's restart policy.
         if (!ready.error.empty() && !has_run() && !unwanted()) record_.set_setup_error(ready.error);
         if (!has_run()) watched_since_ns_ = now_ns_;  // healthy_deadline excludes the wait for a predecessor
         return go_live();
@@ -116,7 +116,7 @@ void AllocMachine::go_live() {
     look();
 }
 
-// ---- while there are tasks
+// ---- running tasks
 
 void AllocMachine::on(const alloc_event::TasksChanged& changed) {
     checks_ = changed.checks;
@@ -172,8 +172,8 @@ void AllocMachine::look_at_tasks() {
     report();
 }
 
-// The servers' wish becomes ours after the group's shutdown delay, and without one when max_run_duration is
-// over.
+// Stops the tasks once a requested stop has waited for the group's shutdown_delay, or as soon as
+// max_run_duration expires.
 void AllocMachine::end_in_time() {
     if (spec_.stop && end_ == End::None && !has_run()) end_ = End::NeverRan;
     if (spec_.stop && end_ == End::None) {
@@ -181,7 +181,7 @@ void AllocMachine::end_in_time() {
         const int64_t delay = all_dead(tasks_) ? 0 : spec_.shutdown_delay_ns;
         const bool skip = spec_.no_shutdown_delay;
         const bool waits = record_.stop_wanted_at_ns() != 0;
-        if (delay > 0 && waits == skip) {  // it begins to, or need not any more
+        if (delay > 0 && waits == skip) {  // the delay begins now, or is cut short
             if (!waits) {
                 record_.set_stop_wanted_at_ns(now_ns_);
                 persist();
@@ -241,7 +241,7 @@ void AllocMachine::check_health() {
         tell(task.name, task_event::Note{events::alloc_unhealthy(now_ns_, verdict.why)});
 }
 
-// ---- told by others
+// ---- external events
 
 void AllocMachine::on(const alloc_event::Updated& updated) {
     const bool other_deployment = updated.spec.deployment_id != spec_.deployment_id;
@@ -254,7 +254,7 @@ void AllocMachine::on(const alloc_event::Updated& updated) {
     if (phase_ == Phase::Setup && unwanted()) actions_.emplace_back(alloc_action::CancelHooks{});
     if (phase_ != Phase::Live) return look();
     actions_.emplace_back(alloc_action::TellHooks{Turn::Updated});
-    if (spec_.no_shutdown_delay)  // those that wait already are told to hurry
+    if (spec_.no_shutdown_delay)  // cuts short the delays that are already running
         for (const auto& task : tasks_)
             if (task.killing) tell(task.name, task_event::Kill{{}, true});
     look();
@@ -267,7 +267,7 @@ void AllocMachine::on(const alloc_event::ServerContact&) {
 }
 
 void AllocMachine::on(const alloc_event::Acknowledged& acknowledged) {
-    // "failed" is also the answer to the first of several tasks, while the others were being ended.
+    // "failed" is also reported when the first task fails, so an acknowledgement may predate termination.
     const bool end_told = phase_ == Phase::Stuck || phase_ == Phase::Over;
     const bool final = end_told && acknowledged.client_status == status(tasks_).status;
     if (record_.acknowledged() == final) return;
@@ -282,10 +282,10 @@ void AllocMachine::on(const alloc_event::Destroy&) {
     look();
 }
 
-// ---- the end
+// ---- termination
 
 void AllocMachine::end() {
-    // Stored when a server has heard of it; until then it ends anew.
+    // Persisted only after a server acknowledges it; until then, a restarted agent repeats this step.
     if (record_.terminal_at_ns() == 0) record_.set_terminal_at_ns(now_ns_);
     phase_ = Phase::Ending;
     actions_.emplace_back(alloc_action::StopHooks{});
@@ -326,7 +326,7 @@ void AllocMachine::report() {
 
 void AllocMachine::persist() {
     if (phase_ == Phase::Waiting || phase_ >= Phase::Removing)
-        return;  // not yet, or its record is being erased
+        return;  // no record yet, or it is being erased
     actions_.emplace_back(alloc_action::Persist{record_});
 }
 

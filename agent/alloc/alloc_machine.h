@@ -1,23 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// The life of one allocation as a pure machine: step(event, tasks, now) -> actions. alloc_runner performs the
-// actions on the allocation's strand and feeds back what came of them. No clock, thread or file in here. What
-// the tasks are doing comes with each step; what they are to do goes out as events of their own machines.
+// The lifecycle of one allocation as a pure state machine: step(event, tasks, now) returns actions.
+// AllocRunner performs them on the allocation's strand and feeds the results back as events.
 //
-//   WAITING -its turn-> STORING -> BUILDING -> SETUP -hooks are ready-> LIVE
-//                                                                        | every task is dead
-//        GONE <- REMOVING <-to be destroyed- OVER <-hooks have stopped- ENDING
-//                                             ^                          | they cannot
-//                                             +-------tried again------ STUCK
+//   WAITING -Begin-> STORING -> BUILDING -> SETUP -HooksReady-> LIVE
+//                                                                | all tasks are dead
+//            GONE <- REMOVING <-Destroy- ENDED <-HooksStopped- ENDING
+//                                          ^                     | a hook fails to stop
+//                                          +---retry succeeds- STUCK
 //
-// What could not be built or prepared, or is not wanted any more, goes on to LIVE all the same: there its
-// tasks end without a start, with the reason.
+// An allocation that fails its setup or is stopped early still enters LIVE, where its tasks end unstarted
+// with an event that gives the reason.
 //
-// Crash: the allocation is stored before anything is made for it, and erased after everything is gone. No
-// phase is stored: the tasks' records tell a new agent whether it begins at BUILDING, SETUP or ENDING. The
-// end is stored once a server has heard of it; until then a new agent ends it again, which the hooks allow.
+// Crash safety: the record is stored before any resource is created, and erased after all are removed. The
+// phase is not stored; a restarted agent derives BUILDING, SETUP or ENDING from the task records. Termination
+// is stored once a server has acknowledged it. Until then, a restarted agent stops the hooks again.
 //
-// The servers hear of each change in LIVE, and of the end in OVER, when ports and addresses are free again.
-// STUCK is the exception: they hear all the same, for the end may be long in coming.
+// Each change in LIVE is reported to the servers. Termination is reported in ENDED, when ports and addresses
+// are free, and also in STUCK, which may last a long time.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -34,37 +33,38 @@
 
 namespace drover::agent {
 
-// What the machine needs of the allocation; made by alloc_spec.cpp, replaced at each update.
+// The fields of an allocation that the state machine reads. Replaced on each update.
 struct AllocSpec {
-    std::string unusable;  // why nothing of it can run; empty: it can
-    bool stop = false;     // the servers want it to end
+    std::string unusable;  // why the allocation cannot run, or empty
+    bool stop = false;     // the servers have stopped the allocation
     bool no_shutdown_delay = false;
-    int64_t shutdown_delay_ns = 0;    // the group's
-    int64_t max_run_duration_ns = 0;  // 0: as long as it likes
-    bool before_servers = false;      // after a reboot it does not wait for them: it may be the way there
+    int64_t shutdown_delay_ns = 0;    // the group's shutdown_delay
+    int64_t max_run_duration_ns = 0;  // 0 means no limit
+    // Starts after a reboot without waiting for the servers: a system job may provide the route to them.
+    bool before_servers = false;
     std::string deployment_id;
-    model::AllocDeploymentStatus deployment_status;  // as the servers have it
-    std::optional<HealthRules> health;               // none: nobody asks
-    // Of the tasks that have a schedule. An error: this node lacks its time zone, or the job is of a version
-    // that did not check schedules.
+    model::AllocDeploymentStatus deployment_status;  // as last received from the servers
+    std::optional<HealthRules> health;               // unset if health is not tracked
+    // Schedules by task name. An entry is an error if this node lacks the time zone, or if the job was
+    // registered by a version that did not validate schedules.
     std::map<std::string, Result<model::RunSchedule>> hours;
 };
 
 // ---- events
 
 namespace alloc_event {
-struct Begin {  // its turn has come, and nothing of it is here yet
+struct Begin {  // starts a new allocation
     std::string boot_id;
 };
 struct Restarted {};  // first event after loading a stored record
 struct Stored {};
 struct DirsBuilt {
-    std::string error;  // here and below: empty when there was none
+    std::string error;  // empty on success, as in the events below
 };
 struct HooksReady {
     std::string error;
 };
-struct HooksLost {  // a task is to start, and what a hook had made for it is gone
+struct HooksLost {  // a resource that a hook created is missing at a task's start
     std::string what;
 };
 struct HooksStopped {
@@ -77,21 +77,21 @@ struct TimerFired {};
 struct Updated {
     AllocSpec spec;
 };
-struct ServerContact {};  // first answer of a server since the agent started
-struct Acknowledged {     // a server has this status now
+struct ServerContact {};  // first server response since the agent started
+struct Acknowledged {     // a server has stored this status
     std::string client_status;
 };
-struct Restart {  // of several tasks: they end as when the allocation is stopped, and begin as at its start
+struct Restart {  // stops the tasks and starts them again, both in lifecycle order
     std::vector<std::string> tasks;
     std::string reason;
     bool dead_too = false;
-    bool counts = false;  // as a failure, for the restart policy
+    bool counts = false;  // counts as a failure under the restart policy
 };
-struct Pause {  // by an operator
+struct Pause {  // an operator pauses or resumes a task
     std::string task;
-    std::optional<bool> paused;  // none: its schedule decides again
+    std::optional<bool> paused;  // unset returns the task to its schedule
 };
-struct Destroy {};  // nobody wants it any more: end it and remove everything
+struct Destroy {};  // stops the allocation and removes all its state
 struct Removed {
     std::string error;
 };
@@ -104,34 +104,34 @@ using AllocInput =
                  alloc_event::ServerContact, alloc_event::Acknowledged, alloc_event::Restart,
                  alloc_event::Pause, alloc_event::Destroy, alloc_event::Removed>;
 
-// ---- actions, to be performed in order
+// ---- actions, to be performed in order; "->" names the event that reports the result
 
 namespace alloc_action {
-struct Persist {  // -> Stored; what tasks store after this comes after it on the disk
+struct Persist {  // -> Stored; reaches the disk before any later task record
     client::AllocRecord record;
 };
 struct BuildDirs {};     // -> DirsBuilt
 struct PrepareHooks {};  // -> HooksReady
-struct CancelHooks {};   // what is being prepared is not wanted any more
+struct CancelHooks {};   // interrupts PrepareHooks
 struct TellHooks {
     enum class Turn { Running, Updated, BeforeKill, Exited };
     Turn turn;
 };
 struct StopHooks {};   // -> HooksStopped
-struct AnswerStarts {  // to the tasks that wait for what was lost
+struct AnswerStarts {  // unblocks the task starts that are waiting after HooksLost
     std::string error;
 };
 struct Tell {  // -> TasksChanged
     std::string task;
     TaskInput input;
 };
-struct Report {};   // to the servers
-struct Settled {};  // they know how it ended
+struct Report {};   // sends the status to the servers
+struct Settled {};  // the servers have acknowledged the terminal status
 struct ArmTimer {
     int64_t delay_ns = 0;
 };                 // replaces the timer -> TimerFired
-struct Remove {};  // all that it has left here, its record last -> Removed
-struct LetGo {};   // nothing is left to be done
+struct Remove {};  // deletes the allocation's files, then its record -> Removed
+struct LetGo {};   // the runner can be dropped
 }  // namespace alloc_action
 
 using AllocAction =
@@ -148,20 +148,20 @@ class AllocMachine {
     explicit AllocMachine(AllocSpec spec, client::AllocRecord record = {})
         : spec_(std::move(spec)), record_(std::move(record)) {}
 
-    // `tasks` are as they are now, all of them.
+    // `tasks` is the current state of all the allocation's tasks.
     AllocActions step(const AllocInput& input, std::vector<TaskView> tasks, int64_t now_ns);
 
     const client::AllocRecord& record() const { return record_; }
     Phase phase() const { return phase_; }
-    // What shall become of its tasks.
+    // Returns the desired state of the tasks.
     Wanted wanted() const;
     ClientStatus status(const std::vector<TaskView>& tasks) const;
-    bool has_run() const;  // something of it has begun, ever
-    // A main task runs or is going to, and nothing is stopping it.
+    bool has_run() const;  // whether any task has ever begun to start
+    // Returns whether a main task is running or will run, and is not being stopped.
     bool serving(const std::vector<TaskView>& tasks) const;
 
  private:
-    // Why it ends; a later one outweighs those before it.
+    // The reason for termination, in ascending order of precedence.
     enum class End { None, Stopped, NeverRan, TimeOver, Destroyed };
     enum class Hooks { Ready, Lost, Renewing };
     using Turn = alloc_action::TellHooks::Turn;
@@ -188,19 +188,19 @@ class AllocMachine {
     void go_live();
     void end();
 
-    void look();  // at all there is, for what is to be done now
+    void look();  // derives the next actions from the current state
     void look_at_tasks();
     void end_in_time();
     void coordinate_tasks();
     void check_health();
-    // alloc_machine_restart.cpp
+    // Defined in alloc_machine_restart.cpp.
     void restart(const alloc_event::Restart& asked);
     void restart_in_turn();
     bool restarting(const TaskView& task) const;
     void renew_hooks();
     void tell_turns();
     void tell_hooks(Turn turn);
-    // alloc_machine_pause.cpp
+    // Defined in alloc_machine_pause.cpp.
     void show_unusable_schedules();
     void follow_schedules();
     task_event::Pause by_schedule(const std::string& task);
@@ -208,31 +208,31 @@ class AllocMachine {
     void tell(const std::string& task, TaskInput input);
     void report();
     void persist();
-    bool due(int64_t at_ns);  // else the timer is for then, at the latest
-    bool unwanted() const;    // ends before anything of it has begun
+    bool due(int64_t at_ns);  // if `at_ns` is in the future, schedules a wake-up and returns false
+    bool unwanted() const;    // whether the allocation was stopped before any task began
 
     AllocSpec spec_;
     client::AllocRecord record_;
 
-    // Not stored: what is under way in this process.
+    // In-memory state, lost when the agent restarts.
     Phase phase_ = Phase::Waiting;
     End end_ = End::None;
     Hooks hooks_ = Hooks::Ready;
-    std::string lost_;          // what the hooks had made
-    Turn turn_ = Turn::Exited;  // the last one that the hooks were told, apart from updates
-    bool serving_ = false;      // a task has begun while serving(), so the hooks are owed a BeforeKill
+    std::string lost_;          // the message of the last HooksLost
+    Turn turn_ = Turn::Exited;  // the last stage sent to the hooks, ignoring Updated
+    bool serving_ = false;      // services may be registered, so the hooks need a BeforeKill
     bool contacted_ = false;
     ChecksView checks_;
-    int64_t watched_since_ns_ = 0;  // by check_health()
-    int64_t again_at_ns_ = 0;       // STUCK, REMOVING: the next try; 0: one is under way
+    int64_t watched_since_ns_ = 0;  // when health tracking began
+    int64_t again_at_ns_ = 0;       // next retry in STUCK or REMOVING; 0 during an attempt
     int64_t stop_pause_ns_ = 5'000'000'000;
     int64_t timer_at_ns_ = 0;
 
-    // Of the step under way.
+    // Valid during one step().
     std::vector<TaskView> tasks_;
     int64_t now_ns_ = 0;
     int64_t wake_at_ns_ = 0;
-    bool told_ = false;  // tasks were told something: what depends on their views waits for the next look
+    bool told_ = false;  // a task was sent an event, so tasks_ is stale until the next step
     AllocActions actions_;
 };
 

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: the agent may be killed between any two steps of an allocation's life, and it goes on as if nothing
-// had happened. Method: the real machines of the allocation and of its tasks; what outlives an agent (disk,
-// driver, network, servers) is a World of plain values, and each change of it is a step of its own. One life
-// in full for each step at which the agent may be killed.
+// Tests that an allocation completes normally when the agent is killed between any two steps. The allocation
+// and task state machines are real. World simulates what outlives the agent (disk, driver, network, servers),
+// and each change to it is one step. The whole lifecycle runs once for each crash point.
 #include <gtest/gtest.h>
 
 #include <deque>
@@ -34,19 +33,19 @@ struct World {
         after.mutable_lifecycle()->set_hook("poststop");
     }
 
-    model::Allocation alloc;  // as the servers want it
-    bool wanted = true;       // they list it
-    std::string status;       // what they know of it
+    model::Allocation alloc;  // the servers' desired state
+    bool wanted = true;       // the servers still list the allocation
+    std::string status;       // the last status reported to the servers
     std::optional<client::AllocRecord> record;
     std::map<std::string, client::TaskRecord> records;
-    std::map<std::string, bool> instances;  // by task id: whether it runs
-    std::map<std::string, int> starts;      // by task
+    std::map<std::string, bool> instances;  // whether each task is running, by task ID
+    std::map<std::string, int> starts;      // by task name
     bool network = false;
     bool gone = false;
     std::string wrong;
 };
 
-// One life of the agent.
+// Simulates one agent process.
 class Agent {
  public:
     explicit Agent(World& world) : world_(world) {
@@ -71,7 +70,7 @@ class Agent {
         if (!world.wanted) input(alloc_event::Destroy{});
     }
 
-    // False when all is done and gone.
+    // Runs one step. Returns false when nothing is left to do.
     bool step() {
         if (jobs_.empty()) serve();
         if (jobs_.empty()) return false;
@@ -89,7 +88,7 @@ class Agent {
         bool storing = false;
     };
 
-    // Everybody waits: the servers have their next wish.
+    // Simulates the servers' next request. Called when the agent is idle.
     void serve() {
         if (world_.gone) return;
         if (world_.status == "running") {
@@ -113,7 +112,7 @@ class Agent {
         return out;
     }
 
-    // ---- the allocation
+    // ---- allocation actions
     void input(const AllocInput& event) {
         for (const auto& action : machine_.step(event, views(), ++now_))
             std::visit([this](const auto& a) { perform(a); }, action);
@@ -156,7 +155,7 @@ class Agent {
     template <class Other>
     void perform(const Other&) {}
 
-    // ---- its tasks
+    // ---- task actions
     void input(Task& task, const TaskInput& event) {
         for (auto& action : task.machine.step(event, tick())) task.queue.push_back(std::move(action));
         pump(task);
@@ -185,7 +184,7 @@ class Agent {
         later([this, &task, id = a.task_id] {
             if (!world_.network) world_.wrong += "a task started without its network; ";
             ++world_.starts[task.task.name()];
-            world_.instances[id] = task.task.name() != "after";  // that one is quick
+            world_.instances[id] = task.task.name() != "after";  // "after" exits at once
             answer(task, task_event::Started{});
         });
     }
@@ -220,14 +219,15 @@ class Agent {
     std::deque<std::function<void()>> jobs_;
 };
 
-// The agent is killed after so many steps; false: all was over before.
+// Kills the agent after `steps` steps and lets a new one finish. Returns false if the first one finished
+// earlier.
 bool live(World& world, int steps) {
     {
         Agent agent(world);
         for (int i = 0; i < steps; ++i)
             if (!agent.step()) return false;
     }
-    if (!world.wanted && !world.record) return true;  // nobody would ask for it again
+    if (!world.wanted && !world.record) return true;  // the allocation is fully removed
     Agent next(world);
     for (int i = 0; i < 10'000; ++i)
         if (!next.step()) return true;

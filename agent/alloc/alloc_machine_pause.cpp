@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// AllocMachine's tasks that rest: outside the hours of their schedule, or because an operator says so. The
-// pause is stored in the task's record, so a new agent goes on with it.
+// Pauses tasks outside their schedule or at an operator's request. The pause is stored in the task's record,
+// so it survives an agent restart.
 #include <algorithm>
 
 #include "agent/alloc/alloc_machine.h"
@@ -42,7 +42,7 @@ task_event::Pause AllocMachine::by_schedule(const std::string& task) {
     if (found == spec_.hours.end() || !found->second) return {"", "Not paused"};
     const auto& hours = *found->second;
     const auto span = hours.at(now_ns_);
-    // Timers do not notice when the clock is set or the machine sleeps, so it looks at each full minute.
+    // Rechecks every minute, because timers do not notice clock changes or system suspend.
     const int64_t minute = (now_ns_ / kMinute + 1) * kMinute;
     due(span.until == 0 ? minute : std::min(span.until, minute));
     const auto until = span.until == 0 ? "for good" : "until " + hours.text(span.until);

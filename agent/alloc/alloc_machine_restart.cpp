@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// AllocMachine's tasks that begin again with others: asked for by an operator, or because what the hooks have
-// made is gone; and what the hooks hear of that.
+// Restarts several tasks together, on request or because a hook's resource was lost, and notifies the
+// allocation's hooks of lifecycle changes.
 #include <algorithm>
 #include <set>
 
@@ -33,7 +33,7 @@ void AllocMachine::restart(const alloc_event::Restart& asked) {
     persist();
 }
 
-// They end as when the allocation is stopped: the next ones are told when those before them have ended.
+// Restarts the listed tasks in shutdown order: each batch waits until the previous one has exited.
 void AllocMachine::restart_in_turn() {
     const client::RestartOrder order = record_.restart();
     std::set<std::string> left(order.tasks().begin(), order.tasks().end());
@@ -70,11 +70,11 @@ void AllocMachine::on(const alloc_event::HooksLost& lost) {
     look();
 }
 
-// A docker daemon, say, takes the networks of its containers with it. The tasks that still run are told to
-// begin again, and when nothing of them is left the hooks make things anew for all.
+// Recreates lost resources, such as a network that disappeared with dockerd. Restarts the running tasks, and
+// runs the prestart hooks again once all of them have exited.
 void AllocMachine::renew_hooks() {
     if (hooks_ != Hooks::Lost) return;
-    if (wanted() != Wanted::Run) {  // nothing new for tasks that are to end
+    if (wanted() != Wanted::Run) {  // the tasks are stopping, so nothing is recreated
         hooks_ = Hooks::Ready;
         actions_.emplace_back(alloc_action::AnswerStarts{lost_});
         return;
@@ -91,10 +91,10 @@ void AllocMachine::renew_hooks() {
     actions_.emplace_back(alloc_action::PrepareHooks{});
 }
 
-// They hear when all main tasks run that are neither paused nor complete, and when none runs any more.
+// Notifies the hooks when all main tasks are running (except paused and completed ones), and when none is.
 void AllocMachine::tell_turns() {
     bool up = false;
-    bool stays = false;  // one runs that is not being paused
+    bool stays = false;  // a main task is running and not being paused
     bool all = !spec_.stop && wanted() == Wanted::Run;
     for (const auto& task : tasks_) {
         if (task.role != TaskRole::Main) continue;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: every path of an allocation's life, with the actions in their order. The tasks are what a test says
-// they are.
+// Tests the actions, and their order, on each path through the allocation lifecycle. Tests set the task
+// states directly.
 #include "agent/alloc/alloc_machine.h"
 
 #include <gtest/gtest.h>
@@ -91,13 +91,13 @@ struct Life {
         return step(TimerFired{});
     }
     std::string update() { return step(Updated{spec}); }
-    // The agent is killed and a new one loads what was stored last.
+    // Simulates an agent restart from the last stored record.
     std::string restart() {
         machine = AllocMachine(spec, stored);
         return step(Restarted{});
     }
 
-    // Its tasks run, and everybody knows.
+    // Advances until all tasks are running and that is reported.
     void run() {
         step(Updated{spec});
         step(Begin{"b1"});
@@ -303,7 +303,7 @@ TEST(AllocMachine, HooksHearOfTheEndOfAllMainTasksAndOfTheirNextStart) {
     Life life({"a", "b"});
     life.run();
     life.waits("a");
-    life.task("a").begun = true;  // it has crashed, and waits for its restart
+    life.task("a").begun = true;  // crashed, and waiting for its restart
     EXPECT_EQ(life.look(), "report");
     life.waits("b");
     life.task("b").begun = true;
@@ -365,7 +365,7 @@ TEST(AllocMachine, ASystemJobDoesNotWaitForTheServersAfterAReboot) {
     EXPECT_EQ(life.step(HooksReady{}), "web: go on, web: contact");
 }
 
-// The clock of a Life begins at 00:01:40.
+// Gives the task "web" a schedule. The harness's clock starts at 00:01:40.
 void schedule_web(Life& life, const std::string& start, const std::string& end) {
     model::Task task;
     auto& cron = *task.mutable_schedule()->mutable_cron();

@@ -8,7 +8,7 @@
 namespace drover::agent {
 namespace {
 
-// Of the group and its tasks: those that have a say.
+// Counts the group and task checks that affect deployment health.
 int count_checks(const model::TaskGroup& group) {
     int64_t count = 0;
     const auto take = [&count](const auto& services) {
@@ -17,7 +17,8 @@ int count_checks(const model::TaskGroup& group) {
                                            [](const auto& check) { return check.on_update() != "ignore"; });
     };
     take(group.services());
-    count += std::ranges::count_if(group.services(), [](const auto& service) {  // that a sidecar listens
+    // the sidecar's default TCP check
+    count += std::ranges::count_if(group.services(), [](const auto& service) {
         return service.connect().has_sidecar_service() &&
                !service.connect().sidecar_service().disable_default_tcp_check();
     });
@@ -25,7 +26,8 @@ int count_checks(const model::TaskGroup& group) {
     return static_cast<int>(count);
 }
 
-// Which block says when this allocation is healthy; none: nobody asks.
+// Reads the health rules from the update or migrate block. Returns nothing if the client does not determine
+// health.
 std::optional<HealthRules> health_rules(const model::Allocation& alloc, const model::TaskGroup& group) {
     const auto& type = alloc.job().type();
     if (type != model::kJobTypeService && type != model::kJobTypeSystem) return std::nullopt;

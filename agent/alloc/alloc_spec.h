@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What an allocation's machine sees of the allocation and of its tasks.
+// Converts an allocation and its tasks to the inputs of AllocMachine.
 #pragma once
 #include "agent/alloc/alloc_machine.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The credentials of running tasks across agent restarts. One HTTP server fakes both Vault and Consul.
+// Tests the credentials of running tasks across agent restarts. One HTTP server fakes both Vault and Consul.
 #include <atomic>
 
 #include "agent/integrations/common/task_store.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Identities that a task asks for, with servers that are away, refuse, and are there.
+// Tests workload identities against servers that sign, refuse or are unreachable.
 #include "agent/testing/test_agent.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/identities.pb.h"
@@ -7,7 +7,7 @@
 namespace drover::agent {
 namespace {
 
-// Signs "NAME-1", "NAME-2" ...
+// A fake server that issues the tokens "NAME-1", "NAME-2" and so on.
 class Signers : public ports::ClusterPort {
  public:
     void call(const google::protobuf::MethodDescriptor& /*method*/, std::shared_ptr<const Message> request,

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Template blocks of a task: its files are there before it starts, and what changes later reaches it as the
-// block says.
+// Tests that templates are rendered before a task starts, and that later changes apply their change_mode.
 #include <sys/stat.h>
 
 #include "agent/testing/test_agent.h"
@@ -14,7 +13,7 @@
 namespace drover::agent {
 namespace {
 
-// Servers that know the instances of one service and one variable; who waits for news gets them.
+// A fake server with one service and one variable. Supports blocking queries.
 class FakeCluster : public ports::ClusterPort {
  public:
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
@@ -44,12 +43,12 @@ class FakeCluster : public ports::ClusterPort {
         }
         services_.changed();
     }
-    // Who has to be healthy before a restart; "": nobody.
+    // Sets the allocation that blocks a rolling restart; "" unblocks it.
     void set_before(const std::string& alloc) {
         const std::lock_guard lock(mutex_);
         before_ = alloc;
     }
-    // Without a value there is no variable.
+    // Sets the variable, or deletes it if `value` is unset.
     void set_password(const std::optional<std::string>& value) {
         const std::lock_guard lock(mutex_);
         auto& own = variables_.response;
@@ -208,7 +207,7 @@ TEST_F(Templates, AreTheSameForTheNextAgent) {
     start();
     boot_with_cluster();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
-    cluster_.set_ports({82});  // and it goes on to follow them
+    cluster_.set_ports({82});  // the new agent still watches the service
     ASSERT_TRUE(shows("Template with change_mode restart re-rendered"));
     EXPECT_EQ(text("local/a"), "10.0.0.1:82 ");
 }

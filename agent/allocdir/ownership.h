@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gives a task the files that it inherits from a predecessor's disk or from an earlier agent version.
+// Changes the owner of files that a task inherits from a previous allocation's disk or an earlier agent
+// version.
 #pragma once
 #include <functional>
 #include <string>

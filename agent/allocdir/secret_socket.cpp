@@ -10,7 +10,7 @@
 
 namespace drover::agent {
 
-// By the folder's descriptor, since the address of a socket is shorter than many a path.
+// Binds through /proc/self/fd, because the full path may not fit in sun_path.
 Result<UniqueFd> listen_in(const std::string& secrets, const char* name) {
     constexpr int kWaitingMax = 64;
     DROVER_TRY(const auto dir, Directory::open(secrets));
@@ -19,11 +19,12 @@ Result<UniqueFd> listen_in(const std::string& secrets, const char* name) {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     fmt::format_to_n(address.sun_path, sizeof address.sun_path - 1, "{}/{}", dir.self().proc_path(), name);
-    // The mode of the descriptor is that with which the file is made: it is never open to others.
+    // bind() creates the file with the descriptor's mode, so other users never have access.
     if (!listening || ::fchmod(listening.get(), 0600) != 0 ||
         ::bind(listening.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0)
         return Error::from_errno(name);
-    // Of an image's user only the image knows the number: there all who get into the folder may ask.
+    // If only the container image knows the task's UID, the directory is world-readable and the socket must
+    // be open to all.
     const mode_t mode = (dir.self().mode & 0004) != 0 ? 0666 : 0600;
     if (dir.self().owner != Owner{::geteuid(), ::getegid()} || mode != 0600) {
         DROVER_TRY(const auto file, dir.find(name));

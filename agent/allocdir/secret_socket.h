@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A socket in a task's secrets/, by which the task reaches the agent. Only the task's user gets to it.
+// Creates Unix sockets in a task's secrets/ directory, through which the task's user reaches the agent.
 #pragma once
 #include <string>
 
@@ -8,7 +8,7 @@
 
 namespace drover::agent {
 
-// Takes the place of what has that name. The descriptor listens and does not block.
+// Returns a non-blocking listening socket. Replaces any existing file called `name`.
 Result<UniqueFd> listen_in(const std::string& secrets, const char* name);
 
 }  // namespace drover::agent

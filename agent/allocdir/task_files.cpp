@@ -6,8 +6,8 @@
 namespace drover::agent {
 namespace {
 
-// AllocDir::build_task() records a task's user in secrets/, which only an unknown user needs world-readable.
-// Unlike the job, this also tells how a recovered task was started.
+// Looks up secrets/, whose owner is the task's user. AllocDir::build_task() makes it world-readable if the
+// UID is unknown. Unlike the job, this also reflects how a recovered task was started.
 Result<Directory::Entry> find_secrets(const std::string& alloc_dir, const std::string& task) {
     DROVER_TRY(const auto alloc, Directory::open(alloc_dir));
     DROVER_TRY(const auto secrets, alloc.subdir(task + "/secrets"));
@@ -73,7 +73,7 @@ Status write_secret(const std::string& alloc_dir, const std::string& task, const
     DROVER_TRY(const auto path, path_in_alloc(task, destination));
     DROVER_TRY(const auto secrets, find_secrets(alloc_dir, task));
     const Permissions permissions{0600 | (secrets.mode & 0044), secrets.owner};
-    if (path.find('/') == path.npos) {  // beside the tasks' directories
+    if (path.find('/') == path.npos) {  // directly in the allocation directory
         DROVER_TRY(const auto alloc, Directory::open(alloc_dir));
         return alloc.write(path, text, permissions);
     }

@@ -13,14 +13,14 @@ namespace drover::agent {
 // PermissionDenied if it leaves that directory or names a task's private/.
 Result<std::string> path_in_alloc(const std::string& task, const std::string& destination);
 
-// A path, and the directory that links on it must not leave.
+// A path, and the directory that symlinks in it must not escape.
 struct ConfinedPath {
     Directory root;
     std::string path;
 };
 
-// Confines a result of path_in_alloc() to its first directory, a task's or the shared one, without private/.
-// With `create`, that directory is created if its task has not started yet.
+// Confines a result of path_in_alloc() to its top-level directory (a task's, or alloc/), excluding private/.
+// With `create`, creates that directory if it is missing.
 Result<ConfinedPath> confine(const std::string& alloc_dir, const std::string& path, bool create = false);
 
 // Returns the owner for a task's files. None if only the task's image or driver knows the user's ID.

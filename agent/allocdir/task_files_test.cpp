@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Files are written and read where a task may have put anything in the way.
+// Tests file access in directories where a task may have planted symlinks, FIFOs or directories.
 #include "agent/allocdir/task_files.h"
 
 #include <gtest/gtest.h>

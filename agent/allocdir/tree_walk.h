@@ -14,7 +14,7 @@ class TreeWalk {
  public:
     Status enter(Directory dir);  // adds the tree to visit next
 
-    // Returns nothing at the end.
+    // Returns the next entry, or nothing when the walk is complete.
     Result<std::optional<Directory::Entry>> next();
 
  private:

@@ -14,8 +14,6 @@ HookRunner::HookRunner(Strand strand, std::vector<Row> rows, Steps steps)
       hooks_(rows_.size()),
       asked_(rows_.size()) {}
 
-// ---- before the start
-
 void HookRunner::prestart(Done done) {
     done_ = std::move(done);
     cancelled_ = false;
@@ -80,8 +78,6 @@ bool HookRunner::any() const {
     return false;
 }
 
-// ---- later
-
 void HookRunner::running() {
     tell(&LifecycleHook::running, "running");
 }
@@ -123,7 +119,7 @@ void HookRunner::check(Done done) {
 
 void HookRunner::ask(void (LifecycleHook::*question)(LifecycleHook::Done), const char* name, Done done) {
     struct All {
-        size_t open = 1;  // one answer is ours: there may be no hooks
+        size_t open = 1;  // one extra count, in case there are no hooks
         size_t row = 0;
         Status status;
     };
@@ -143,7 +139,7 @@ void HookRunner::ask(void (LifecycleHook::*question)(LifecycleHook::Done), const
         if (!hooks_[row]) continue;
         ++all->open;
         failpoint("hook", rows_[row].name, name);
-        // It lives until it has answered, also when this object is gone.
+        // The callback keeps the hook alive until it finishes, even if this runner is destroyed.
         (hooks_[row].get()->*question)(
             [answer, row, hook = hooks_[row]](Status status) { answer(row, std::move(status)); });
     }

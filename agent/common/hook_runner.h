@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// LifeHooks: the hooks of one task or of one allocation. It makes them from the rows of a table, lets each
-// prepare the start in its turn, and tells all of them what happens later. Lives on the allocation's strand.
+// Runs the hooks of one task or allocation: creates them lazily, calls their prestart() in order, and
+// notifies them of later lifecycle changes. Use it only on the allocation's strand.
 #pragma once
 #include <functional>
 #include <memory>
@@ -15,34 +15,34 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
  public:
     struct Row {
         const char* name;
-        // Null when there is nothing for the hook to do here. Empty: the row is left to `steps`.
+        // Creates the hook, or returns null if it is not needed. If unset, `steps` handles this entry.
         std::function<std::shared_ptr<LifecycleHook>()> make;
     };
-    // Does the work of `row`, which has no hook, and of as many after it as it likes. Answers from any thread
-    // with the row that comes next, or with the one that failed.
+    // Steps runs the entry at `index`, which has no factory, and optionally the following ones. It then calls
+    // `resume` from any thread, with the index of the next entry or of the one that failed.
     using Answer = std::function<void(size_t row, Status)>;
     using Steps = std::function<void(size_t row, Answer answer)>;
 
     HookRunner(Strand strand, std::vector<Row> rows, Steps steps = nullptr);
 
-    // `done` is called once, on the strand, perhaps inside of the call, with the row that failed; not after
-    // this object is gone.
+    // Receives the index of the failed entry, if any. Called once on the strand, possibly synchronously, and
+    // never after this object is destroyed.
     using Done = std::function<void(size_t row, Status)>;
     void prestart(Done done);
-    void cancel();  // the prestart under way, if there is one: it fails soon
+    void cancel();  // interrupts the prestart in progress, if any
 
-    void make();       // those that no prestart() of this process has made
-    void ask_again();  // those that had nothing to do: a change may have brought something
-    bool any() const;  // whether one was made
+    void make();       // creates the hooks that prestart() has not reached
+    void ask_again();  // also retries factories that returned null, since the job may have changed
+    bool any() const;  // whether any hook exists
 
-    // To those that were made, in order.
+    // These notify the existing hooks in order.
     void running();
     void updated();
     void before_kill();
     void exited();
     void recovered();
-    // The same, and `done` when all have answered: with the first error. That of a check() during which a
-    // prestart() has made things anew tells nothing, so it is asked again.
+    // These call all existing hooks, wait for them, and pass the first error to `done`. A failed check() is
+    // repeated if a prestart() began meanwhile, since its result is stale.
     void stop(Done done);
     void check(Done done);
 
@@ -56,11 +56,11 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
     Strand strand_;
     std::vector<Row> rows_;
     Steps steps_;
-    std::vector<std::shared_ptr<LifecycleHook>> hooks_;  // by row
-    std::vector<bool> asked_;                       // whether that row's hook was to be made
-    Done done_;                                     // of the prestart under way
-    size_t row_ = 0;                                // where it is
-    uint64_t run_ = 0;                              // which prestart an answer belongs to
+    std::vector<std::shared_ptr<LifecycleHook>> hooks_;  // indexed like entries_
+    std::vector<bool> asked_;                            // whether each entry's factory has been called
+    Done done_;                                          // completes the prestart in progress
+    size_t row_ = 0;                                     // the entry that prestart is running
+    uint64_t run_ = 0;  // counts prestart() calls, to discard stale callbacks
     bool cancelled_ = false;
 };
 

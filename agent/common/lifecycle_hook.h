@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// LifeHook: what goes with a task, or with an allocation, through its life: artifacts, templates, services, a
-// network. Listed in order in task/hooks/order.cpp and alloc/hooks.cpp. All members are called on the
-// allocation's strand.
+// The interface of hooks that follow a task or allocation through its lifecycle, such as templates, services
+// and networks. All methods are called on the allocation's strand. agent/alloc/hooks/hooks.h describes the
+// timing for allocations.
 //
-// The agent may be killed between any two calls. The next one makes the hook anew and goes on with running()
-// when the task still runs, else with prestart(). So what a hook leaves outside of this process it must find
-// again by itself. When each turn of an allocation's life comes stands in alloc/hooks.h.
+// The agent may be killed between any two calls. After a restart it creates a new hook and calls running() if
+// the task still runs, or else prestart(). A hook must therefore rediscover its external resources.
 #pragma once
 #include <functional>
 
@@ -15,34 +14,32 @@ namespace drover::agent {
 
 class LifecycleHook {
  public:
-    using Done = std::function<void(Status)>;  // to be called once, from any thread
+    using Done = std::function<void(Status)>;  // call exactly once, from any thread
 
     LifecycleHook() = default;
     LifecycleHook(const LifecycleHook&) = delete;
     LifecycleHook& operator=(const LifecycleHook&) = delete;
-    // The agent ends, or all is over: work under way is given up, and what stands outside of this process
-    // stays.
+    // Abandons work in progress, but leaves external resources in place: the agent may only be restarting.
     virtual ~LifecycleHook() = default;
 
-    // Before each start, once the hooks before this one are done.
+    // Called before each start, after the preceding hooks have finished.
     virtual void prestart(Done done) { done({}); }
-    // It is to end: a prestart() under way answers soon.
+    // Asks a prestart() in progress to finish promptly, because the task is being stopped.
     virtual void cancel() {}
-    // It has started, or was found again.
+    // Called when the task has started or has been recovered.
     virtual void running() {}
-    // The job was changed in place.
+    // Called after an in-place job update.
     virtual void updated() {}
-    // It is to end: comes before the shutdown delay and the signal.
+    // Called before the shutdown delay and the kill signal.
     virtual void before_kill() {}
-    // Another start may follow.
+    // Called after each exit. A restart may follow.
     virtual void exited() {}
-    // None follows; answers when nothing of the hook is left. Until it has done so without an error it is
-    // asked again, in the end by a new agent.
+    // Releases the hook's resources after the last exit. Retried until it succeeds, even across agent
+    // restarts.
     virtual void stop(Done done) { done({}); }
-    // Only an allocation's: one of its tasks is to start. An error names what prestart() made and is there no
-    // more.
+    // Allocation hooks only: called before each task start. Fails if a resource from prestart() is missing.
     virtual void check(Done done) { done({}); }
-    // Only an allocation's: a restarted agent has reattached to all tasks that still run.
+    // Allocation hooks only: called when a restarted agent has reattached to all running tasks.
     virtual void recovered() {}
 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// PluginCalls: threads that wait for plugins of secrets or volumes (lib/oneshot). One may hang for a minute,
-// which must hold up nothing else of the agent. The threads are made when the first call comes.
+// A thread pool for blocking calls to secret, volume and CSI plugins. Such a call may hang for a minute, so
+// it must not use the agent's shared pools. The threads start on first use.
 #pragma once
 #include <atomic>
 #include <chrono>
@@ -14,19 +14,19 @@ namespace drover::agent {
 
 class PluginCalls {
  public:
-    // Calls that have not begun are dropped; those under way see ending(), and are waited for.
+    // Drops queued calls and waits for running ones, which should poll stopping().
     ~PluginCalls() {
         ending_ = true;
         pool_.reset();
     }
 
-    // Any thread.
+    // Thread-safe.
     void run(std::function<void()> call) {
         std::call_once(made_, [this] { pool_ = std::make_unique<boost::asio::thread_pool>(kThreads); });
         run_on(*pool_, std::move(call));
     }
     bool ending() const { return ending_; }
-    // For a call between two tries: sleeps so long, or until ending().
+    // Sleeps between retries. Returns early if the pool is stopping.
     void pause(std::chrono::seconds some) const {
         const auto until = std::chrono::steady_clock::now() + some;
         while (!ending_ && std::chrono::steady_clock::now() < until)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks a task's `config` by a serialized schema. The servers get this function from whoever puts an agent
-// together: they must judge a config exactly as the node will, and do not include the agent.
+// Validates a task's `config` block against a serialized driver schema. The daemon passes this function to
+// the server, which must validate exactly as the node does but cannot depend on the agent.
 #pragma once
 #include <map>
 #include <string>
@@ -13,7 +13,7 @@ class MapValue;
 
 namespace drover::agent {
 
-// Thread-safe. A schema that cannot be read takes everything: it may be of a newer agent.
+// Thread-safe. Accepts any config if the schema cannot be parsed, since it may come from a newer agent.
 Status check_task_config(const std::string& schema, const model::MapValue& config,
                          const std::map<std::string, std::string>& places);
 

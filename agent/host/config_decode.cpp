@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// See the header. The error texts are what Nomad's users know.
+// The error summaries match those that Nomad reports.
 #include "agent/host/config_decode.h"
 
 #include <algorithm>
@@ -19,9 +19,9 @@ namespace {
 using Node = ConfigNode;
 using Kind = ConfigNode::Kind;
 
-constexpr const char* kComment = "//";  // a key that says nothing
+constexpr const char* kComment = "//";  // the comment key of HCL's JSON syntax
 
-// The names that the schema wants to find at this level.
+// Collects the attribute and block names that the schema allows at this level.
 void collect_names(const Node& node, std::set<std::string>* out) {
     for (const auto& [key, child] : node.attributes) collect_names(child, out);
     if (node.kind == Kind::Array || node.kind == Kind::Default)
@@ -40,8 +40,7 @@ std::string no_blocks(const Node& node) {
     return fmt::format("{} is a block: write a JSON object, or an array of objects.", hcl::quote(node.name));
 }
 
-// Sorted and without duplicates. Elements of different types (only where the schema has `any`) keep their
-// order.
+// Sorts the values and removes duplicates. Values of mixed types (possible with `any`) keep their order.
 void make_set(hcl::Value::Sequence* values) {
     const bool one_type = std::all_of(values->begin(), values->end(), [&](const hcl::Value& v) {
         return v.type() == values->front().type();
@@ -60,7 +59,7 @@ void make_set(hcl::Value::Sequence* values) {
 
 }  // namespace
 
-// While one lives, errors are about a part of what they were about.
+// Appends a key or index to the path in error messages, for the lifetime of this object.
 struct ConfigDecoder::Inside {
     Inside(ConfigDecoder& d, const std::string& key) : decoder(d), length(d.path_.size()) {
         decoder.path_ += (length == 0 ? "" : ".") + key;
@@ -181,7 +180,7 @@ hcl::Value ConfigDecoder::labelled(const Node& node, const model::MapValue& fiel
     return root.finish(node.labels.size());
 }
 
-// What a block holds.
+// Decodes a block's body.
 hcl::Value ConfigDecoder::inside(const Node& node, const Block& block) {
     const std::string outside = std::exchange(path_, block.path);
     hcl::Value out;
@@ -214,7 +213,7 @@ void ConfigDecoder::add_blocks(const Node& node, const model::Value& from, std::
         for (int i = 0; i < from.list_value().values_size(); ++i) {
             const Inside element(*this, static_cast<size_t>(i));
             const auto& value = from.list_value().values(i);
-            if (value.has_list_value())  // would nest without an end for labels
+            if (value.has_list_value())  // nested lists are not valid blocks
                 error(kNoBlocks, no_blocks(node));
             else
                 add_blocks(node, value, labels, out);
@@ -308,7 +307,8 @@ hcl::Value ConfigDecoder::number(const std::optional<hcl::Number>& read, const s
     return hcl::Value::null();
 }
 
-// The place of the innermost part that is known, else the path itself.
+// Records an error at the source location of `path` or its nearest ancestor, or at the path itself if none is
+// known.
 void ConfigDecoder::error_at(const std::string& path, std::string_view summary, std::string_view detail) {
     if (findings_.size() >= hcl::kDiagnosticsMax) return;
     std::string place = path.empty() ? "config" : "config." + path;

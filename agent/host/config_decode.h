@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A config read by a plugin's schema. Used by config_schema.cpp, which makes the schema's nodes.
+// Decodes a config block according to a plugin's schema, which config_schema.cpp compiles into ConfigNodes.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -34,27 +34,28 @@ struct ConfigNode {
     Kind kind = Kind::Literal;
     std::string name;
     bool required = false;
-    hcl::Type type;  // Attr, BlockAttrs
+    hcl::Type type;  // for Attr and BlockAttrs
     uint64_t min_items = 0;
     uint64_t max_items = 0;           // 0: no limit
-    std::vector<std::string> labels;  // BlockMap
+    std::vector<std::string> labels;  // for BlockMap
     hcl::Value literal;
-    std::map<std::string, ConfigNode> attributes;  // Object
-    std::vector<ConfigNode> children;              // Array; Default: primary, default; blocks: nested
+    std::map<std::string, ConfigNode> attributes;  // for Object
+    // The elements of an Array, the primary and fallback of a Default, or the body of a block.
+    std::vector<ConfigNode> children;
 };
 
-// Reads one config. Blocks may be written as one object or as a list of them, their labels as one more object
-// each.
+// Decodes one config. As in HCL's JSON syntax, a block is an object or a list of objects, and each label adds
+// a level of nesting.
 class ConfigDecoder {
  public:
-    // By path in the config ("volume[1].path"; "": the whole): where it was written.
+    // Source locations by config path, such as "volume[1].path". The path "" is the whole block.
     using Places = std::map<std::string, std::string>;
-    // Both outlive this; `places` may be null.
+    // Both arguments must outlive the decoder. `places` may be null.
     ConfigDecoder(ConfigTemplates& templates, const Places* places)
         : templates_(templates), places_(places) {}
 
     hcl::Value body(const ConfigNode& node, const model::MapValue& fields);
-    // InvalidArgument with every finding on its own line, its place or path first.
+    // Returns InvalidArgument with one line per error, each prefixed with its location or path.
     Status status() const;
 
  private:
@@ -84,7 +85,7 @@ class ConfigDecoder {
 
     ConfigTemplates& templates_;
     const Places* places_;
-    std::string path_;  // of what is being read
+    std::string path_;  // path of the value being decoded
     std::vector<std::string> findings_;
 };
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// See the header. A job file has been evaluated once when its config arrives here: "$${x}" in it is "${x}" by
-// now, as
-// "${NOMAD_PORT_http}" is, which was kept for the node. So the names tell what is whose.
+// The job file parser has already unescaped "$${x}" to "${x}", which now looks like a runtime variable such
+// as "${NOMAD_PORT_http}". Only the name tells whether the agent or the task should expand it.
 #include "agent/host/config_template.h"
 
 #include <algorithm>
@@ -18,8 +17,9 @@ namespace {
 
 constexpr std::string_view kObjects[] = {"node", "attr", "meta"};
 
-// {"a": "1", "node.attr.x": "2"} -> {a = "1", node = {attr = {x = "2"}}, env = {a = "1"}}. A name that is
-// both a value and the beginning of others stays the value; env holds all that stand alone.
+// Nests dotted names: {"a": "1", "node.attr.x": "2"} becomes {a = "1", node = {attr = {x = "2"}}, env = {a =
+// "1"}}. A name that is both a value and a prefix keeps its value. `env` holds all names outside node, attr
+// and meta.
 struct Tree {
     std::optional<std::string> value;
     std::map<std::string, Tree> below;
@@ -51,7 +51,7 @@ std::map<std::string, hcl::Value> nested(const std::map<std::string, std::string
     return out;
 }
 
-// Whether only we can be meant.
+// Returns whether the name is reserved for the agent's variables.
 bool is_ours(const hcl::Traversal& name) {
     if (starts_with(name.root(), "NOMAD_")) return true;
     return name.steps.size() > 1 &&
@@ -65,14 +65,14 @@ hcl::Value evaluate_all(const std::string& text, const hcl::EvalContext& context
     return expression ? expression->evaluate(context, diagnostics) : hcl::Value::unknown();
 }
 
-// "${1}" is an argument of the task's script, and no number.
+// Detects shell parameters such as "${1}", which HCL would evaluate as numbers.
 bool has_positional(std::string_view text) {
     for (size_t at = text.find("${"); at != std::string_view::npos; at = text.find("${", at + 2))
         if (at + 2 < text.size() && text[at + 2] >= '0' && text[at + 2] <= '9') return true;
     return false;
 }
 
-// Behind the brace that closes the one at `open`, or npos. Braces in quotes do not count.
+// Returns the offset after the brace that closes the one at `open`, or npos. Ignores quoted braces.
 size_t behind_brace(std::string_view text, size_t open) {
     bool quoted = false;
     size_t depth = 0;
@@ -130,7 +130,7 @@ hcl::Value ConfigTemplates::piece_by_piece(const std::string& text, hcl::Diagnos
          open = text.find('{', std::max(done, open + 1))) {
         if (open == done || (text[open - 1] != '$' && text[open - 1] != '%')) continue;
         const size_t mark = open - 1;
-        if (mark > done && text[mark - 1] == text[mark]) {  // "$${" and "%%{"
+        if (mark > done && text[mark - 1] == text[mark]) {  // the escapes "$${" and "%%{"
             out.append(text, done, mark - done).append("{");
             done = open + 1;
             continue;
@@ -144,7 +144,7 @@ hcl::Value ConfigTemplates::piece_by_piece(const std::string& text, hcl::Diagnos
         }
         if (end == std::string::npos) continue;
         const auto value = piece(text.substr(mark, end - mark), diagnostics);
-        if (!value) continue;  // what is inside may be known
+        if (!value) continue;  // a nested interpolation may still resolve
         out.append(text, done, mark - done).append(*value);
         done = end;
     }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The strings of a plugin's config: text with ${ } and %{ } in it. Used by config_decode.cpp.
+// Evaluates ${ } interpolations and %{ } directives in the strings of a plugin config.
 #pragma once
 #include <functional>
 #include <map>
@@ -11,30 +11,30 @@
 
 namespace drover::agent {
 
-const hcl::Functions& config_functions();  // of templates, and of literals in schemas
+const hcl::Functions& config_functions();  // available in templates and schema literals
 
-// One is for one config: what its strings cost together is limited.
+// Use one instance per config: its strings share an evaluation budget.
 class ConfigTemplates {
  public:
-    // The task's, by name, which may be dotted ("node.class"); asked for once, when a string needs them.
-    // Null: there are none, and asking for one is an error (the agent's plugin blocks).
+    // Returns the task's variables, whose names may be dotted ("node.class"). Called lazily, at most once. If
+    // null, as for the agent's plugin blocks, any variable reference is an error.
     using Variables = std::function<std::map<std::string, std::string>()>;
     explicit ConfigTemplates(const Variables& variables);
-    static ConfigTemplates unknown();  // each template becomes a value of which nothing is known
+    static ConfigTemplates unknown();  // evaluates every template to HCL's unknown value
 
-    // A string that is one ${ } alone becomes its value, of any type. With variables, what nothing is known
-    // of stays as it is written, so that scripts and formats (`${i}`, `${1:-x}`, `%{http_code}`) reach the
-    // task; but a name of ours that does not exist (`${NOMAD_PROT_http}`, `${node.clas}`) is an error.
-    // Unknown after an error.
+    // Evaluates `text`, or returns an unknown value on error. A lone ${ } keeps its type. If there are
+    // variables, unresolvable sequences pass through unchanged, so that `${i}`, `${1:-x}` or `%{http_code}`
+    // reach the task. An undefined reserved name, such as `${NOMAD_PROT_http}` or `${node.clas}`, is an
+    // error.
     hcl::Value evaluate(const std::string& text, hcl::Diagnostics& diagnostics);
 
  private:
     hcl::Value piece_by_piece(const std::string& text, hcl::Diagnostics& diagnostics);
-    // Of one "${ }"; none: it is the task's.
+    // Evaluates one "${ }". Returns nothing if it should pass through unchanged.
     std::optional<std::string> piece(const std::string& text, hcl::Diagnostics& diagnostics);
 
     bool unknown_ = false;
-    Variables variables_;  // null once asked
+    Variables variables_;  // reset after the first call
     std::map<std::string, std::string> by_name_;
     hcl::EvalContext context_;
 };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a plugin is not taken for dead because a wait has ended. Method: two wait on one pipe, and the first
-// to be woken takes the byte away.
+// Tests that a spurious wake-up is not mistaken for a plugin's exit. Two watchers share one pipe, and the
+// first to wake consumes the byte.
 #include "agent/host/plugin_process.h"
 
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Neighbours: the Consul and the Vaults of a client agent, put together: the tokens that tasks have of them,
-// and what they say of themselves.
+// The client's Consul and Vault integrations: owns the tasks' tokens, and fingerprints each configured
+// cluster.
 #pragma once
 #include <functional>
 #include <memory>
@@ -29,11 +29,11 @@ class Integrations {
     Integrations(boost::asio::io_context& io, const ClientOptions& options, const std::string& state_dir);
 
     const std::shared_ptr<Tokens>& tokens() const { return tokens_; }
-    // For services in Consul, whose identities the servers sign.
+    // Returns the means for services to log in to Consul with their workload identities.
     ServiceLogins service_logins(ports::ClusterPort& cluster, const Identity& node) const;
-    // `changed` is called later, each time when apply() has something new.
+    // Starts fingerprinting. Calls `changed` asynchronously whenever the attributes change.
     void watch(const std::function<void()>& changed);
-    void apply(model::Node& node) const;  // their attributes; any thread
+    void apply(model::Node& node) const;  // sets the Consul and Vault attributes; thread-safe
 
  private:
     boost::asio::io_context& io_;

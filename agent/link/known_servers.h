@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// <data_dir>/client/servers: where the servers were when this client heard of them last, one host:port a
-// line. So an agent that starts again finds its cluster, also when none of the servers in its
-// configuration is left.
+// Stores the last known server addresses in <data_dir>/client/servers, one host:port per line. A restarted
+// agent thus finds its cluster even if all configured servers have been replaced.
 #pragma once
 #include <functional>
 #include <string>
@@ -11,7 +10,7 @@
 
 namespace drover::agent {
 
-// None when nothing is known yet. What is no address is whoever's problem who asks it.
+// Returns an empty list if the file does not exist. Does not validate the addresses.
 Result<std::vector<std::string>> load_servers(const std::string& client_dir);
 Status save_servers(const std::string& client_dir, const std::vector<std::string>& servers);
 

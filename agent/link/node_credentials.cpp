@@ -16,7 +16,7 @@ constexpr int64_t kRenewalRetryNs = 10 * kSecond;
 constexpr int64_t kRenewalIntervalMaxNs = 12 * kHour;
 constexpr auto kRenewalTimeout = std::chrono::seconds(60);
 
-// Invalid UTF-8 would make the whole registration unreadable.
+// Replaces invalid UTF-8, which would make the registration request unparsable.
 std::string clean_token(const std::string& text) {
     return valid_utf8(std::string(trim(text)));
 }
@@ -39,7 +39,7 @@ Result<model::Value> unverified_claims(const std::string& token) {
                       "the node identity is not a JWT: run `drover node identity renew`");
 }
 
-// Half the lifetime, by the servers' clock alone.
+// Returns half the token's lifetime. Uses only its claims, so clock skew does not matter.
 int64_t renewal_interval_ns(model::Value claims) {
     auto& fields = *claims.mutable_map_value()->mutable_fields();
     const auto seconds = [&](const char* name) {

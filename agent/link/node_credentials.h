@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// NodeCredentials: the introduction token and the signed identity that a client presents when it registers.
-// Both only admit a node that the servers do not know in its pool, so a failure here never affects tasks.
-// Thread-safe.
+// The introduction token and signed identity that a client presents when it registers. The servers require
+// them only from a node that is new to its node pool, so a failure here never affects tasks. Thread-safe.
 #pragma once
 #include <functional>
 #include <memory>
@@ -43,7 +42,8 @@ class NodeCredentials {
 
     mutable std::mutex mutex_;
     std::string identity_;
-    int64_t renew_at_ns_ = 0;  // monotonic; due at each start, because the pool may have changed
+    // Monotonic time of the next renewal. Due at agent start, because the node pool may have changed.
+    int64_t renew_at_ns_ = 0;
 };
 
 }  // namespace drover::agent

@@ -80,7 +80,7 @@ std::vector<std::function<void()>> FileWatches::take_beats(int* wait_ms) {
         watch.beat_ = true;
         wakes.push_back(std::exchange(watch.wake_, nullptr));
     }
-    // What the calls above begin to wait for kicks.
+    // If no watch is waiting, poll() needs no timeout: the next wait() wakes it through kick_.
     if (!beats_.empty()) *wait_ms = static_cast<int>((beats_.begin()->first - now) / kMillisecond) + 1;
     return wakes;
 }
@@ -119,7 +119,7 @@ std::vector<std::function<void()>> FileWatches::take_changes() {
 }
 
 FileWatches::Watch::~Watch() {
-    std::function<void()> dropped;  // after the lock: what it holds may end other watches
+    std::function<void()> dropped;  // destroyed after unlocking, since it may own other watches
     std::lock_guard lock(all_.mutex_);
     dropped.swap(wake_);
     if (dropped) all_.beats_.erase({beat_at_, this});

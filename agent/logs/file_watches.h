@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// FileWatches: tells those who follow files when to look again. One thread and one inotify instance serve all
-// of them; an instance each would soon be more than a user may have. Made by node_service, used by follow.
+// Wakes the readers that follow log files when a file changes. All share one thread and one inotify instance,
+// since the kernel limits instances per user.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -21,41 +21,41 @@ class FileWatches {
     class Watch;
 
     FileWatches() = default;
-    ~FileWatches();  // after the last Watch
+    ~FileWatches();  // all Watches must be destroyed first
     FileWatches(const FileWatches&) = delete;
     FileWatches& operator=(const FileWatches&) = delete;
 
-    // Of a file, or of a directory and what is in it.
+    // Watches a file, or a directory and its entries.
     Result<std::unique_ptr<Watch>> add(const std::string& path);
 
  private:
-    Status start();  // the thread, with the first watch
+    Status start();  // starts the thread on first use
     void run();
     std::vector<std::function<void()>> take_changes();
     std::vector<std::function<void()>> take_beats(int* wait_ms);
 
     std::mutex mutex_;
-    UniqueFd notify_;  // none: the user has too many already, and each heartbeat is a look
+    UniqueFd notify_;  // invalid if the inotify limit was reached; readers then poll on each heartbeat
     UniqueFd kick_;
     bool stopping_ = false;
-    std::multimap<int, Watch*> watches_;          // by inotify's number
-    std::set<std::pair<int64_t, Watch*>> beats_;  // of those that wait
+    std::multimap<int, Watch*> watches_;          // by inotify watch descriptor
+    std::set<std::pair<int64_t, Watch*>> beats_;  // waiting watches, by heartbeat time
     std::thread thread_;
 };
 
-// One caller at a time.
+// One reader's subscription. Not for concurrent use.
 class FileWatches::Watch {
  public:
     explicit Watch(FileWatches& all) : all_(all) {}
     ~Watch();
-    // Calls `wake` once, from the thread of the watches, at the next change, or after a second without one.
-    // False, and no call, when something has changed since the last: look again first.
+    // Calls `wake` once on the watcher thread: at the next change, or as a heartbeat after one second.
+    // Returns false instead if there was a change since the last call, so the caller should read again.
     bool wait(std::function<void()> wake);
-    // Whether the last call of `wake` was for the second that had passed; asked once.
+    // Returns whether the last wake-up was a heartbeat, and clears that flag.
     bool take_beat();
-    // Whether files may have come or gone since the last call, the first included.
+    // Returns whether files may have been added or removed since the last call. True on the first call.
     bool take_names();
-    // False where changes are not told of: what was watched is gone, or there is no room for a watch.
+    // Returns false if inotify is not watching: the path was deleted, or a limit was reached.
     bool sees_changes() const;
 
  private:

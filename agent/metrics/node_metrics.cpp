@@ -27,7 +27,7 @@ struct AllocSamples {
     AllocRunner::Samples samples;
 };
 
-// Asks all at once; who does not answer in time is left out.
+// Samples all allocations concurrently, and omits those that do not respond in time.
 std::vector<AllocSamples> sample_allocs(const AllocRegistry& registry, const ports::MetricsSight& sight) {
     struct Answers {
         std::mutex mutex;
@@ -54,7 +54,8 @@ std::vector<AllocSamples> sample_allocs(const AllocRegistry& registry, const por
     return all;
 }
 
-// Plugins name their figures as they like, so the name is a label. Of "3 of 8" the 8 is the limit.
+// Plugins choose their own statistic names, so the name becomes a label. A denominator is exported as
+// ".limit".
 void write_device_values(const std::string& name, const model::StatObject& object, const std::string& path,
                          const MetricLabels& device, cluster::MetricsResponse& out) {
     for (const auto& [key, value] : object.attributes()) {
@@ -78,14 +79,15 @@ void write_devices(const std::string& name, const std::vector<model::DeviceGroup
         for (const auto& [id, instance] : group.instance_stats()) {
             const auto device = fmt::format("{}/{}/{}", group.vendor(), group.type(), group.name());
             auto stats = instance.stats();
-            stats.mutable_nested()->erase(sdk::kProcessStats);  // a series for each pid would never end
+            // per-PID series would have unbounded cardinality
+            stats.mutable_nested()->erase(sdk::kProcessStats);
             (*stats.mutable_attributes())["summary"] = instance.summary();
             write_device_values(name, stats, "",
                                 with_label(with_label(owner, "device", device), "device_id", id), out);
         }
 }
 
-// Only what the driver has measured: a zero would be taken for a figure.
+// Exports only the fields that the driver measured, since a zero would look like a real value.
 void write_task_usage(const model::ResourceUsage& usage, const MetricLabels& labels,
                       cluster::MetricsResponse& out) {
     const auto add = [&](const auto& of, std::string_view measured, std::string_view name, auto value) {
@@ -176,7 +178,7 @@ void NodeMetrics::write_host(cluster::MetricsResponse& out) {
         add_gauge(out, "client.host.cpu.system", labels, cpu.system());
         add_gauge(out, "client.host.cpu.idle", labels, cpu.idle());
     }
-    std::set<std::string> disks;  // one may be mounted several times
+    std::set<std::string> disks;  // a device may be mounted several times
     const auto add_disk = [&](const model::HostDiskStats& disk) {
         if (!disks.insert(disk.device()).second) return;
         const auto labels = with_label(labels_, "disk", disk.device());
@@ -187,12 +189,12 @@ void NodeMetrics::write_host(cluster::MetricsResponse& out) {
         add_gauge(out, "client.host.disk.inodes_percent", labels, disk.inodes_used_percent());
     };
     for (const auto& disk : host->disk_stats()) add_disk(disk);
-    if (disks.empty()) add_disk(host->alloc_dir_stats());  // as in a container
+    if (disks.empty()) add_disk(host->alloc_dir_stats());  // for example, inside a container
 }
 
 void NodeMetrics::write_plugins(cluster::MetricsResponse& out) {
     const auto plugins = sources_.plugins.plugins();
-    std::set<std::string> names;  // a second file may claim the same
+    std::set<std::string> names;  // two executables may report the same plugin name
     const std::lock_guard lock(mutex_);
     for (const auto& plugin : plugins) {
         if (plugin.reattached) taken_over_.insert(plugin.file);

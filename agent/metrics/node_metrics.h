@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// NodeMetrics: what a client adds to /v1/metrics: the machine, its devices and plugins, the output that waits
-// for logd, and what each task uses. All but the counts of tasks is measured when somebody asks. Thread-safe.
+// The client's part of /v1/metrics: host, devices, plugins, log backlog and task resource usage. Everything
+// except the task counters is measured at scrape time. Thread-safe.
 #pragma once
 #include <functional>
 #include <map>
@@ -36,10 +36,10 @@ class NodeMetrics {
     NodeMetrics(Sources sources, const agentconfig::Telemetry& config, const model::Node& node,
                 const std::string& alloc_root);
 
-    void reported(const model::Allocation& report);  // on the strand of its runner
-    // Waits for the drivers, three seconds at most: not for the agent's own threads.
+    void reported(const model::Allocation& report);  // call on the allocation's strand
+    // Blocks on the drivers for up to three seconds. Do not call it on the agent's own threads.
     void write(const ports::MetricsSight& sight, cluster::MetricsResponse& out);
-    void forget_logd();  // before it goes: the API may outlast it
+    void forget_logd();  // call before destroying the LogdClient, which the API may outlive
 
  private:
     using LogStreams = std::vector<LogStreamStatus>;
@@ -51,15 +51,16 @@ class NodeMetrics {
                       cluster::MetricsResponse& out) const;
 
     Sources sources_;
-    const bool host_, allocs_;  // whether they are published
+    const bool host_, allocs_;  // whether to publish host and allocation metrics
     const std::map<std::string, std::string> labels_;
     const double core_mhz_;
-    HostStatsProbe probe_;  // its own, so that percentages are those since the last scrape
+    HostStatsProbe probe_;  // not shared, so that percentages cover the time since the last scrape
     TaskCounts counts_;
-    std::mutex logd_mutex_;  // of sources_.logd
+    std::mutex logd_mutex_;  // guards sources_.logd
     std::mutex mutex_;
     std::set<std::string>
-        taken_over_;  // files of plugins that ran before this agent: each launch is a restart
+        // Executables of reattached plugins. For these, even the first launch counts as a restart.
+        taken_over_;
 };
 
 }  // namespace drover::agent

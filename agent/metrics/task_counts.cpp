@@ -14,7 +14,7 @@ constexpr std::array kTaskCountNames = {"client.allocs.running", "client.allocs.
 constexpr int64_t kTaskCountsKeptNs = 24 * 60 * kMinute;
 constexpr size_t kTaskCountsMax = 4096;
 
-// When each of these last happened; 0: never.
+// Returns the time of the last event for each of kTaskCountNames, or 0 if there was none.
 std::array<int64_t, kTaskCountNames.size()> last_times(const model::TaskState& task) {
     const int64_t ended = task.state() == model::kTaskStateDead ? task.finished_at() : 0;
     int64_t oom = 0;
@@ -29,7 +29,7 @@ std::array<int64_t, kTaskCountNames.size()> last_times(const model::TaskState& t
 }  // namespace
 
 void TaskCounts::see(const model::Allocation& alloc, const model::Allocation& report) {
-    // Each launch of a periodic or parameterized job has an id of its own, and would be a new series.
+    // Uses the parent job's ID, or each periodic or dispatched child would create a new series.
     const auto& job = alloc.job().parent_id().empty() ? alloc.job_id() : alloc.job().parent_id();
     const std::lock_guard lock(mutex_);
     if (seen_.size() >= forget_at_) forget_some();

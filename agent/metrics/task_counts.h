@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// TaskCounts: how often the tasks of each job have started, ended and been restarted under this agent. It
-// learns that from the reports on their way to the servers. Thread-safe.
+// Counts task starts, exits and restarts per job since the agent started, from the status updates sent to the
+// servers. Thread-safe.
 #pragma once
 #include <array>
 #include <cstdint>
@@ -19,8 +19,8 @@ namespace drover::agent {
 
 class TaskCounts {
  public:
-    // What happened before `began` (unix ns) was the earlier agent's to count. `kept` says whether an
-    // allocation may still report.
+    // Ignores events before `began` (Unix ns). `kept` returns whether an allocation still exists on this
+    // node.
     TaskCounts(int64_t began, std::function<bool(const std::string& alloc_id)> kept)
         : began_(began), kept_(std::move(kept)) {}
 
@@ -31,7 +31,7 @@ class TaskCounts {
     using PerKind = std::array<int64_t, 5>;
     struct Row {
         PerKind counts{};
-        int64_t touched = 0;  // monotonic
+        int64_t touched = 0;  // monotonic time of the last update
     };
     void forget_some();
 
@@ -40,8 +40,8 @@ class TaskCounts {
     std::mutex mutex_;
     std::map<std::array<std::string, 4>, Row> rows_;  // by namespace, job, group and task
     std::map<std::string, std::map<std::string, PerKind>>
-        seen_;              // by allocation and task: when each was last
-    size_t forget_at_ = 0;  // a size of seen_
+        seen_;              // The time of the last event of each kind, by allocation and task.
+    size_t forget_at_ = 0;  // prune when seen_ reaches this size
 };
 
 }  // namespace drover::agent

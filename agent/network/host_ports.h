@@ -14,7 +14,7 @@ struct UsedPort {
     std::string user;  // for error messages: "a tcp socket"
 };
 
-// Listening TCP sockets and unconnected UDP sockets. Blocking.
+// Returns the ports of listening TCP sockets and unconnected UDP sockets. Blocking.
 std::vector<UsedPort> listening_ports();
 
 // The ports that CNI's portmap and Docker forward, from the output of `iptables -t nat -S`.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Rules inside an allocation's network namespace that send all of its TCP connections through its sidecar
-// (transparent_proxy). They end with the namespace. IPv4 only, as Consul's own.
+// Installs iptables rules in an allocation's network namespace that redirect all TCP connections through its
+// sidecar (transparent_proxy). The rules disappear with the namespace. IPv4 only, as in Consul.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -11,15 +11,15 @@
 namespace drover::agent {
 
 struct Redirect {
-    int64_t inbound_port = 0, outbound_port = 0;  // the proxy's
-    std::string dns;                              // address:port of Consul's name server; empty: none
-    // Left alone:
-    std::vector<int64_t> users;  // the proxy's among them
+    int64_t inbound_port = 0, outbound_port = 0;  // the proxy's listeners
+    std::string dns;                              // address:port of Consul DNS, or empty
+    // Traffic that bypasses the proxy:
+    std::vector<int64_t> users;  // UIDs, including the proxy's own
     std::vector<int64_t> inbound_ports, outbound_ports;
     std::vector<std::string> outbound_ranges;
 };
 
-// All rules at once; nothing when the namespace has them. Blocks.
+// Installs all rules atomically, unless the namespace already has them. Blocking.
 Status redirect_connections(const std::string& netns, const Redirect& redirect);
 
 }  // namespace drover::agent

@@ -9,10 +9,10 @@ namespace drover::agent {
 namespace {
 
 constexpr std::string_view kPluginComponent = "client.driver_mgr.";
-// Exempt, so that a job cannot hide which task a line is about.
+// These fields are never redacted, so that a job cannot hide which task a line is about.
 constexpr std::string_view kIdentifyingFields[] = {"alloc_id", "task", "task_id", "type", "failed"};
-// For plugin output that names no allocation. The short values of all tasks together would make it
-// unreadable.
+// Minimum match length in plugin output that names no allocation. Redacting the short secrets of all tasks
+// would make it unreadable.
 constexpr size_t kUnattributedMatchMin = 8;
 
 void find_uuids(std::string_view text, std::vector<std::string>& ids) {
@@ -45,7 +45,7 @@ void Redactor::redact_log_line(std::string_view component, std::string& message,
     find_uuids(message, ids);
     for (const auto& field : fields) find_uuids(field.value, ids);
     const auto matchers = matchers_of(ids);
-    // The agent logs a task's texts only as fields; a plugin's message includes its fields.
+    // The agent's own messages are constant, but a plugin's message text may contain task data.
     if (component.starts_with(kPluginComponent))
         message = ids.empty() ? redact_matches(message, all_matchers(), kUnattributedMatchMin)
                               : redact_matches(message, matchers);

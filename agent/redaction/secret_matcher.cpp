@@ -15,13 +15,13 @@ namespace {
 
 // Shorter values and parts occur in any text, so they match only between double quotes.
 constexpr size_t kValueBytesMin = 4, kPartBytesMin = 8;
-constexpr size_t kPrefixBytesMin = 12;  // of a truncated value
+constexpr size_t kPrefixBytesMin = 12;  // minimum length at which a truncated secret matches
 // Parsers split a value at one of these sets, and report one part: a line, a JSON string, the password in a
 // URL.
 constexpr std::string_view kPartSeparators[] = {" \t\r\n\"'/:@?#&=,;", "/?#", "@"};
 constexpr int kDecodingsMax = 3;
 
-// Host names are lowercased, and a query has '+' for a space.
+// Normalizes text for matching, since programs lowercase host names and encode spaces as '+'.
 std::string folded(std::string_view text) {
     auto out = to_lower(text);
     std::ranges::replace(out, '+', ' ');
@@ -69,7 +69,7 @@ size_t decode_percent(std::string_view text, std::string& out) {
     return 3;
 }
 
-// The escapes of Go, JSON and fmt.
+// Decodes the backslash escapes of Go, JSON and fmt.
 size_t decode_backslash(std::string_view text, std::string& out) {
     constexpr std::string_view kLetters = "abfnrtv\"'/\\", kMeanings = "\a\b\f\n\r\t\v\"'/\\";
     if (text.size() < 2 || text[0] != '\\') return 0;
@@ -94,7 +94,7 @@ size_t decode_backslash(std::string_view text, std::string& out) {
 
 struct DecodedText {
     std::string text;
-    std::vector<size_t> offsets;  // in the original text, of each byte and of the end
+    std::vector<size_t> offsets;  // the original offset of each byte, and of the end
 };
 
 DecodedText decode_text(const DecodedText& from, Decoder decoder) {
@@ -140,8 +140,7 @@ class TextRedaction {
         for (size_t at = begin; at < end; ++at) hidden_[at] = true;
     }
 
-    // Identities are recognized by their form: a renewed one stays valid, and those for logins are not
-    // stored.
+    // Recognizes JWTs by their syntax, since not all valid workload identities are stored.
     void hide_jwts() {
         constexpr std::string_view kAlphabet =
             "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.";
@@ -179,7 +178,7 @@ class TextRedaction {
 size_t SecretMatcher::match(std::string_view text) const {
     std::call_once(indexed_, [this] { patterns_ = patterns_of(values_); });
     size_t longest = 0;
-    auto begin = patterns_.cbegin(), end = patterns_.cend();  // those that start with text[0, at)
+    auto begin = patterns_.cbegin(), end = patterns_.cend();  // the patterns that start with text[0, at)
     for (size_t at = 0; at < text.size(); ++at) {
         const auto byte = [at](std::string_view of) { return at < of.size() ? of[at] & 0xFF : -1; };
         begin = std::partition_point(begin, end, [&](const auto& one) { return byte(one) < byte(text); });

@@ -22,7 +22,8 @@ class SecretMatcher {
 
  private:
     const std::vector<std::string> values_;
-    mutable std::once_flag indexed_;             // on first use: a starting task replaces its set many times
+    // patterns_ is built lazily, since a starting task replaces its set often
+    mutable std::once_flag indexed_;
     mutable std::vector<std::string> patterns_;  // sorted
 };
 using SecretMatchers = std::vector<std::shared_ptr<const SecretMatcher>>;

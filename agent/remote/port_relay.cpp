@@ -22,7 +22,7 @@ using boost::system::error_code;
 
 constexpr timeval kConnectTime{.tv_sec = 5, .tv_usec = 0};
 
-// All of it on its strand.
+// After adopt(), all methods run on `strand`.
 class PortRelay : public std::enable_shared_from_this<PortRelay> {
  public:
     explicit PortRelay(boost::asio::io_context& io) : strand(boost::asio::make_strand(io)), socket_(strand) {}
@@ -110,7 +110,7 @@ Status connect_relay(PortRelay& relay, const std::string& address, uint16_t port
     return relay.adopt(std::move(fd), endpoint.protocol());
 }
 
-// The first address is the usual one: its error is told.
+// Tries each address in order. If all fail, returns the first one's error.
 Status connect_relay(PortRelay& relay, const PortTarget& target) {
     Status first = connect_relay(relay, target.addresses.at(0), target.port);
     for (size_t i = 1; !first && i < target.addresses.size(); ++i)
@@ -121,7 +121,7 @@ Status connect_relay(PortRelay& relay, const PortTarget& target) {
 std::vector<model::PortMapping> ports_given(const model::Allocation& alloc) {
     const auto& given = alloc.allocated_resources();
     std::vector<model::PortMapping> all(given.shared().ports().begin(), given.shared().ports().end());
-    for (const auto& [task, resources] : given.tasks())  // of a network block in a task's resources
+    for (const auto& [task, resources] : given.tasks())  // task-level network blocks
         for (const auto& network : resources.networks())
             for (const auto* list : {&network.reserved_ports(), &network.dynamic_ports()})
                 for (const auto& port : *list) {
@@ -163,7 +163,7 @@ Result<PortTarget> find_port_target(const model::Allocation& alloc, const std::s
 Result<std::unique_ptr<ports::ExecSession>> relay_port(const PortTarget& target,
                                                        boost::asio::io_context& io) {
     auto relay = std::make_shared<PortRelay>(io);
-    // A socket stays in the namespace where it was made.
+    // A socket stays in the network namespace in which it was created.
     const auto connect = [&] { return connect_relay(*relay, target); };
     DROVER_CHECK(target.netns.empty() ? connect() : run_in_netns(target.netns, connect));
     return session_of(std::move(relay));

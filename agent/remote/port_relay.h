@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// One TCP connection to a port of an allocation, for `alloc port-forward`. It looks like a program: what the
-// port sends is stdout, stdin goes to the port, either may be closed alone, and after both it exits with 0.
-// The caller never names an address: only the allocation's own ports and its own loopback can be reached.
+// Relays one TCP connection to an allocation's port, for `alloc port-forward`. It is modelled as an exec
+// session: stdin goes to the port, stdout comes from it, and the exit code is 0 once both are closed. The
+// caller cannot choose an address, so only the allocation's own ports and loopback interface are reachable.
 #pragma once
 #include <cstdint>
 #include <memory>
@@ -19,18 +19,19 @@ class Allocation;
 namespace drover::agent {
 
 struct PortTarget {
-    std::string netns;                   // empty: the node's network
+    std::string netns;                   // empty for the host network
     std::vector<std::string> addresses;  // tried in this order
     uint16_t port = 0;
 };
 
-// `port` is a label or a number; `netns` the allocation's network namespace, or empty when it has none. Pure.
+// Resolves `port`, a label or a number. `netns` is the allocation's network namespace, or empty if it has
+// none.
 Result<PortTarget> find_port_target(const model::Allocation& alloc, const std::string& netns,
                                     const std::string& port);
 
-// Blocks until it is connected, for some seconds at most. The rest happens on `io`.
+// Blocks for up to a few seconds while connecting, then relays on `io`.
 Result<std::unique_ptr<ports::ExecSession>> relay_port(const PortTarget& target, boost::asio::io_context& io);
-// One that is over at once, for who only asks whether there is such a port.
+// Returns a session that ends immediately, for requests that only check whether the port exists.
 std::unique_ptr<ports::ExecSession> relay_nothing(boost::asio::io_context& io);
 
 }  // namespace drover::agent

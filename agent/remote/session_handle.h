@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the sessions of this room share: the way from any thread to their strand, and their last word.
+// Helpers for implementing ports::ExecSession on a strand.
 #pragma once
 #include <atomic>
 #include <memory>
@@ -12,8 +12,8 @@
 
 namespace drover::agent {
 
-// Brings the end of a session and the read that waits for it together, whichever comes first. A failure is
-// told as a program would: on stderr, with exit code 1.
+// Delivers a session's final output to its reader, whichever of the two arrives first. An error becomes a
+// message on stderr and exit code 1.
 class SessionEnd {
  public:
     using Reader = std::function<void(Result<ports::ExecOutput>)>;
@@ -44,7 +44,7 @@ class SessionEnd {
     Reader reader_;
 };
 
-// `Work` has ExecSession's three functions, which are called on its member `strand`.
+// Wraps `shared` in a thread-safe ExecSession, which posts read(), write() and cancel() to `Work::strand`.
 template <class Work>
 std::unique_ptr<ports::ExecSession> session_of(std::shared_ptr<Work> shared) {
     class Handle final : public ports::ExecSession {

@@ -14,7 +14,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr size_t kUploadRootParts = 2;  // alloc/data
+constexpr size_t kUploadRootParts = 2;  // path components in a root such as alloc/data
 constexpr size_t kUploadPartsMax = 64;
 
 Result<std::vector<std::string>> upload_path(const ports::UploadRequest& request,
@@ -70,7 +70,7 @@ Result<Directory> walk_to_folder(const std::string& alloc_dir, const std::vector
     return at;
 }
 
-// All of it on its strand, but for begin().
+// After begin(), all methods run on `strand`.
 class Upload {
  public:
     Upload(boost::asio::thread_pool& pool, ports::UploadRequest request)
@@ -136,7 +136,7 @@ class Upload {
     const std::string beside_ = ".upload-" + new_uuid();
     std::string name_;
     std::optional<Directory> folder_;
-    UniqueFd file_;  // open for as long as it is called beside_
+    UniqueFd file_;  // open while the temporary file exists
     uint64_t received_ = 0;
     SessionEnd end_;
 };

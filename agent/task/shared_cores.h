@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// SharedCores: which cores are left to the tasks that have reserved none. Nothing is stored: after a start of
-// the agent each task says again what it holds. Any thread.
+// Tracks the CPU cores that remain for tasks without reserved cores. Nothing is persisted: tasks repeat their
+// reservations after an agent restart. Thread-safe.
 #pragma once
 #include <functional>
 #include <list>
@@ -18,8 +18,8 @@ class SharedCores : public std::enable_shared_from_this<SharedCores> {
  public:
     explicit SharedCores(const model::Node& node);
 
-    std::string now() const;  // "0,1,4"; empty: all, since none or all are reserved
-    // Both last as long as what they return is held. `changed` must not block, nor call this class.
+    std::string now() const;  // a cpuset such as "0,1,4"; empty if no core or every core is reserved
+    // Each lasts until the returned handle is released. `changed` must not block or call this object.
     std::shared_ptr<void> reserve(std::vector<uint32_t> cores);
     std::shared_ptr<void> watch(std::function<void()> changed);
 

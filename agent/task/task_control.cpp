@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// TaskRunner and the hooks with a life: when they hear what, and what they may ask.
+// Connects TaskRunner to its lifecycle hooks: notifies them, and implements TaskControl.
 #include "agent/task/events.h"
 #include "agent/task/task_runner.h"
 #include "base/clock.h"
@@ -13,7 +13,7 @@ TaskRunner::Moment TaskRunner::moment() const {
     return {record.phase(), machine_->attached(), told || record.phase() == client::STOPPING};
 }
 
-// The machine's phases are the task's life; a hook is told when one is reached.
+// Notifies the hooks of the state machine's transition since `before`.
 void TaskRunner::tell_hooks(const Moment& before) {
     const Moment now = moment();
     if (now.phase == client::SETUP && machine_->record().kill() && hooks_) hooks_->cancel();
@@ -29,9 +29,9 @@ void TaskRunner::tell_hooks(const Moment& before) {
 void TaskRunner::stop_hooks(LifecycleHook::Done done) {
     if (!hooks_left_) return done({});
     stop_waiting_.push_back(std::move(done));
-    if (stop_waiting_.size() > 1) return;  // under way
+    if (stop_waiting_.size() > 1) return;  // a stop is already in progress
     if (hooks_) return stop_made_hooks();
-    // An agent before this one has made them.
+    // The hooks ran before an agent restart, so they must be recreated to clean up.
     auto make = on_strand([](TaskRunner& self, Result<sdk::Capabilities> able) {
         self.hook_context_ = self.context_of_running(able ? std::move(*able) : sdk::Capabilities{});
         self.hooks_ = make_task_hooks(self, self.context_.pool);
@@ -43,7 +43,7 @@ void TaskRunner::stop_hooks(LifecycleHook::Done done) {
 }
 
 void TaskRunner::stop_made_hooks() {
-    hooks_->make();  // also those that a failed start has not reached: the start before it may have
+    hooks_->make();  // includes hooks that only an earlier start reached
     hooks_->stop([this](size_t row, const Status& stopped) {
         if (!stopped)
             log::warn(kTaskLog, "hook not ended",
@@ -51,7 +51,7 @@ void TaskRunner::stop_made_hooks() {
                        {"task", name_},
                        {"hook", task_hooks()[row].name},
                        {"error", stopped.error().message()}});
-        hooks_left_ = !stopped || !machine_->dead();  // it may have begun again
+        hooks_left_ = !stopped || !machine_->dead();  // the task may have been restarted meanwhile
         for (const auto& done : std::exchange(stop_waiting_, {})) done(stopped);
     });
 }
@@ -88,7 +88,7 @@ void TaskRunner::update_hook_context() {
     hook_context_ = std::move(context);
 }
 
-// No hook has gone on with the task. The first service of a job is what may change that in place.
+// Creates the hooks for a running task that had none, when an in-place update adds its first service.
 void TaskRunner::begin_hooks() {
     const auto found = driver();
     if (task_->services().empty() || !found) return;

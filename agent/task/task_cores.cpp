@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// TaskRunner and reserved cores: a task that has some holds them until it is dead, and every other task is
-// kept away from them while it runs.
+// Enforces reserved CPU cores: a task holds its cores until it is dead, and all other tasks are confined to
+// the rest.
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/task/shared_cores.h"
@@ -28,7 +28,7 @@ void TaskRunner::mind_cores() {
     confine();
 }
 
-// One call at a time, or an older one might arrive last.
+// Updates the task's cpuset. Makes one driver call at a time, so that updates cannot be reordered.
 void TaskRunner::confine() {
     const auto wanted = context_.cores->now();
     if (!cores_ || confining_ || confined_to_ == wanted) return;
@@ -39,7 +39,7 @@ void TaskRunner::confine() {
     const Done<void> done = on_strand([](TaskRunner& self, Status status) {
         self.confining_ = false;
         if (!status && plugin_lost(status.error()))
-            return self.confined_to_.reset();  // again when it is recovered
+            return self.confined_to_.reset();  // retried after recovery
         if (!status && self.cores_ && self.confined_to_ != "")
             log::warn(
                 kTaskLog, "a task may run on cores that others have reserved",

@@ -14,7 +14,7 @@ std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::t
         auto& row = rows.emplace_back(HookRunner::Row{hook.name, nullptr});
         if (hook.make != nullptr) row.make = [&control, make = hook.make] { return make(control); };
     }
-    // Functions that follow one another are one job: most tasks have nothing else.
+    // Runs consecutive plain functions as a single job, to save thread switches.
     auto run = [&control, &pool, table](size_t first, const HookRunner::Answer& answer) {
         run_on(pool, [context = control.context(), table, first, answer] {
             size_t row = first;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The hooks of one task (hooks/order.cpp) as LifeHooks. Rows that are functions run on the blocking pool.
+// Builds the HookRunner for one task. Hooks that are plain functions run on the blocking pool.
 #pragma once
 #include <memory>
 #include <span>
@@ -13,7 +13,7 @@ class thread_pool;
 
 namespace drover::agent {
 
-// `control` and `pool` outlive them or drop them first.
+// All three arguments must outlive the result.
 std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::thread_pool& pool,
                                             std::span<const Hook> table = task_hooks());
 

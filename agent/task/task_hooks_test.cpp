@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: hooks run in their order, an end interrupts them, and a hook goes on with a task that was found
-// again.
+// Tests the order and cancellation of task hooks, and their creation for a recovered task.
 #include "agent/task/task_hooks.h"
 
 #include <gtest/gtest.h>
@@ -13,7 +12,7 @@
 namespace drover::agent {
 namespace {
 
-std::string said;  // by hooks, in order
+std::string said;  // the hook calls so far
 
 Status first_step(TaskContext& context) {
     said += "first ";
@@ -106,7 +105,7 @@ class TaskHooksTest : public ::testing::Test {
     std::shared_ptr<HookRunner> hooks(std::span<const Hook> table) {
         return make_task_hooks(control_, pool_, table);
     }
-    // Until prestart() has answered; meanwhile `then`, once the hooks wait for something else.
+    // Runs prestart() to completion. Calls `then` when the recorder's prestart is waiting.
     std::string prestart(HookRunner& hooks, const std::function<void()>& then = nullptr) {
         std::string answer;
         hooks.prestart([&answer](size_t row, const Status& status) {

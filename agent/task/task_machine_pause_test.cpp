@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a pause, in whatever phase it comes, leaves the task waiting at its gate, also over a kill of the
-// agent.
+// Tests that a pause in any phase leaves the task waiting to start, even across an agent restart.
 #include <gtest/gtest.h>
 
 #include "agent/task/task_machine_life.h"

@@ -8,12 +8,12 @@
 namespace drover::agent {
 namespace {
 
-// For a plugin that is away or busy. Another allocation's claim and a controller are waited for without an
-// end: no other node would do better.
+// How long to retry an unreachable or busy plugin. There is no limit on waiting for another allocation's
+// claim or for a controller, since rescheduling would not help.
 constexpr int64_t kPluginPatienceNs = kMinute;
 constexpr int64_t kMountPauseNs = 50 * kMillisecond;
 constexpr int64_t kMountPauseNsMax = 2 * kSecond;
-constexpr int64_t kMountQuietNs = kSecond;  // a shorter wait is not worth an event
+constexpr int64_t kMountQuietNs = kSecond;  // shorter waits emit no task event
 
 class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<CsiHook> {
  public:
@@ -54,7 +54,7 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
     }
 
  private:
-    // Those before it are mounted.
+    // Mounts the volumes from index `at` onwards.
     void mount(size_t at) {
         while (at < volumes_.size() && csi_.mounts.is_mounted(volumes_[at])) ++at;
         if (at == volumes_.size()) return std::exchange(done_, nullptr)({});
@@ -93,7 +93,7 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
     Csi& csi_;
     const std::vector<client::CSIMount> volumes_;
     boost::asio::steady_timer timer_;
-    Done done_;  // of the prestart under way
+    Done done_;  // completes the prestart in progress
     std::shared_ptr<std::atomic<bool>> cancelled_ = std::make_shared<std::atomic<bool>>(false);
     int64_t began_ = 0, failing_since_ = 0;
     std::string shown_;
@@ -101,7 +101,7 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
 
 }  // namespace
 
-// By their ids: two allocations that want the same two volumes must not get one each.
+// Volumes are mounted in ID order, so that two allocations that claim the same two cannot deadlock.
 std::shared_ptr<LifecycleHook> make_csi_hook(AllocControl& control) {
     const auto& alloc = *control.alloc();
     std::map<std::string, client::CSIMount> by_id;

@@ -11,10 +11,10 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kDiskSilenceNs = 30 * kSecond;  // of the other node, before its disk is given up
+constexpr int64_t kDiskSilenceNs = 30 * kSecond;  // how long the other node may stay silent
 constexpr auto kDiskAskAgain = std::chrono::milliseconds(500);
 constexpr const char* kIncomingDisk = "alloc/tmp/.incoming";  // a download in progress
-constexpr const char* kReceivedDisk = "alloc/tmp/.received";  // a complete one
+constexpr const char* kReceivedDisk = "alloc/tmp/.received";  // a completed download
 
 }  // namespace
 
@@ -52,7 +52,7 @@ Result<bool> DiskTransfer::take(const Predecessor& from) {
         DROVER_CHECK(move_disk(*local, dir, parts_));
         return true;
     }
-    if (disk_has_data(dir, parts_)) return false;  // resumed: at most the rest of a local move is missing
+    if (disk_has_data(dir, parts_)) return false;  // resuming: only a local move can be incomplete
     if (!from.disk_error().empty()) return Error(Code::Unavailable, from.disk_error());
     if (from.has_disk()) {
         DROVER_CHECK(fetch(from, dir));
@@ -62,7 +62,7 @@ Result<bool> DiskTransfer::take(const Predecessor& from) {
     return false;
 }
 
-// Nothing gets into the tasks' directories before all of it is on the disk.
+// Downloads into a staging directory, and installs the files only after all are synced to disk.
 Status DiskTransfer::fetch(const Predecessor& from, const Directory& dir) {
     DROVER_TRY(const auto response, request_archive(from));
     DROVER_CHECK(dir.remove_all(kIncomingDisk));
@@ -86,7 +86,7 @@ Status DiskTransfer::install_received(const Directory& dir) {
     return dir.remove_all(kReceivedDisk);
 }
 
-// Waits for as long as the other node says that the tasks there are still ending.
+// Retries for as long as the other node responds with 409, which means that its tasks are still stopping.
 Result<std::unique_ptr<http::Exchange>> DiskTransfer::request_archive(const Predecessor& from) {
     if (!peers_) return make_error(Code::FailedPrecondition, "this agent asks no others");
     const auto& source = from.disk();

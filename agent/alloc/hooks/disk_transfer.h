@@ -23,7 +23,7 @@ class DiskTransfer {
     // Returns the outcome as the text of a task event. May block for many minutes. There must be at least one
     // predecessor, and those on this node must have ended.
     std::string run(const model::Handover& handover);
-    void cancel();  // from another thread
+    void cancel();  // may be called while another thread is in run()
 
  private:
     using Predecessor = model::Handover::Predecessor;

@@ -15,11 +15,12 @@
 namespace drover::agent {
 namespace {
 
-// These bound the delay for changes that wake no query, such as a node that becomes disconnected.
+// Timeouts of the blocking queries. Some changes, such as a node disconnecting, do not wake a query.
 constexpr int64_t kPredecessorPollNs = 10 * kSecond;
 constexpr int64_t kKeptDiskPollNs = kMinute;
 
-// Servers list no predecessor that they have collected, and those of feature level 1 none at all.
+// Falls back to previous_allocation if the servers list no predecessor: it was garbage-collected, or the
+// servers are at feature level 1.
 model::Handover with_direct_predecessor(const model::Allocation& alloc) {
     auto handover = alloc.handover();
     if (handover.predecessors().empty() && !alloc.previous_allocation().empty()) {
@@ -61,7 +62,8 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
         return names;
     }
 
-    // A task's tmp/ is made when it is about to start, which covers a state file that is behind or lost.
+    // Also checks for a task's tmp/, which is created just before its start, in case the state file is stale
+    // or lost.
     bool has_begun() const {
         const auto dir = Directory::open(join_path(control_.agent().alloc_root, control_.alloc()->id()));
         return control_.has_run() || std::ranges::any_of(task_names(), [&](const std::string& task) {
@@ -85,7 +87,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
         finish();
     }
 
-    // On its own thread, so that no other allocation waits for a large disk.
+    // Transfers the disk on a dedicated thread, so that a large one does not block other allocations.
     void take_disk(const model::Handover& handover) {
         for (const auto& predecessor : handover.predecessors()) {
             if (!predecessor.has_disk()) continue;
@@ -123,7 +125,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     }
 
     AllocControl& control_;
-    Done done_;  // of the prestart in progress
+    Done done_;  // completes the prestart in progress
     std::string awaited_;
     std::shared_ptr<HandoverWatch> watch_;
     std::unique_ptr<DiskTransfer> transfer_;

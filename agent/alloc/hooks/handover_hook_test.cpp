@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Replacements on one node. tests/e2e/handover_test.py covers those between nodes.
+// Tests disk handover within one node. tests/e2e/handover_test.py covers handover between nodes.
 #include "agent/alloc/hooks/handover_hook.h"
 
 #include "agent/testing/test_agent.h"

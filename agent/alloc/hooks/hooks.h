@@ -37,32 +37,33 @@ namespace drover::agent {
 struct AllocNetwork;
 struct RunnerContext;
 
-// The allocation's name in the log, as in Nomad's.
+// The log component name, which matches Nomad's.
 constexpr std::string_view kAllocLog = "client.alloc_runner";
 
-// What a hook sees of its allocation and asks of it; on the allocation's strand.
+// A hook's interface to its allocation. Use it only on the allocation's strand.
 class AllocControl {
  public:
     virtual ~AllocControl() = default;
     virtual RunnerContext& agent() = 0;
     virtual Strand strand() const = 0;
-    // As the servers sent it last, with its job; its network_status is ours, from use_network() on.
+    // Returns the latest version from the servers, including the job. After use_network(), network_status is
+    // the local one.
     virtual const std::shared_ptr<const model::Allocation>& alloc() const = 0;
-    // Its tasks start in this one from now on.
+    // Sets the network for all later task starts.
     virtual void use_network(const AllocNetwork& network) = 0;
-    // Why nothing has started yet, for people who look meanwhile.
+    // Reports why no task has started yet.
     virtual void show_wait(const std::string& why) = 0;
-    virtual void show(const model::TaskEvent& event) = 0;  // among those of each task
-    // Its tasks were started by an agent before this one.
+    virtual void show(const model::TaskEvent& event) = 0;  // adds the event to every task
+    // Returns whether a restarted agent is still reattaching to the tasks.
     virtual bool taken_over() const = 0;
-    virtual bool has_run() const = 0;  // a task has begun, under this agent or an earlier one
-    virtual bool serving() const = 0;  // a main task runs or is going to, and nothing is stopping it
-    virtual void release_disk() = 0;   // no replacement needs its sticky disk any more
+    virtual bool has_run() const = 0;  // whether any task has ever begun to start
+    virtual bool serving() const = 0;  // a main task is running or will run, and is not being stopped
+    virtual void release_disk() = 0;   // allows garbage collection of the sticky disk
     virtual Result<std::unique_ptr<ports::ExecSession>> exec(const std::string& task,
                                                              const sdk::ExecRequest& request) = 0;
-    // All that run begin again. The restart policy counts it as a failure.
+    // Restarts all running tasks. This counts as a failure under the restart policy.
     virtual void restart_failed(const std::string& why) = 0;
-    virtual void health_changed() = 0;  // of its services: who judges the allocation looks again
+    virtual void health_changed() = 0;  // re-evaluates deployment health after a check result changed
 };
 
 struct AllocHook {

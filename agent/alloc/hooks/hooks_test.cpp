@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a hook hears of an allocation's whole life, and the end waits for it. Method: a runner of its own,
-// with a table of one hook that writes down what it hears.
+// Tests that an allocation hook is called at each lifecycle stage, and that termination waits for it.
 #include "agent/alloc/hooks/hooks.h"
 
 #include <condition_variable>
@@ -24,7 +23,7 @@ struct Heard {
     std::mutex mutex;
     std::condition_variable changed;
     std::string said;
-    bool gone = false;  // what the hook has made
+    bool gone = false;  // simulates the loss of the hook's resource
 };
 Heard* heard;
 
@@ -75,7 +74,7 @@ class AllocHooksTest : public AgentTest {
         ASSERT_TRUE(heard_.wait("prestart running "));
     }
     void TearDown() override {
-        runner_.reset();  // its timers are the agent's
+        runner_.reset();  // its timers use the agent's io_context
         AgentTest::TearDown();
     }
     void on_runner(std::function<void(AllocRunner&)> job) {

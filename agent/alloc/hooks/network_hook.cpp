@@ -22,14 +22,14 @@ namespace drover::agent {
 namespace {
 
 constexpr int64_t kAskAgainNs = kSecond;
-constexpr int kAsksMax = 5;  // of CreateNetwork, each by another instance of the plugin
+constexpr int kAsksMax = 5;  // CreateNetwork calls, each to a new plugin process
 
 const model::TaskGroup& group_of(const model::Allocation& alloc) {
     return *model::find_group(alloc.job(), alloc.task_group());
 }
 
-// The allocation with the names in its network's block filled in: those of any task, since they are the
-// group's.
+// Returns a copy of the allocation with the network's hostname and CNI arguments interpolated, using the
+// first task's environment.
 Result<std::shared_ptr<const model::Allocation>> with_names(const model::Allocation& alloc,
                                                             const model::Node& node,
                                                             const std::string& region) {
@@ -101,14 +101,14 @@ void NetworkHook::prestart(Done done) {
             return done({});
         }
         if (!known) return self.make(done);
-        // Half made, of another boot, or taken away by the daemon that made it.
+        // The network is incomplete, predates a reboot, or was removed by the driver's daemon.
         log::warn(kAllocLog, "the allocation's network is gone; making it anew", {{"alloc_id", self.id_}});
         self.remove(self.on_strand([done](NetworkHook& again, Status removed) {
             if (!removed) return done(std::move(removed));
             again.make(done);
         }));
     });
-    // Not where CNI is called: that may take half a minute for each of others.
+    // Avoids the CNI threads, where each call for another allocation may block for 30 seconds.
     run_on(agent_.pool, [networks = agent_.networks, id = id_, found]() mutable {
         auto network = networks->find(id);
         const bool known = networks->known(id);
@@ -140,8 +140,8 @@ void NetworkHook::make(Done done) {
     });
 }
 
-// Whether every driver of the group can join the network; answers the task driver that makes it, or "" when
-// the agent does.
+// Checks that every task's driver can join the network. Passes `then` the driver that must create it, or ""
+// if the agent does.
 void NetworkHook::ask_drivers(std::function<void(Result<std::string> maker)> then) {
     struct All {
         int open = 0;
@@ -195,7 +195,8 @@ void NetworkHook::intend(std::shared_ptr<const model::Allocation> alloc, const s
     });
 }
 
-// A plugin that dies over it may have made the network all the same: its successor is asked for the same one.
+// Retries if the plugin dies during the call. It may have created the network, so the retry requests the same
+// one.
 void NetworkHook::create(const std::string& maker, const std::string& hostname, int ask, Done done) {
     auto driver = agent_.driver(maker);
     if (!driver) return done(std::move(driver).error());
@@ -236,7 +237,7 @@ std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control) {
     return std::make_shared<NetworkHook>(control);
 }
 
-// CNI first, while the namespace is there; then who made the namespace; the record last.
+// Order matters: CNI needs the namespace to exist, and the record must outlast both.
 void remove_alloc_network(const AllocNetworks& networks,
                           std::function<Result<std::shared_ptr<Driver>>(const std::string&)> find_driver,
                           const std::string& alloc_id, std::function<void(Status)> done) {
@@ -244,7 +245,8 @@ void remove_alloc_network(const AllocNetworks& networks,
         if (auto detached = networks.detach(alloc_id); !detached) return done(std::move(detached));
         auto network = networks.made_by_driver(alloc_id);
         auto driver = network ? find_driver(network->driver) : make_error(Code::NotFound, "made here");
-        if (!driver) return done(networks.remove(alloc_id));  // or the driver is not there any more at all
+        // the agent created it, or the driver was uninstalled
+        if (!driver) return done(networks.remove(alloc_id));
         (*driver)->destroy_network(
             alloc_id, network->isolation, [&networks, alloc_id, done](Status destroyed) {
                 if (!destroyed) return done(std::move(destroyed));

@@ -16,7 +16,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr auto kRegistrationWaitMax = std::chrono::seconds(10);  // then the tasks start without it
+constexpr auto kRegistrationWaitMax = std::chrono::seconds(10);  // after this, tasks start anyway
 
 class GroupServicesHook final : public LifecycleHook, public std::enable_shared_from_this<GroupServicesHook> {
  public:
@@ -37,10 +37,11 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
     }
 
     void prestart(Done done) override {
-        updated();  // a network that was made anew has another address
+        updated();  // a recreated network has a new address
         done({});
     }
-    // A task's templates must find the services at their first rendering.
+    // Delays task starts until the services are registered, so that templates find them on their first
+    // render.
     void check(Done done) override {
         if (!starts_.empty()) return starts_.push_back(std::move(done));
         if (!begin()) return done({});
@@ -110,13 +111,13 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
     AllocControl& control_;
     std::shared_ptr<ServiceSet> services_;
     bool running_ = false;
-    std::vector<Done> starts_;  // tasks that wait for the registration
+    std::vector<Done> starts_;  // task starts that are waiting for registration
     boost::asio::steady_timer timer_;
 };
 
 }  // namespace
 
-// Also for a group without services: the job may get some while its tasks run.
+// A group without services gets the hook too, since an in-place update may add some.
 std::shared_ptr<LifecycleHook> make_group_services_hook(AllocControl& control) {
     const auto& alloc = *control.alloc();
     if (control.agent().services == nullptr || !model::find_group(alloc.job(), alloc.task_group()))

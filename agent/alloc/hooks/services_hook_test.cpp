@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: the services of a group and of its tasks are registered and removed in time. Method: a catalogue in
-// memory that outlives the agents.
+// Tests when group and task services are registered and deregistered, using an in-memory catalog that
+// survives agent restarts.
 #include "agent/alloc/hooks/services_hook.h"
 
 #include <atomic>
@@ -144,7 +144,7 @@ TEST_F(ServicesHookTest, AnotherAgentKeepsThemUntilItKnowsWhatRuns) {
     EXPECT_TRUE(table_->shows({"front:24001", "back:24001"}));
 }
 
-// The task may run on until its driver is back. Nobody is to be sent to it any more.
+// The task may keep running until its driver returns, but must receive no more traffic.
 TEST_F(ServicesHookTest, AreGoneWhenTheJobIsStoppedWhileTheDriverIsAway) {
     add(*group().mutable_services(), "front");
     add(*group().mutable_tasks(0)->mutable_services(), "back");
@@ -178,7 +178,7 @@ TEST_F(ServicesHookTest, AFailingCheckRestartsAllTasksOfTheGroupAsOftenAsThePoli
     for (auto& task : *group().mutable_tasks()) *task.mutable_restart_policy() = policy;
     auto& port = *alloc_.mutable_allocated_resources()->mutable_shared()->mutable_ports(0);
     port.set_host_ip("127.0.0.1");
-    port.set_value(1);  // where nobody listens
+    port.set_value(1);  // a closed port
     add(*group().mutable_services(), "front");
     auto& check = *group().mutable_services(0)->add_checks();
     check.set_name("alive");

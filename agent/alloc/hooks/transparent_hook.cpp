@@ -29,7 +29,7 @@ Result<Redirect> redirect_of(const model::Allocation& alloc, const model::Node& 
     out.outbound_ports.assign(wanted.exclude_outbound_ports().begin(), wanted.exclude_outbound_ports().end());
     out.outbound_ranges.assign(wanted.exclude_outbound_cidrs().begin(),
                                wanted.exclude_outbound_cidrs().end());
-    // Besides what the job names: its static ports, exposed paths, and the other sidecars.
+    // Static ports, exposed paths and other sidecars bypass the proxy, in addition to exclude_inbound_ports.
     std::vector<std::string> open(wanted.exclude_inbound_ports().begin(),
                                   wanted.exclude_inbound_ports().end());
     for (const auto& port : group.networks(0).reserved_ports()) open.push_back(port.label());

@@ -14,7 +14,7 @@ namespace {
 
 constexpr size_t kCsiErrorBytesMax = 1000;
 
-// By the descriptor of the file: its path may be too long for an address, and a link there is not followed.
+// Connects through an O_PATH descriptor, which follows no symlink and avoids the length limit of sun_path.
 Result<UniqueFd> connect_to_plugin(const std::string& path) {
     const UniqueFd file(::open(path.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
     if (!file) return Error::from_errno(path);
@@ -29,7 +29,7 @@ Result<UniqueFd> connect_to_plugin(const std::string& path) {
 
 }  // namespace
 
-// A connection for each call: they are few, and a plugin that was restarted is found at once.
+// Opens a new connection for each call. Calls are rare, and this reaches a restarted plugin immediately.
 Result<std::string> CsiEndpoint::call_bytes(const std::string& method, const std::string& request,
                                             const GivenUp& given_up, int64_t timeout_ns) const {
     const auto failed = [&](Code code, std::string_view why) {
@@ -62,7 +62,7 @@ Result<std::string> CsiEndpoint::call_bytes(const std::string& method, const std
         return failed(code, status.error_message().empty() ? code_name(code) : status.error_message());
     }
     std::vector<grpc::Slice> parts;
-    static_cast<void>(answered.Dump(&parts));  // fails for an answer without bytes
+    static_cast<void>(answered.Dump(&parts));  // fails for an empty response
     std::string bytes;
     for (const auto& part : parts) bytes.append(reinterpret_cast<const char*>(part.begin()), part.size());
     return bytes;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Calls that block until the answer comes, or `given_up` says that nobody waits for it any more.
+// Blocking, cancellable RPCs to CSI plugins and to the servers.
 #pragma once
 #include <functional>
 #include <future>
@@ -13,13 +13,14 @@ namespace drover::agent {
 
 using GivenUp = std::function<bool()>;
 
-// A plugin's task, as it is called.
+// The gRPC endpoint of a CSI plugin task.
 struct CsiEndpoint {
     std::string plugin_id;
-    std::string socket;    // on the host
-    std::string base_dir;  // what the task calls the directory of its mount points
+    std::string socket;    // path on the host
+    std::string base_dir;  // the directory of mount points, as the plugin sees it
 
-    // `method`: "Node/NodeStageVolume". Errors have the plugin's code; Unavailable: it does not listen.
+    // Calls `method`, such as "Node/NodeStageVolume". Errors carry the plugin's status code, or Unavailable
+    // if it is not listening.
     Result<std::string> call_bytes(const std::string& method, const std::string& request,
                                    const GivenUp& given_up, int64_t timeout_ns = model::kCsiCallNs) const;
 
@@ -33,7 +34,7 @@ struct CsiEndpoint {
     }
 };
 
-// The servers, as this node asks them.
+// Sends RPCs to the servers with this node's credentials.
 struct CsiServers {
     ports::ClusterPort& cluster;
     std::string node_id, secret_id;

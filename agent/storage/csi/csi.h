@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Csi: the parts of this room put together, one for an agent. No thread is made before a plugin runs.
+// The agent's CSI components. They start no threads until a plugin runs.
 #pragma once
 #include "agent/storage/csi/relay.h"
 
 namespace drover::agent {
 
 struct Csi {
-    // `changed`: plugins.apply() has something new. It is called by whoever puts or removes a plugin.
+    // Calls `changed` synchronously when a plugin is added, updated or removed.
     Csi(const std::string& state_dir, const std::string& boot_id, CsiServers to,
         std::function<void()> changed)
         : servers(std::move(to)),
@@ -16,16 +16,16 @@ struct Csi {
           }),
           mounts(state_dir, boot_id, plugins, servers) {}
 
-    // Undoes what allocations have left that the agent does not know any more (its state file was lost), as
-    // soon as their plugins run.
+    // Unmounts the volumes of unknown allocations (after the state file was lost), as soon as their plugins
+    // run.
     void end_unknown(const std::function<bool(const std::string& alloc_id)>& known);
 
     const CsiServers servers;
     CsiPlugins plugins;
     CsiMounts mounts;
     CsiRelay relay{plugins, mounts, servers};
-    PluginCalls probes;  // apart: a mount may take minutes
-    PluginCalls work;    // for `mounts`
+    PluginCalls probes;  // separate from `work`, since a mount may take minutes
+    PluginCalls work;    // runs mounts and unmounts
 };
 
 }  // namespace drover::agent

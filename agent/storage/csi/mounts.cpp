@@ -13,7 +13,7 @@ namespace {
 
 using client::CSIMount;
 
-// Both below the plugin's directory.
+// The staging and target paths are relative to the plugin's directory.
 std::string stage_of(const CSIMount& mount) {
     return fmt::format("/staging/{}/{}", mount.namespace_(), mount.volume_id());
 }
@@ -25,7 +25,7 @@ std::string parent_of(const std::string& path) {
     return path.substr(0, path.rfind('/'));
 }
 
-// Never what is in it: if it is still mounted, that is the user's data.
+// Removes only an empty directory: if the volume is still mounted, the contents are user data.
 Status remove_mount_point(const std::string& plugin_dir, const std::string& path) {
     const auto dir = Directory::open(plugin_dir);
     if (!dir) return dir.error().code() == Code::NotFound ? Status() : dir.error();
@@ -48,7 +48,7 @@ cluster::CSIClaimRequest claim_request(const CSIMount& mount) {
     return request;
 }
 
-// Aborted: another call for the volume is under way.
+// Marks transient errors as retryable. In CSI, Aborted means that another call for the volume is in progress.
 Error may_pass(Error error) {
     const auto code = error.code();
     const bool passes = code == Code::Unavailable || code == Code::Aborted || code == Code::DeadlineExceeded;
@@ -246,7 +246,7 @@ Status CsiMounts::unmount(const CSIMount& wanted, const GivenUp& given_up) {
 
 Status CsiMounts::unpublish(const CSIMount& mount, const GivenUp& given_up) {
     const auto plugin = plugins_.find(mount.plugin_id(), CsiRole::Node);
-    if (!plugin && mount.boot_id() == boot_id_) return plugin.error();  // else a reboot has unmounted it
+    if (!plugin && mount.boot_id() == boot_id_) return plugin.error();  // after a reboot, nothing is mounted
     const auto here = csi_plugin_dir(state_dir_, mount.plugin_id());
     const auto undo = [&](const std::string& method, const std::string& path, bool asks) -> Status {
         if (asks) {
@@ -261,7 +261,8 @@ Status CsiMounts::unpublish(const CSIMount& mount, const GivenUp& given_up) {
         return remove_mount_point(here, path);
     };
     DROVER_CHECK(undo("Node/NodeUnpublishVolume", target_of(mount), plugin.has_value()));
-    // With the allocation's last volume. Its hook mounts and unmounts one after the other.
+    // Succeeds only for the allocation's last volume. There is no race, since the hook handles volumes
+    // sequentially.
     static_cast<void>(remove_mount_point(here, parent_of(target_of(mount))));
     if (!others_of(mount).empty()) return {};
     return undo("Node/NodeUnstageVolume", stage_of(mount),

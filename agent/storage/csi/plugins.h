@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// CsiPlugins: the storage plugins that run on this node. While a plugin is replaced there may be two tasks of
-// one id: a healthy one speaks for it. Any thread.
+// Tracks the CSI plugins that run on this node. During an upgrade, two tasks may share a plugin ID; a healthy
+// one is preferred. Thread-safe.
 #pragma once
 #include <map>
 #include <mutex>
@@ -17,7 +17,7 @@ struct CsiPlugin {
     bool is_node = false, is_controller = false;
     model::CSIInfo info;
 
-    // Asks how it is, and the first time that it is well what it can do. Blocks.
+    // Checks the plugin's health, and reads its capabilities the first time it is healthy. Blocking.
     void probe(const GivenUp& given_up);
 };
 
@@ -27,15 +27,15 @@ class CsiPlugins {
 
     void put(const CsiPlugin& plugin);
     void remove(const std::string& socket);
-    // Unavailable when none is healthy.
+    // Returns Unavailable if no instance is healthy.
     Result<CsiPlugin> find(const std::string& plugin_id, CsiRole role) const;
-    bool takes_calls() const;  // of the leader
+    bool takes_calls() const;  // whether a plugin serves calls relayed from the leader
     void apply(model::Node& node) const;
 
  private:
-    const std::function<void()> changed_;  // apply() has something new
+    const std::function<void()> changed_;  // called when the result of apply() changes
     mutable std::mutex mutex_;
-    std::map<std::string, CsiPlugin> plugins_;  // by socket
+    std::map<std::string, CsiPlugin> plugins_;  // by socket path
 };
 
 }  // namespace drover::agent

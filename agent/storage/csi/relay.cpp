@@ -46,7 +46,7 @@ Result<std::string> CsiRelay::make(const cluster::CSICall& call) {
 
 void CsiRelay::answer(const cluster::CSICall& call) {
     auto made = make(call);
-    if (calls_.ending()) return;  // the next agent gets the call again
+    if (calls_.ending()) return;  // the servers resend the call after the agent restarts
     cluster::CSIAnswerRequest request;
     request.set_call_id(call.id());
     if (made) {

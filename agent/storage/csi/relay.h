@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// CsiRelay: while a plugin here can be asked by the leader, polls the servers for such calls, makes them, and
-// brings the answers. A call that is lost on the way fails at the leader, where somebody repeats it.
+// Relays the leader's CSI calls to this node's plugins: polls the servers for calls, executes them and sends
+// back the responses. A lost call fails on the leader, whose caller retries it.
 #pragma once
 #include "agent/common/plugin_calls.h"
 #include "agent/storage/csi/mounts.h"
@@ -13,7 +13,7 @@ class CsiRelay {
     CsiRelay(const CsiPlugins& plugins, CsiMounts& mounts, const CsiServers& servers)
         : plugins_(plugins), mounts_(mounts), servers_(servers) {}
 
-    void look();  // the plugins have changed; any thread
+    void look();  // starts polling if a plugin now needs it; thread-safe
 
  private:
     void poll();
@@ -25,9 +25,9 @@ class CsiRelay {
     const CsiServers& servers_;
     std::mutex mutex_;
     bool polling_ = false;
-    std::set<std::string> taken_;  // not answered yet
+    std::set<std::string> taken_;  // IDs of the calls in progress
     PluginCalls calls_;
-    PluginCalls poller_;  // last: it gives work to calls_
+    PluginCalls poller_;  // destroyed first, because it posts to calls_
 };
 
 }  // namespace drover::agent

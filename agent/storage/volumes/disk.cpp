@@ -20,7 +20,8 @@ namespace {
 
 constexpr size_t kDiskPieceBytes = 256 << 10;
 constexpr size_t kDiskBlockBytes = 4096;
-constexpr size_t kLinkNameBytesMax = 32 << 20;  // remembered per part; further files are sent as copies
+// Memory limit for tracking hard links in one part. Further links are sent as copies.
+constexpr size_t kLinkNameBytesMax = 32 << 20;
 
 using Archive = std::unique_ptr<archive, int (*)(archive*)>;
 using ArchiveEntry = std::unique_ptr<archive_entry, void (*)(archive_entry*)>;
@@ -43,10 +44,10 @@ class Packer {
  public:
     Packer(Directory root, DiskParts parts, bool hard_links)
         : root_(std::move(root)), hard_links_(hard_links), left_(std::move(parts)) {}
-    ~Packer() { archive_write_fail(tar_.get()); }  // else it would pad the file that it is in the middle of
+    ~Packer() { archive_write_fail(tar_.get()); }  // prevents padding of an unfinished file
 
     Status open() {
-        archive_write_set_format_gnutar(tar_.get());  // names stay bytes, whatever the locale
+        archive_write_set_format_gnutar(tar_.get());  // stores names as raw bytes, whatever the locale
         archive_write_set_bytes_per_block(tar_.get(), 0);
         const auto keep = [](archive*, void* out, const void* bytes, size_t size) {
             static_cast<std::string*>(out)->append(static_cast<const char*>(bytes), size);
@@ -106,7 +107,7 @@ class Packer {
     }
 
     Status open_part() {
-        first_names_.clear();  // the receiver may skip a part, so no link leads into another
+        first_names_.clear();  // hard links must not cross parts, since the receiver may skip one
         name_bytes_ = 0;
         if (left_.empty()) {
             closed_ = true;
@@ -145,11 +146,11 @@ class Packer {
     size_t part_path_size_ = 0;
     TreeWalk walk_;
     UniqueFd file_;
-    size_t unread_ = 0;  // of file_
+    size_t unread_ = 0;  // bytes left in file_
     bool closed_ = false;
 };
 
-// The directory that holds the last of the names; missing ones are made.
+// Opens the parent directory of the path `names`, creating it if necessary.
 Result<Directory> enter_parent(const Directory& root, std::vector<std::string> names) {
     if (names.empty() ||
         std::ranges::any_of(names, [](const auto& name) { return name.empty() || name == ".."; }))

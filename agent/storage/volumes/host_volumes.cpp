@@ -21,7 +21,8 @@ namespace {
 
 constexpr auto kVolumeRetry = std::chrono::seconds(2);
 
-// Sets the volume's path.
+// Checks a registered volume, or creates or deletes one of the built-in mkdir plugin. Sets a new volume's
+// path.
 Status tend_volume(const std::string& root, model::HostVolume& volume) {
     if (volume.plugin_id().empty()) {
         struct stat found {};

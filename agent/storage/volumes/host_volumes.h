@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// HostVolumes: makes and removes dynamic host volumes, itself or by plugins, and looks whether registered
-// ones are there. Each step may be done twice, and the servers hand it out until they hear its result. So an
-// agent may be killed at any time.
+// Creates and deletes dynamic host volumes, directly or through plugins, and checks that registered ones
+// exist. Crash-safe: each operation is idempotent, and the servers resend it until they receive its result.
 #pragma once
 #include <memory>
 #include <string>
@@ -28,21 +27,21 @@ namespace drover::agent {
 
 class HostVolumes : public std::enable_shared_from_this<HostVolumes> {
  public:
-    // `client` names every directory. `pool` is for what blocks; it and `cluster` outlive the io_context's
-    // threads.
+    // All directories in `client` must be set. `pool` runs blocking work; it and `cluster` must outlive the
+    // io_context's threads.
     HostVolumes(boost::asio::io_context& io, boost::asio::thread_pool& pool, ports::ClusterPort& cluster,
                 const Identity& identity, const agentconfig::Client& client);
     ~HostVolumes();
 
-    // Once, before all else: has the plugins make their volumes again. After a reboot it waits for that,
-    // since tasks are about to start; otherwise tasks run, and the servers must hear from the node soon.
+    // Has the plugins recreate their volumes. Call it once at startup. It blocks only after a reboot, when
+    // tasks need the volumes to start; otherwise it would delay the first heartbeat.
     void restore(const std::string& boot_id);
-    void look();  // the servers have something to do here; any thread
+    void look();  // fetches pending operations from the servers; thread-safe
 
  private:
     void ask(cluster::VolumeWorkRequest request);
     void answered(const cluster::VolumeWorkRequest& asked, const Result<cluster::VolumeListResponse>& work);
-    // Tells the servers when all are done; `done` comes before that, on any thread.
+    // Performs the operations, calls `done` on any thread, and then reports the results to the servers.
     void work_on(cluster::VolumeWorkRequest request, std::function<void()> done);
 
     const Strand strand_;
@@ -53,7 +52,7 @@ class HostVolumes : public std::enable_shared_from_this<HostVolumes> {
     const VolumePlugins plugins_;
     boost::asio::steady_timer timer_;
     bool busy_ = false, again_ = false;
-    PluginCalls calls_;  // last: its threads use the rest
+    PluginCalls calls_;  // destroyed first, because its threads use the other members
 };
 
 }  // namespace drover::agent

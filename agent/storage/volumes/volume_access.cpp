@@ -20,7 +20,7 @@ std::mutex volume_acl_mutex;  // tasks start concurrently
 
 class PosixAcl {
  public:
-    // Empty if the directory has none.
+    // Reads the directory's ACL, which may be empty.
     static Result<PosixAcl> of(const Directory::Entry& dir) {
         PosixAcl acl;
         const auto size = ::getxattr(dir.proc_path().c_str(), kAclAttribute, &acl.raw_, sizeof acl.raw_);

@@ -27,8 +27,8 @@ Result<model::HostVolume> read_volume_record(const std::string& file) {
     return volume;
 }
 
-// Waits for the plugin that a killed agent has left running, as long as one may take. Who holds the lock
-// after that hangs, or is a daemon that the plugin has started, and gets to keep that file.
+// Waits up to the plugin timeout for a plugin left over from a killed agent. After that, the holder is hung
+// or is a daemon that inherited the lock, so the lock file is replaced.
 Result<UniqueFd> lock_volume(const std::string& file, const std::function<bool()>& given_up) {
     const int64_t end = mono_now() + oneshot::kDefaultTimeoutNs;
     while (!given_up || !given_up()) {
@@ -52,7 +52,7 @@ oneshot::StringMap volume_environment(const VolumePlugins& plugins, const model:
         {"DHV_VOLUME_ID", volume.id()},           {"DHV_NODE_ID", volume.node_id()},
         {"DHV_NODE_POOL", volume.node_pool()},    {"DHV_PARAMETERS", model::json::encode_value(parameters)}};
     if (volume.state() == model::kVolumeDeleted) {
-        // Also when `create` has failed it is never empty: scripts remove what is below it.
+        // Never empty, even if `create` failed: scripts recursively delete this path.
         out["DHV_CREATED_PATH"] =
             volume.host_path().empty() ? join_path(plugins.volumes_dir, volume.id()) : volume.host_path();
     } else {
@@ -64,7 +64,7 @@ oneshot::StringMap volume_environment(const VolumePlugins& plugins, const model:
 
 Status make_by_plugin(const oneshot::Call& call, const std::string& record, model::HostVolume& volume) {
     const auto made = oneshot::create_volume(call);
-    // A change that has failed leaves the volume as it was.
+    // A failed update leaves the record unchanged.
     if (!made && (volume.modify_index() != 0 || made.error().code() == Code::Cancelled)) return made.error();
     if (made) {
         volume.set_host_path(made->path);
@@ -85,7 +85,7 @@ Status VolumePlugins::tend(model::HostVolume& volume) const {
     const auto record = join_path(volume_records(state_dir), volume.id());
     const bool deletes = volume.state() == model::kVolumeDeleted;
     if (deletes) {
-        // The servers may not have heard where it was made.
+        // The servers may never have received the volume's path.
         if (const auto known = read_volume_record(record)) volume.set_host_path(known->host_path());
         DROVER_CHECK(remove_tree(record));
     }
@@ -96,7 +96,7 @@ Status VolumePlugins::tend(model::HostVolume& volume) const {
                              .given_up = given_up,
                              .lock_fd = lock.get()};
     auto done = deletes ? oneshot::delete_volume(call) : make_by_plugin(call, record, volume);
-    ::unlink((record + ".lock").c_str());  // a daemon that the plugin has started may hold it for ever
+    ::unlink((record + ".lock").c_str());  // a daemon started by the plugin may hold the lock forever
     return done;
 }
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// secrets/api.sock, where the task asks the API of this agent. Made anew before each start and for a task
-// that is found running: a socket lives no longer than its agent. Only the task's user gets to it. A task
-// that does not care for it runs without, too.
+// Creates secrets/api.sock, the Task API socket. It closes when the agent exits, so it is recreated for
+// recovered tasks as well as before each start. A failure does not stop the task.
 #include <mutex>
 
 #include "agent/allocdir/secret_socket.h"
@@ -20,7 +19,7 @@ Status api_socket_hook(TaskContext& context) {
         context.api_socket = std::move(*place);
         return {};
     }
-    static std::once_flag said;  // not every file system has sockets
+    static std::once_flag said;  // some file systems do not support sockets; warn only once
     std::call_once(said, [&] {
         log::warn("client", "a task has no socket for the API",
                   {{"alloc_id", context.alloc->id()}, {"task", task}, {"error", place.error().message()}});

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fetches the task's artifacts before its first start. Which are in place is remembered: neither a restart of
-// the task nor one of the agent fetches them again. Only those in secrets/ are forgotten with the agent: they
-// are in memory, and the machine may have been restarted.
+// Downloads the task's artifacts before its first start. Completed ones are recorded, so that neither a task
+// restart nor an agent restart downloads them again. Artifacts in secrets/ are not recorded on disk, because
+// a reboot empties that tmpfs.
 #include "agent/allocdir/task_files.h"
 #include "agent/artifacts/artifacts.h"
 #include "agent/task/events.h"
@@ -17,7 +17,6 @@ namespace {
 constexpr const char* kName = "artifacts";
 constexpr int64_t kShowNs = 10 * kSecond;
 
-// The directories as they are here, whatever the task sees of them: a destination is on this side.
 std::string destination_of(const model::TaskArtifact& artifact, const TaskEnv& env) {
     TaskEnv here = env;
     here.env["NOMAD_TASK_DIR"] = "local";
@@ -32,7 +31,7 @@ bool in_secrets(const TaskContext& context, size_t number) {
     return path && starts_with(*path + "/", context.task->name() + "/secrets/");
 }
 
-// Without what may be secret: passwords and options.
+// Strips credentials and query parameters from a source URL, for error messages.
 std::string shown(const std::string& source) {
     std::string text = source.substr(0, source.find('?'));
     const size_t scheme = text.find("://");
@@ -42,7 +41,8 @@ std::string shown(const std::string& source) {
     return text;
 }
 
-// These tasks cannot use root's files. They do not see the top of a task directory, which must stay root's.
+// Unprivileged tasks cannot use root's files. The task directory itself is hidden from them, and must stay
+// owned by root.
 bool needs_chown(const TaskContext& context, const std::string& path) {
     return (context.is_unprivileged_container() || context.dynamic_user != 0) &&
            (path == "alloc" || path.find('/') != path.npos);
@@ -70,7 +70,7 @@ Result<std::vector<Artifact>> read_artifacts(const TaskContext& context) {
     return out;
 }
 
-// Many allocations come at once, and not all can fetch at once.
+// Returns when the task became ready to start, which is earlier than now if it was queued behind others.
 int64_t turn_came_ns(const client::TaskRecord& record) {
     const auto& events = record.state().events();
     return std::max(record.resume_at_ns(), events.empty() ? INT64_MAX : events.begin()->time());
@@ -101,7 +101,7 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
             [](ArtifactsHook& self, const std::string& text) { self.tell(text); });
         fetch_ = control_.agent().artifacts->fetch(std::move(wanted), [done](Status status) {
             if (status) return done({});
-            // It may be there or right the next time; what the job says may not.
+            // A download may succeed on retry, but an invalid artifact block will not.
             const Code code = status.error().code();
             const bool hopeless = code == Code::InvalidArgument || code == Code::Unimplemented;
             done(std::move(status).error().with_retry(hopeless ? Retry::No : Retry::Yes));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A task of Consul's mesh: a sidecar, a gateway, or one that speaks the mesh itself. Consul has the task's
-// service before it starts, since Envoy's configuration is made from that, and until it is told to end.
+// Prepares a Consul service mesh task: a sidecar, a gateway or a Connect-native task. Its service is
+// registered before the start, because Envoy's bootstrap configuration depends on it, and deregistered before
+// the kill.
 #include <sys/un.h>
 
 #include <boost/asio/thread_pool.hpp>
@@ -24,10 +25,10 @@ namespace drover::agent {
 namespace {
 
 constexpr const char* kEnvoyImage = "docker.io/envoyproxy/envoy:v${NOMAD_envoy_version}";
-constexpr int kAdminPortFirst = 19000;  // the task's place in its group is added to both
+constexpr int kAdminPortFirst = 19000;  // the task's index in its group is added to both ports
 constexpr int kReadyPortFirst = 19100;
 
-// What the proxy's config block asks of the node, where its operator has said nothing.
+// Sets defaults for the `connect.*` node metadata that the Envoy task's config uses.
 void add_envoy_settings(TaskContext& context, const std::string& cluster) {
     auto node = std::make_shared<model::Node>(*context.node);
     const auto version = node->attributes().find(consul_attribute(cluster, "envoy_version"));
@@ -44,7 +45,7 @@ void add_envoy_settings(TaskContext& context, const std::string& cluster) {
 }
 
 class ConnectHook final : public LifecycleHook, public std::enable_shared_from_this<ConnectHook> {
-    // A callback for any thread, heard only while this prestart is under way.
+    // Wraps `f` to run on the strand, and only if the current prestart is still in progress.
     template <class F>
     auto later(F f) {
         return callback_on(control_.strand(), weak_from_this(),
@@ -139,7 +140,7 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
 
     TaskStore service_store() const { return {control_.agent().tokens, token_owner_}; }
 
-    // The task has the token in a file or in its environment, which it reads once.
+    // Restarts the task if its Consul token was replaced, since the task reads it only at startup.
     void restart_if_pending() {
         if (!offered_ || service_store().pending(ConsulLogins::kUse) == 0) return;
         notify_task(control_, weak_from_this(),
@@ -162,7 +163,8 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
                            : consul_grpc_target(*consul_, *control_.agent().node());
     }
 
-    // The same, as the task reaches it. One without a root of its own starts in its directory.
+    // Returns Consul's address as the task sees it. An overlong socket path becomes relative to the task
+    // directory, which is the working directory of a task without file system isolation.
     std::string target_of_task() const {
         const auto& context = *control_.context();
         if (!context.network) return target();
@@ -171,8 +173,8 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
                                                            : fmt::format("unix://secrets/{}", socket_name());
     }
 
-    // Only at the task's first start: one of an older job that starts again must not bring back its
-    // listeners.
+    // Writes a gateway's config entry to Consul, but only on the first start: a restarting task of an older
+    // job version must not restore its old listeners.
     void write_entry(const ResolvedService& offer, const std::string& token) {
         auto entry = gateway_entry(offer.spec);
         if (entry.empty() || !control_.remembered("connect").empty()) return prepare(offer, token);
@@ -221,7 +223,8 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
         const auto& context = *control_.context();
         const auto& tasks = context.group->tasks();
         const auto place = std::ranges::find(tasks, context.task->name(), &model::Task::name) - tasks.begin();
-        // Not at 127.0.0.1, where the proxy itself sends what comes from the mesh.
+        // In a network namespace, the admin API avoids 127.0.0.1, where the proxy forwards inbound mesh
+        // traffic.
         EnvoyStart start{
             .proxy_id = offer.row.id(),
             .gateway = role_ == "proxy" ? "" : role_,
@@ -243,7 +246,7 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
         if (!made) control_.show(events::hook_failed(unix_now(), "connect: " + made.error().message()));
     }
 
-    // Consul may be back, or an operator have mended the node, by the next start.
+    // All errors are retryable: Consul or the node's configuration may be fixed by the next start.
     void finish(Status status) {
         if (auto done = std::exchange(done_, nullptr))
             done(status ? Status()
@@ -255,10 +258,10 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     const std::shared_ptr<const ConsulClient> consul_;
     const std::shared_ptr<ServiceSet> services_;
     std::shared_ptr<void> relay_, replaced_;
-    Tokens::Owner token_owner_;  // the service
+    Tokens::Owner token_owner_;  // identifies the service's token
     bool offered_ = false;
-    Done done_;         // of the prestart under way
-    uint64_t run_ = 0;  // which one that is
+    Done done_;         // completes the prestart in progress
+    uint64_t run_ = 0;  // counts prestart() calls, to discard stale callbacks
 };
 
 }  // namespace

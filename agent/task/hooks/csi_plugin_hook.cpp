@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A task with a csi_plugin block: it gets a directory for its socket and one for its mount points, and is
-// probed for as long as it runs. One that is not healthy within its health_timeout fails.
+// Supervises a task with a csi_plugin block: creates directories for its socket and mount points, and probes
+// it while it runs. Fails the task if it is not healthy within health_timeout.
 #include <unistd.h>
 
 #include "agent/storage/csi/csi.h"
@@ -25,7 +25,8 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
           csi_(*control.agent().csi),
           block_(context.task->csi_plugin_config()),
           alloc_id_(context.alloc->id()),
-          // Short: a plugin without a root of its own listens at this path, which may have 107 bytes.
+          // Kept short: a plugin without file system isolation binds this path, which is limited to 107
+          // bytes.
           socket_dir_(fmt::format("{}/csi/sockets/{}.{}", control.agent().client.state_dir(),
                                   alloc_id_.substr(0, 13), context.task->name())),
           socket_(socket_dir_ + "/csi.sock"),
@@ -44,7 +45,7 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
         plugin.is_controller = block_.type() != "node";
         plugin.info.set_plugin_id(block_.id());
         plugin.info.set_alloc_id(alloc_id_);
-        // One that an agent before this one has started is not ended for being ill.
+        // health_timeout does not apply to a plugin that was recovered after an agent restart.
         healthy_by_ = std::exchange(starts_, false) ? mono_now() + block_.health_timeout() : INT64_MAX;
         ++run_;
         probe(std::move(plugin));
@@ -69,7 +70,7 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
         DROVER_CHECK(remove_tree(socket_dir_));                                  // trusted path: client state
         DROVER_CHECK(make_dirs(socket_dir_.substr(0, socket_dir_.rfind('/'))));  // trusted path: client state
         // trusted path: client state
-        DROVER_CHECK(make_dirs(socket_dir_, 0777));  // an image may have any user; nobody else gets here
+        DROVER_CHECK(make_dirs(socket_dir_, 0777));  // the image may use any UID; the parent is private
         const bool mounts = block_.type() != "controller";
         if (mounts) DROVER_CHECK(make_dirs(mounts_dir_));  // trusted path: client state
         if (!context.task->env().contains("CSI_ENDPOINT"))
@@ -87,7 +88,7 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
         };
         show(socket_dir_, block_.mount_dir(), "");
         if (mounts) show(mounts_dir_, block_.stage_publish_base_dir(), "bidirectional");
-        // Disks that are attached later must appear there.
+        // Mounts the host's /dev, so that the plugin sees disks that are attached later.
         if (mounts && context.capabilities.fs_isolation == sdk::FsIsolation::Image) show("/dev", "/dev", "");
         return {};
     }
@@ -128,7 +129,7 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
     boost::asio::steady_timer timer_;
     bool starts_ = false;
     int64_t healthy_by_ = INT64_MAX;
-    uint64_t run_ = 0;  // which run of the task a probe belongs to
+    uint64_t run_ = 0;  // changes on each start and exit, to discard stale probes
 };
 
 }  // namespace

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fails a running task when one of its devices has failed, so that the job's reschedule block finds it
-// another.
+// Fails a running task when one of its devices becomes unhealthy, so that it is rescheduled.
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/runner_context.h"
@@ -14,7 +13,7 @@ class DeviceHealthHook final : public LifecycleHook, public std::enable_shared_f
     DeviceHealthHook(TaskControl& control, model::AllocatedTaskResources given)
         : control_(control), given_(std::move(given)), timer_(control.strand()) {}
 
-    // Asking each second also covers a task that is found again before its device plugin has spoken.
+    // Polls every second, which also covers a task that is recovered before its device plugin has reported.
     void running() override {
         watching_ = true;
         timer_.expires_after(std::chrono::seconds(1));

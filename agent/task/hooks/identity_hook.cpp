@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The signed identities that a task asks for by its `identity` blocks, in its environment and in files: its
-// start waits for them, and those with an end are renewed after half of their life. They are stored on tmpfs,
-// so an agent restart renews none early.
+// Provides the workload identities of a task's `identity` blocks, as environment variables and files. The
+// start waits for them, and those with a TTL are renewed after half of it. They are stored on tmpfs, so an
+// agent restart causes no early renewal.
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <random>
@@ -70,8 +70,8 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
     struct Held {
         model::WorkloadIdentity block;
         std::string token = {};
-        int64_t until = 0;   // mono ns; 0: as long as the allocation
-        int64_t ask_at = 0;  // mono ns; 0: never again
+        int64_t until = 0;   // monotonic ns; 0 if the token has no TTL
+        int64_t ask_at = 0;  // monotonic ns; 0 if no renewal is scheduled
         int64_t pause = kAskAgainMinNs;
         bool asked = false;
 
@@ -90,15 +90,15 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
     void hold(Held& held, const client::Token& token) {
         const int64_t life = token.lease().length();
         const int64_t since = mono_now() - (unix_now() - token.lease().since());
-        // Not all at the same time that have begun together.
+        // Jitter spreads out the renewals of tasks that started together.
         std::uniform_int_distribution<int64_t> part(450, 500);
         held.token = token.secret();
         held.until = life > 0 ? std::max<int64_t>(since + life, 1) : 0;
         held.ask_at = life > 0 ? std::max<int64_t>(since + life / 1000 * part(random_), 1) : 0;
     }
 
-    // Schedules the identities that a running task has but the store lacks. At the task's start each had at
-    // least half of its life left, which spares those with change_mode restart an early renewal.
+    // Schedules renewals for a recovered task whose identities are missing from the store. Each had at least
+    // half its TTL left when the task started. Renewing earlier could restart the task needlessly.
     void schedule_unknown() {
         const int64_t earliest = parse_int(control_.remembered(kIdentityHook)).value_or(0);
         for (auto& held : held_) {
@@ -110,7 +110,7 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         arm();
     }
 
-    // Of the start under way: whatever is not there yet is asked for.
+    // Requests the missing identities, and completes the prestart once all are valid.
     void go_on() {
         bool all = true;
         for (size_t i = 0; i < held_.size(); ++i) {
@@ -177,10 +177,9 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
               });
     }
 
-    // The files of these; `then` on the strand, if this hook is still there.
+    // Writes the token files on the pool, then calls `then` on the strand unless the hook has stopped.
     void write(std::vector<Held> some, std::function<void(IdentityHook&, const Status&)> then) {
         const auto& context = *control_.context();
-        // In the paths of job files these are seen from the task's folder.
         auto seen = context.env;
         seen.env["NOMAD_TASK_DIR"] = "local";
         seen.env["NOMAD_SECRETS_DIR"] = "secrets";
@@ -257,7 +256,7 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
     boost::asio::steady_timer timer_;
     const std::shared_ptr<WayBack> way_back_;
     std::mt19937_64 random_{std::random_device{}()};
-    Done done_;  // of the prestart under way
+    Done done_;  // completes the prestart in progress
     bool begun_ = false, ended_ = false, waits_told_ = false;
 };
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The task's `secret` blocks: before each start their values are asked for, and stand for ${secret.NAME.KEY}
-// in the rest of the job. While a source is away the start waits; a task that has run before has them
-// already. Plugins are asked last and one after the other, since their `env` may have what others gave.
+// Fetches the task's `secret` blocks before each start, for interpolation as ${secret.NAME.KEY}. If a
+// provider is unreachable, a first start waits and a restart reuses the previous values. Plugins run last and
+// sequentially, since their `env` may refer to other secrets.
 #include <boost/asio/steady_timer.hpp>
 
 #include "agent/common/plugin_calls.h"
@@ -36,7 +36,7 @@ const model::MapValue* part(const model::MapValue& map, const char* name) {
                                                                         : nullptr;
 }
 
-// What the answer holds: a variable's items; of Vault the data, which KV version 2 has one level deeper.
+// Extracts a variable's items or a Vault secret's data. KV version 2 nests the data one level deeper.
 Result<std::map<std::string, std::string>> values_of(const Dependency& question,
                                                      const DependencyData& answer) {
     auto json = model::json::parse_value(answer.text);
@@ -56,7 +56,7 @@ bool is_of_plugin(const model::Secret& block) {
     return block.provider() != "nomad" && block.provider() != "vault";
 }
 
-// The plugin runs as the agent's user. By these, who writes a job would choose the code that it runs.
+// Returns whether the variable would let a job inject code into a plugin, which runs as the agent's user.
 bool chooses_code(std::string_view name) {
     static const auto kNames = split(
         "PATH HOME ENV IFS PS4 SHELLOPTS ZDOTDIR GCONV_PATH GLIBC_TUNABLES OPENSSL_CONF NODE_OPTIONS "
@@ -138,7 +138,7 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
                           .region = context.region};
     }
 
-    // Loads the values of the last start under an earlier agent, in case a source is unreachable now.
+    // Loads the values stored before an agent restart, in case a provider is unreachable now.
     void restore() {
         const auto& context = *control_.context();
         const auto record = task_store(control_).read();
@@ -172,7 +172,7 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
         if (missing_.empty()) ask_plugins_from(0);
     }
 
-    // The follower goes on with what is not there yet; after an error it has to be asked again.
+    // Reports the wait and schedules a retry, because the watcher does not retry after an error.
     void wait(const Dependency& question, const std::string& why) {
         const auto text =
             fmt::format("Waits for secret {}: {}",
@@ -232,7 +232,7 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
         ask_plugins_from(number + 1);
     }
 
-    // Those that are known by now, by the names that the job has for them.
+    // Returns the values fetched so far, keyed as "secret.NAME.KEY".
     std::map<std::string, std::string> values() {
         const auto& context = *control_.context();
         std::map<std::string, std::string> all;
@@ -261,13 +261,13 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
     TaskControl& control_;
     boost::asio::steady_timer timer_;
     std::shared_ptr<DependencyWatcher> follower_;
-    std::map<Dependency, std::set<std::string>> missing_;  // and the blocks that ask for it
+    std::map<Dependency, std::set<std::string>> missing_;  // with the names of the blocks that need each
     std::map<Dependency, std::map<std::string, std::string>> known_;
-    std::map<std::string, oneshot::StringMap> of_plugins_;  // by the block's name
-    // Of the last prestart; the threads that wait for its plugins look at it.
+    std::map<std::string, oneshot::StringMap> of_plugins_;  // by block name
+    // Set when the latest prestart ends, which cancels its plugin calls.
     std::shared_ptr<std::atomic<bool>> over_ = std::make_shared<std::atomic<bool>>(true);
     std::string told_;
-    Done done_;  // of the prestart under way
+    Done done_;  // completes the prestart in progress
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The task's services: offered and checked while it runs, gone before it is told to end.
+// Registers and checks the task's services while it runs, and deregisters them before it is killed.
 #include "agent/task/hooks/services_hook.h"
 
 #include "agent/integrations/common/tokens.h"

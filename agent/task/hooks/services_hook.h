@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// For the hooks that offer services in a task's name.
+// Shared by the hooks that register services on behalf of a task.
 #pragma once
 #include "agent/services/service_set.h"
 
@@ -7,7 +7,7 @@ namespace drover::agent {
 
 class TaskControl;
 
-// Its scripts run in the task, and its check_restart restarts the task.
+// Returns a service set whose script checks run in the task, and whose check_restart restarts it.
 std::shared_ptr<ServiceSet> services_of_task(TaskControl& task);
 
 }  // namespace drover::agent

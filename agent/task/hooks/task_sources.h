@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a task may ask for its templates and secrets, in its own name. For their hooks.
+// Gives the template and secret hooks access to the servers, Consul and Vault with the task's credentials.
 #pragma once
 #include <memory>
 
@@ -11,7 +11,8 @@ class TaskControl;
 
 enum class SourceUse { Templates, SecretBlocks };
 
-// Of the start under way, or the last one. `version`: of files, for templates.
+// Creates a watcher for the task's dependencies, and registers the secrets that it reads for redaction.
+// `version` detects changes in files that templates read.
 std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, SourceUse use,
                                                    DependencyWatcher::OnResult told,
                                                    DependencyWatcher::FileVersion version = nullptr);

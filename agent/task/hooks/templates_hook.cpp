@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The task's templates: its start waits for their files, and later it is told of changes as each block says.
-// Performs what the TemplateWatcher decides; reading, rendering and writing is done on the blocking pool.
+// Renders the task's templates before it starts, and applies their change_mode when they change later.
+// Performs the actions of TemplateWatcher; rendering and file I/O run on the blocking pool.
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <random>
@@ -25,15 +25,15 @@
 namespace drover::agent {
 namespace {
 
-constexpr const char* kTemplatesHook = "templates";  // what it remembers: that the task is to restart
+constexpr const char* kTemplatesHook = "templates";  // key of the stored flag for a pending restart
 constexpr auto kAskTurnEvery = std::chrono::seconds(2);
 constexpr const char* kRestartReason = "Template with change_mode restart re-rendered";
 constexpr std::string_view kDeniedFunctions[] = {"executeTemplate", "plugin", "writeToFile"};
 
-// Nomad's, for who sets only one of the two.
+// Nomad's defaults, for a `wait` block that sets only min or max.
 constexpr int64_t kWaitMinNs = 5 * kSecond, kWaitMaxNs = 4 * kMinute;
-// Where nobody says how long to wait, a change counts as soon as what comes together has come; but of changes
-// that go on, as when a service is being rolled out, a task hears no more often than with Nomad.
+// Without a `wait` block, a change is rendered after a short debounce. Continuous changes, as during a
+// rollout, reach the task at most every five seconds, as in Nomad.
 constexpr int64_t kQuietNs = 100 * kMillisecond, kPauseNs = 5 * kSecond;
 
 void set_wait(const model::Template& block, const agentconfig::Template& client, TemplateRules& rules) {
@@ -49,7 +49,7 @@ void set_wait(const model::Template& block, const agentconfig::Template& client,
     rules.wait_max_ns = block.wait().has_max() ? block.wait().max() : client_max;
 }
 
-// The client's configuration says what a block leaves open, and how far the others may go.
+// Combines a template block with the defaults and bounds from the client's configuration.
 TemplateRules rules_of(const model::Template& block, const agentconfig::Template& client) {
     TemplateRules rules;
     const auto& mode = block.change_mode();
@@ -84,8 +84,8 @@ SourceRetries retries_of(const agentconfig::Template& client) {
     return {nomad, read(client.consul_retry(), nomad), read(client.vault_retry(), nomad)};
 }
 
-// Whether the group's update block says how its allocations restart. One that says nothing but the defaults
-// is no such block: Nomad's command line sends it for every service.
+// Returns whether the group's update block asks for rolling restarts. A block with only default values does
+// not, because Nomad's CLI sends one for every service job.
 bool restarts_in_turns(const model::TaskGroup& group) {
     static const model::UpdateStrategy kImplied = [] {
         model::Job job;
@@ -97,7 +97,7 @@ bool restarts_in_turns(const model::TaskGroup& group) {
     return group.update().max_parallel() > 0 && !model::same_message(group.update(), kImplied);
 }
 
-// Copies, since the pool reads it while the strand goes on.
+// Copies the data that rendering needs, since the pool reads it concurrently with the strand.
 TemplateTask task_of(const TaskContext& context) {
     const auto env = std::make_shared<const TaskEnv>(context.env);
     const auto on_host = std::make_shared<TaskEnv>(context.env);
@@ -144,7 +144,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
 
     void prestart(Done done) override {
         done_ = std::move(done);
-        if (is_restart_due()) control_.remember(kTemplatesHook, "");  // this is one
+        if (is_restart_due()) control_.remember(kTemplatesHook, "");  // this start satisfies it
         turn_ = Turn::None;
         turn_told_ = false;
         turn_timer_.cancel();
@@ -167,7 +167,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         if (recovered) {
             open();
             environment_lost_ = store_.read().environment().env().empty();
-            for (int i = 0; i < blocks_.size(); ++i) inherited_.insert(i);  // also those without digests
+            // including templates without a stored digest
+            for (int i = 0; i < blocks_.size(); ++i) inherited_.insert(i);
             task_ = std::make_shared<const TemplateTask>(task_of(*control_.context()));
             step(watch_event::Begin{.written = inherited_});
         }
@@ -226,7 +227,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
             std::visit([this](const auto& one) { perform(one); }, action);
     }
 
-    // Runs `work` on the pool and `then` with what it gave on the strand, if this hook is still there.
+    // Runs `work` on the pool, then passes its result to `then` on the strand, unless the hook has stopped.
     template <class Work, class Then>
     void on_pool(Work work, Then then) {
         run_on(control_.agent().pool,
@@ -276,7 +277,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         step(event);
     }
 
-    // Variables of env templates come last, so that they win over the env block.
+    // Loads the variables of `env = true` templates last, so that they override the env block.
     void perform(const watch_action::Ready&) {
         force_ = false;
         if (!done_) return;
@@ -318,7 +319,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
             return control_.restart(kRestartReason, false);
         if (turn_ == Turn::None) ask_turn();
     }
-    // Until the answer is yes, or the task restarts for another reason.
+    // Polls the servers for permission to restart, until they grant it or the task restarts for another
+    // reason.
     void ask_turn() {
         turn_ = Turn::Asked;
         cluster::TakeTurnRequest request;
@@ -362,22 +364,22 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     void perform(const watch_action::RunScript& action) {
         const auto& script = blocks_[static_cast<int>(action.which)].change_script();
         std::vector<std::string> command = {script.command()};
-        // Told as they are written: what stands for them may be secret.
+        // Events show the arguments uninterpolated, since the values may be secret.
         std::vector<std::string> told = command;
         told.insert(told.end(), script.args().begin(), script.args().end());
         for (const auto& word : script.args()) command.push_back(interpolate(word, context_->env));
         if (control_.record().phase() != client::RUNNING) return;
         const auto key = template_change_key(action.which);
-        store_.set_pending(key);  // run_on_first_render has no change behind it
+        store_.set_pending(key);  // run_on_first_render has no pending change yet
         const auto done = [this, told, key, time = store_.pending(key),
                            fails = script.fail_on_error()](const Result<int>& code) {
-            if (!code && plugin_lost(code.error())) return;  // running() repeats it
+            if (!code && plugin_lost(code.error())) return;  // running() retries the script
             store_.acknowledge(key, time);
             script_ended(told, fails, code);
         };
         auto session = control_.exec({.command = command, .tty = false});
         if (!session) return done(session.error());
-        auto& running = scripts_[action.which];  // an earlier run that has not ended yet is ended
+        auto& running = scripts_[action.which];  // replacing it cancels an unfinished earlier run
         running = std::make_shared<Script>(control_.strand(), std::move(*session));
         running->start(script.timeout(), [this, done, which = action.which](const Result<int>& code) {
             const auto ended = scripts_.extract(which);
@@ -406,7 +408,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         });
     }
 
-    // For good, whatever the restart policy allows: the same text would fail again.
+    // Fails the task regardless of its restart policy, since the same template would fail again.
     void fail(const std::string& why) {
         control_.fail(events::killing(unix_now(), why, 0));
         finish(make_error(Code::FailedPrecondition, "{}", why));
@@ -419,23 +421,25 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     std::shared_ptr<TaskContext> context_;
     const google::protobuf::RepeatedPtrField<model::Template> blocks_;
     const TaskStore store_;
-    std::optional<TemplateWatcher> watcher_;  // between open() and stop()
-    uint64_t generation_ = 0;                 // of watcher_
-    std::set<size_t> inherited_;              // see TemplateUpdate
+    std::optional<TemplateWatcher> watcher_;  // set between open() and stop()
+    uint64_t generation_ = 0;                 // incremented by stop(), to discard stale results
+    // templates rendered before an agent restart; see TemplateUpdate
+    std::set<size_t> inherited_;
     bool force_ = false, environment_lost_ = false;
     std::string warned_;
     std::shared_ptr<void> token_listener_;
     boost::asio::steady_timer timer_;
     boost::asio::steady_timer turn_timer_;
     const std::shared_ptr<WayBack> way_back_;
-    enum class Turn { None, Asked, Waiting } turn_ = Turn::None;  // to restart
-    bool turn_told_ = false;                                      // that it waits
+    enum class Turn { None, Asked, Waiting } turn_ = Turn::None;  // for a rolling restart
+    // whether the wait has been reported as a task event
+    bool turn_told_ = false;
     std::shared_ptr<const TemplateTask> task_;
     std::shared_ptr<DependencyWatcher> follower_;
     std::map<size_t, std::shared_ptr<Script>> scripts_;
     TemplateAnswers answers_;
     std::mt19937_64 random_{std::random_device{}()};
-    Done done_;  // of the prestart under way
+    Done done_;  // completes the prestart in progress
     bool ended_ = false;
 };
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The tokens that a task has from Vault (its `vault` block) and Consul, for who it is: in a file of its
-// secrets/ and in its environment before it starts, kept good while it runs, revoked when its allocation
-// ends. When one had to be replaced the task is told as the block says.
+// Obtains a task's Vault and Consul tokens with its workload identity, and puts them in secrets/ and its
+// environment. Tokens are renewed while the task runs, and revoked when its allocation ends. Replacing one
+// triggers its change_mode.
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/allocdir/task_files.h"
@@ -18,13 +18,13 @@ namespace drover::agent {
 namespace {
 
 struct TokenUse {
-    std::string name;      // in Tokens: "vault"
-    std::string shown;     // "Vault"
-    std::string identity;  // that the task logs in with
+    std::string name;      // the token's storage key, such as "vault"
+    std::string shown;     // for messages, such as "Vault"
+    std::string identity;  // the workload identity to log in with
     TokenRenewer::Options plan;
-    std::string file;                        // in secrets/; empty: none
-    std::map<std::string, std::string> env;  // besides `variable`
-    std::string variable;                    // of the token; empty: none
+    std::string file;                        // file name in secrets/, or empty
+    std::map<std::string, std::string> env;  // additional environment variables
+    std::string variable;                    // environment variable for the token, or empty
     std::string change_mode, change_signal;
 };
 
@@ -51,7 +51,8 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
         }
         if (token && store_.pending(use_.name) != 0) given(*token);
     }
-    // Other tasks may use credentials that this one has left in alloc/.
+    // Keeps renewing the Vault token and its leases: other tasks may use credentials that this one wrote to
+    // alloc/.
     void stop(Done done) override {
         if (life_) life_->cancel();
         if (use_.name != Tokens::kVault) return done({});
@@ -153,7 +154,7 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
     std::shared_ptr<TokenRenewer> life_;
     bool writing_ = false;
     std::optional<client::Token> queued_;  // to be written next
-    Done done_;                            // of the prestart under way
+    Done done_;                            // completes the prestart in progress
 };
 
 TokenRenewer::Options plan_of(const TaskContext& context, const std::string& issuer) {
@@ -193,8 +194,8 @@ std::shared_ptr<LifecycleHook> make_vault_hook(TaskControl& control) {
     return std::make_shared<TokenHook>(control, std::move(use));
 }
 
-// For tasks whose job gives them an identity for Consul; and where the configuration wants it, for all that
-// have a consul block or templates.
+// A task gets a token if it has a Consul identity. If the agent is configured for Consul logins, so does any
+// task with a consul block or templates.
 std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control) {
     const auto& context = *control.context();
     const auto& task = *context.task;
@@ -206,7 +207,7 @@ std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control) {
     const bool own =
         std::ranges::any_of(task.identities(), [&](const auto& one) { return one.name() == identity; });
     const bool itself =
-        own || task.has_consul() || context.group->has_consul();  // else only its templates ask
+        own || task.has_consul() || context.group->has_consul();  // otherwise only templates use the token
     if (!own && !(consul->has_logins() && (itself || !task.templates().empty()))) return nullptr;
     return std::make_shared<TokenHook>(control, TokenUse{.name = "consul",
                                                          .shown = "Consul",
