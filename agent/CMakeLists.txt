@@ -12,7 +12,6 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
   SRCS
     agent.cpp
     agent_files.cpp
-    identity.cpp
     integrations/integrations.cpp
     metrics/node_metrics.cpp
     metrics/task_counts.cpp

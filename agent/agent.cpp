@@ -6,10 +6,10 @@
 
 #include "agent/agent_files.h"
 #include "agent/alloc/alloc_registry.h"
-#include "agent/alloc/hooks/network_hook.h"
+#include "agent/alloc/hooks/factories.h"
 #include "agent/allocdir/user_pool.h"
 #include "agent/artifacts/artifacts.h"
-#include "agent/client_options.h"
+#include "agent/common/client_config.h"
 #include "agent/common/strand.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"

@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/identity.h"
+#include "agent/common/identity.h"
 #include "base/fd.h"
 #include "base/result.h"
 

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "agent/client_options.h"
+#include "agent/common/client_config.h"
 #include "base/hidden_paths.h"
 
 namespace drover::agent {

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_common ROOM agent PCH FULL DEPS base
+drover_room(NAME agent_common ROOM agent PCH FULL DEPS base model
   SRCS
     failpoint.cpp
     hook_runner.cpp
+    identity.cpp
 )

@@ -7,8 +7,8 @@
 #include <mutex>
 #include <string>
 
+#include "agent/common/identity.h"
 #include "agent/common/strand.h"
-#include "agent/identity.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
 

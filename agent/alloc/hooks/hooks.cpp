@@ -2,8 +2,8 @@
 #include "agent/alloc/hooks/hooks.h"
 
 #include "agent/alloc/hooks/csi_hook.h"
+#include "agent/alloc/hooks/factories.h"
 #include "agent/alloc/hooks/handover_hook.h"
-#include "agent/alloc/hooks/network_hook.h"
 #include "agent/alloc/hooks/services_hook.h"
 #include "agent/alloc/hooks/transparent_hook.h"
 

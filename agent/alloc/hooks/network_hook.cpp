@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/hooks/network_hook.h"
+#include "agent/alloc/hooks/factories.h"
 
 #include <set>
 #include <utility>

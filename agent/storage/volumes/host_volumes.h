@@ -7,9 +7,9 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/common/identity.h"
 #include "agent/common/plugin_calls.h"
 #include "agent/common/strand.h"
-#include "agent/identity.h"
 #include "agent/storage/volumes/volume_plugins.h"
 #include "proto/cluster/volumes.pb.h"
 

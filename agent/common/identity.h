@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who this client is across restarts: <data_dir>/client/{client-id,secret-id,cluster-id}, and the lock that keeps a
-// second agent out. Used by agent.cpp, and by -dev to find what was abandoned.
+// Who this client is across restarts: <data_dir>/client/{client-id,secret-id,cluster-id}, and the lock that
+// keeps a second agent out. Used by agent.cpp, and by -dev to find what was abandoned.
 #pragma once
 #include <string>
 
@@ -12,7 +12,7 @@ namespace drover::agent {
 struct Identity {
     std::string node_id;
     std::string secret_id;
-    std::string cluster_id;  // of the servers it was registered with last; empty: of none yet
+    std::string cluster_id;        // of the servers it was registered with last; empty: of none yet
     std::string instance_id = {};  // see lib/model/node_instance.h
 };
 

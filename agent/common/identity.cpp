@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/identity.h"
+#include "agent/common/identity.h"
 
 #include <fcntl.h>
 #include <sys/file.h>
