@@ -28,8 +28,8 @@
 #include "agent/storage/csi/csi.h"
 #include "agent/storage/volumes/host_volumes.h"
 #include "agent/store/store.h"
-#include "agent/task/shared_cores.h"
-#include "agent/task/start_limiter.h"
+#include "agent/task/sign_identity.h"
+#include "agent/wiring.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -120,7 +120,7 @@ class ClientAgent::Impl {
     std::unique_ptr<Integrations> integrations_;
     std::unique_ptr<NodeServices> services_;
     std::unique_ptr<Csi> csi_;
-    std::unique_ptr<RunnerContext> context_;
+    std::unique_ptr<AllocRunner::Deps> runner_deps_;
     std::unique_ptr<AllocRegistry> registry_;
     std::shared_ptr<HostVolumes> volumes_;
     std::unique_ptr<NodeCredentials> credentials_;
@@ -170,51 +170,47 @@ Status ClientAgent::Impl::start() {
     artifacts_ =
         std::make_unique<Artifacts>(client_, *users_, options_.libexec_dir + "/drover-confined", boot_id_);
     integrations_ = std::make_unique<Integrations>(io_, options_, client_.state_dir());
+    const auto sign = [this](const std::string& alloc_id, const model::Service& service, auto done) {
+        sign_service_identity(cluster_, identity_, alloc_id, service, token_only(std::move(done)));
+    };
     services_ = std::make_unique<NodeServices>(
         io_, [this](auto request, auto done) { link_->update_services(std::move(request), std::move(done)); },
-        options_.consuls, identity_.node_id, integrations_->service_logins(cluster_, identity_));
+        options_.consuls, identity_.node_id, ServiceLogins{integrations_->tokens(), sign});
     const auto known = [this](const std::string& alloc) { return contents_.allocs.contains(alloc); };
     integrations_->tokens()->end_unknown(known);
     csi_ = std::make_unique<Csi>(
         client_.state_dir(), boot_id_, CsiServers{cluster_, identity_.node_id, identity_.secret_id},
         [this] { change_node([this](model::Node& own) { csi_->plugins.apply(own); }); });
-    csi_->end_unknown([&, kept = find_instances(client_.state_dir() + "/tasks")](const std::string& alloc) {
+    csi_->end_unknown([&, kept = find_instances(task_state_dir(client_))](const std::string& alloc) {
         return known(alloc) || kept.contains(alloc);
     });
-    context_ = std::make_unique<RunnerContext>(
-        RunnerContext{.io = io_,
+    runner_deps_ =
+        wire_runners({.io = io_,
                       .pool = *pool_,
                       .end_pool = *end_pool_,
                       .removal_pool = *removal_pool_,
                       .store = *store_,
                       .users = *users_,
-                      .logd = logd_.get(),
-                      .networks = networks_.get(),
-                      .artifacts = artifacts_.get(),
-                      .cluster = &cluster_,
-                      .sockets = options_.sockets.get(),
-                      .cores = std::make_shared<SharedCores>(*node_),
-                      .services = services_.get(),
-                      .csi = csi_.get(),
+                      .logs = *logd_,
+                      .networks = *networks_,
+                      .artifacts = *artifacts_,
+                      .cluster = cluster_,
+                      .sockets = *options_.sockets,
+                      .services = *services_,
+                      .csi = *csi_,
                       .consuls = options_.consuls,
                       .vaults = options_.vaults,
                       .tokens = integrations_->tokens(),
-                      .peers = options_.peers,
-                      .turns = std::make_shared<StartLimiter>(io_),
+                      .peers = *options_.peers,
                       .driver = [this](const std::string& name) { return host_->driver(name); },
                       .node = [this] { return this->node(); },
                       .reserve = [this](const auto& given) { return devices_->reserve(given); },
-                      .device_trouble = [this](const auto& given) { return devices_->trouble(given); },
-                      .alloc_root = client_.alloc_dir(),
-                      .mounts_root = client_.alloc_mounts_dir(),
-                      .fifo_root = client_.state_dir() + "/fifos",
-                      .task_root = client_.state_dir() + "/tasks",
-                      .region = options_.config->region(),
-                      .cgroup_parent = client_.cgroup_parent(),
+                      .device_fault = [this](const auto& given) { return devices_->trouble(given); },
                       .client = client_,
+                      .region = options_.config->region(),
                       .boot_id = boot_id_});
     registry_ = std::make_unique<AllocRegistry>(
-        *context_,
+        *runner_deps_,
         CollectRules{static_cast<int32_t>(client_.gc_max_allocs()), client_.gc_disk_usage_threshold(),
                      client_.gc_inode_usage_threshold()},
         [this](std::unique_ptr<model::Allocation> update) {
@@ -289,7 +285,7 @@ Status ClientAgent::Impl::start_host() {
 void ClientAgent::Impl::make_networks() {
     networks_ = std::make_unique<AllocNetworks>(client_, boot_id_);
     // Of allocations that no record tells of any more (the state file was lost), unless their tasks may still run.
-    const Instances kept = find_instances(client_.state_dir() + "/tasks");
+    const Instances kept = find_instances(task_state_dir(client_));
     for (const auto& id : networks_->all()) {
         if (contents_.allocs.contains(id) || kept.contains(id)) continue;
         remove_alloc_network(*networks_, [this](const auto& name) { return host_->driver(name); }, id,
@@ -347,6 +343,9 @@ void ClientAgent::Impl::make_service() {
     sources.node_secret = identity_.secret_id;
     sources.credentials = credentials_.get();
     sources.registry = registry_.get();
+    sources.networks = networks_.get();
+    sources.io = &io_;
+    sources.pool = pool_.get();
     sources.alloc_root = client_.alloc_dir();
     sources.disable_remote_exec = client_.disable_remote_exec();
     sources.core_mhz = core_mhz(*options_.node);
@@ -465,7 +464,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
 }
 
 Result<std::unique_ptr<ClientAgent>> ClientAgent::start(ClientOptions options, ports::ClusterPort& cluster) {
-    DROVER_ASSERT(options.node != nullptr);
+    DROVER_ASSERT(options.node && options.sockets && options.peers);
     auto impl = std::make_unique<Impl>(std::move(options), cluster);
     DROVER_CHECK(impl->start().context("start client"));
     return std::unique_ptr<ClientAgent>(new ClientAgent(std::move(impl)));

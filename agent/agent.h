@@ -8,76 +8,20 @@
 // asynchronous form); calls of CNI plugins have four (agent/network); gRPC has its own. Their number does not
 // depend on the number of tasks.
 #pragma once
-#include <cstdint>
-#include <functional>
-#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "agent/common/identity.h"
-#include "base/fd.h"
+#include "agent/options.h"
 #include "base/result.h"
 
-namespace drover::agentconfig {
-class AgentConfig;
-}
-namespace drover::http {
-class Client;
-}
-namespace drover::model {
-class MapValue;
-class Node;
-}  // namespace drover::model
 namespace drover::ports {
 class ClusterPort;
 class NodePort;
-class TaskSockets;
 }  // namespace drover::ports
 
 namespace drover::agent {
-
-class ConsulClient;
-class VaultClient;
-
-// One `plugin "label" { args = [...] config { ... } }` block of the agent's configuration.
-struct PluginBlock {
-    std::string label;  // the driver's name or the file's
-    std::vector<std::string> args;
-    std::shared_ptr<const model::MapValue> config;  // null: no config block
-    // Where its parts were written, for errors: path in the block ("" is the block) -> "agent.hcl:29,5-23".
-    std::map<std::string, std::string> config_places = {};
-};
-
-struct ClientOptions {
-    std::shared_ptr<const agentconfig::AgentConfig> config;  // complete: with defaults
-    std::string data_dir;  // absolute; the configured one, or one made by -dev
-    bool dev = false;  // nothing survives stop(): tasks, plugins and logd are stopped, directories removed
-    // Of the client's state (identity.h), where data_dir was made by -dev, this one or one that was killed:
-    // all in it may go.
-    std::shared_ptr<UniqueFd> lock;
-
-    // The node as fingerprinted and configured: Name, Datacenter, NodeClass, NodePool, Meta, Attributes,
-    // Resources, NodeResources, ReservedResources, HTTPAddr, CgroupParent, NodeMaxAllocs... The agent fills
-    // ID, SecretID, Drivers, the drivers' attributes, Status.
-    std::shared_ptr<const model::Node> node;
-    std::string intro_token;  // from the flag or the environment; may be empty
-
-    std::string bundled_plugin_dir;  // P/lib/drover/plugins; its executables are always loaded
-    std::string libexec_dir;         // P/libexec/drover: drover-shim, drover-logd
-    std::vector<PluginBlock> plugins;
-    std::vector<std::string> config_paths;  // configuration files and directories, to hide from tasks
-    // By name; without "default", drover is the catalogue of services that name no other.
-    std::map<std::string, std::shared_ptr<const ConsulClient>> consuls;
-    std::map<std::string, std::shared_ptr<const VaultClient>> vaults;  // by the name that jobs have for it
-    std::shared_ptr<ports::TaskSockets> sockets;                       // where tasks ask the API
-    std::shared_ptr<const http::Client> peers;                         // asks the agents of other nodes
-};
-
-// What happens to what the agent runs: Orderly leaves all of it running, as a kill -9 does; Dev ends and
-// removes it; Node ends it and keeps records and files, so that the next agent starts the tasks again, as
-// after a reboot.
-enum class StopKind { Orderly, Dev, Node };
 
 class ClientAgent {
  public:

@@ -55,7 +55,7 @@ Status hide_agent_files(const agentconfig::AgentConfig& config, const std::strin
         if (error) return Error::from_errno("resolve " + path, error.value());
         path = absolute;
     }
-    return write_hidden_paths(client.state_dir() + "/tasks", paths);
+    return write_hidden_paths(task_state_dir(client), paths);
 }
 
 }  // namespace drover::agent

@@ -286,19 +286,18 @@ Result<NodeService::Reached> NodeService::reach(const std::string& alloc_id) con
 
 Result<std::unique_ptr<ports::ExecSession>> NodeService::forward_port(const ports::PortRequest& request) {
     DROVER_TRY(const auto reached, reach(request.alloc_id));
-    const auto& context = reached.first->agent();
-    const auto network = context.networks ? context.networks->find(request.alloc_id) : std::nullopt;
+    const auto network = sources_.networks->find(request.alloc_id);
     DROVER_TRY(const auto target,
                find_port_target(*reached.second, network ? network->isolation.path : "", request.port));
-    if (request.check_only) return relay_nothing(context.io);
-    return relay_port(target, context.io);
+    if (request.check_only) return relay_nothing(*sources_.io);
+    return relay_port(target, *sources_.io);
 }
 
 Result<std::unique_ptr<ports::ExecSession>> NodeService::upload(const ports::UploadRequest& request) {
     DROVER_TRY(const auto reached, reach(request.alloc_id));
     std::vector<std::string> tasks;
     for (const auto& task : reached.second->allocated_resources().tasks()) tasks.push_back(task.first);
-    return receive_upload(reached.first->dir().path(), tasks, request, reached.first->agent().pool);
+    return receive_upload(reached.first->dir().path(), tasks, request, *sources_.pool);
 }
 
 Status NodeService::collect_alloc(const std::string& alloc_id) {

@@ -14,6 +14,7 @@
 
 namespace drover::agent {
 
+class AllocNetworks;
 class CheckResults;
 class DeviceManager;
 class NodeCredentials;
@@ -24,6 +25,9 @@ class NodeService : public ports::NodePort {
     struct Sources {
         std::string node_id, node_secret;
         AllocRegistry* registry = nullptr;
+        const AllocNetworks* networks = nullptr;
+        boost::asio::io_context* io = nullptr;     // relays forwarded ports
+        boost::asio::thread_pool* pool = nullptr;  // writes uploads
         std::string alloc_root;
         bool disable_remote_exec = false;
         double core_mhz = 0;

@@ -67,7 +67,7 @@ TEST_F(NodeServiceTest, ARestartWaitsWhileANewAgentTakesTheAllocationOver) {
     std::promise<void> go;
     before_load_ = [this, held = go.get_future().share()] {
         for (int thread = 0; thread < 2; ++thread)
-            boost::asio::post(agent_->context().pool, [held] { held.wait(); });
+            boost::asio::post(agent_->deps().pool, [held] { held.wait(); });
     };
     boot();
     NodeService service(sources());

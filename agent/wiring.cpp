@@ -1,36 +1,96 @@
 // SPDX-License-Identifier: Apache-2.0
-// The order of the steps before a start. The driver's own config block is decoded after them (it needs the
-// environment).
-#include "agent/task/hooks/hook.h"
+#include "agent/wiring.h"
+
+#include "agent/common/plugin_calls.h"
+#include "agent/task/shared_cores.h"
+#include "agent/task/start_limiter.h"
+#include "proto/agent/config.pb.h"
 
 namespace drover::agent {
+namespace {
 
-std::span<const Hook> task_hooks() {
-    static constexpr Hook kHooks[] = {
-        {"env", HookFailure::Setup, true, env_hook},
-        {"validate", HookFailure::Validation, false, validate_hook},
-        {"task_dir", HookFailure::Setup, false, task_dir_hook},
-        {"api_socket", HookFailure::Setup, false, api_socket_hook},
-        {"isolation", HookFailure::Setup, false, isolation_hook},
-        {"resources", HookFailure::Setup, true, resources_hook},
-        {"network", HookFailure::Setup, true, network_hook},
-        {"volumes", HookFailure::Setup, true, volumes_hook},
-        {"made_volumes", HookFailure::Setup, false, made_volumes_hook},
-        {"devices", HookFailure::Setup, false, devices_hook},
-        {"dispatch_payload", HookFailure::Setup, false, dispatch_payload_hook},
-        {"csi_plugin", HookFailure::Setup, false, nullptr, make_csi_plugin_hook},
-        {"identity", HookFailure::Setup, false, nullptr, make_identity_hook},
-        {"vault", HookFailure::Setup, false, nullptr, make_vault_hook},
-        {"consul", HookFailure::Setup, false, nullptr, make_consul_hook},
-        {"connect", HookFailure::Setup, false, nullptr, make_connect_hook},
-        {"secrets", HookFailure::Setup, false, nullptr, make_secrets_hook},
-        {"artifacts", HookFailure::Download, false, nullptr, make_artifacts_hook},
-        {"templates", HookFailure::Setup, false, nullptr, make_templates_hook},
-        {"logs", HookFailure::Setup, false, logs_hook},
-        {"device_health", HookFailure::Setup, false, nullptr, make_device_health_hook},
-        {"services", HookFailure::Setup, false, nullptr, make_services_hook},
+// Binds copies of `deps` as the function's arguments after the first one.
+template <class Function, class... Deps>
+auto inject(Function function, Deps... deps) {
+    return [=](auto& target) { return function(target, deps...); };
+}
+
+// The driver's config block is decoded after all of these hooks, because it needs the final environment.
+std::vector<Hook> task_hooks(const AgentComponents& agent) {
+    const CredentialDeps credentials{agent.pool, agent.cluster, agent.tokens};
+    const TaskSources sources{credentials, agent.consuls, agent.vaults};
+    const ConnectDeps connect{agent.pool, agent.services, agent.tokens, agent.consuls, agent.node};
+    return {
+        {.name = "env", .run = env_hook, .again_to_recover = true},
+        {.name = "validate", .run = validate_hook, .failure = HookFailure::Validation},
+        {.name = "task_dir", .run = task_dir_hook},
+        {.name = "api_socket", .run = inject(api_socket_hook, std::ref(agent.sockets))},
+        {.name = "isolation", .run = isolation_hook},
+        {.name = "resources", .run = resources_hook, .again_to_recover = true},
+        {.name = "network", .run = network_hook, .again_to_recover = true},
+        {.name = "volumes", .run = volumes_hook, .again_to_recover = true},
+        {.name = "made_volumes", .run = made_volumes_hook},
+        {.name = "devices", .run = inject(devices_hook, agent.reserve)},
+        {.name = "dispatch_payload", .run = dispatch_payload_hook},
+        {.name = "csi_plugin", .make = inject(make_csi_plugin_hook, std::ref(agent.csi))},
+        {.name = "identity", .make = inject(make_identity_hook, credentials)},
+        {.name = "vault", .make = inject(make_vault_hook, credentials)},
+        {.name = "consul", .make = inject(make_consul_hook, credentials, agent.consuls)},
+        {.name = "connect", .make = inject(make_connect_hook, connect)},
+        {.name = "secrets", .make = inject(make_secrets_hook, sources, std::make_shared<PluginCalls>())},
+        {.name = "artifacts",
+         .make = inject(make_artifacts_hook, std::ref(agent.artifacts)),
+         .failure = HookFailure::Download},
+        {.name = "templates", .make = inject(make_templates_hook, sources, agent.boot_id)},
+        {.name = "logs", .run = inject(logs_hook, std::ref(agent.logs))},
+        {.name = "device_health", .make = inject(make_device_health_hook, agent.device_fault)},
+        {.name = "services", .make = inject(make_services_hook, std::ref(agent.services), agent.tokens)},
     };
-    return kHooks;
+}
+
+std::vector<AllocHook> alloc_hooks(const AgentComponents& agent) {
+    const HandoverDeps handover{agent.cluster, agent.peers, agent.node()->secret_id(),
+                                agent.client.alloc_dir()};
+    const NetworkDeps network{agent.pool, agent.networks, agent.driver, agent.node, agent.region};
+    const GroupServiceDeps services{agent.services, agent.tokens, agent.node, agent.region};
+    return {
+        {"handover", inject(make_handover_hook, handover)},  // first: predecessors may hold volumes and ports
+        {"csi", inject(make_csi_hook, std::ref(agent.csi))},
+        {"network", inject(make_network_hook, network)},
+        {"transparent_proxy", inject(make_transparent_hook, std::ref(agent.networks), agent.node)},
+        {"services", inject(make_group_services_hook, services)},
+    };
+}
+
+}  // namespace
+
+std::unique_ptr<AllocRunner::Deps> wire_runners(const AgentComponents& agent) {
+    TaskRunner::Deps tasks{.hooks = task_hooks(agent),
+                           .pool = agent.pool,
+                           .end_pool = agent.end_pool,
+                           .store = agent.store,
+                           .users = agent.users,
+                           .logs = agent.logs,
+                           .sockets = agent.sockets,
+                           .tokens = agent.tokens,
+                           .cores = std::make_shared<SharedCores>(*agent.node()),
+                           .start_limiter = std::make_shared<StartLimiter>(agent.io),
+                           .driver = agent.driver,
+                           .node = agent.node,
+                           .client = agent.client,
+                           .region = agent.region,
+                           .boot_id = agent.boot_id};
+    return std::make_unique<AllocRunner::Deps>(AllocRunner::Deps{.hooks = alloc_hooks(agent),
+                                                                 .tasks = std::move(tasks),
+                                                                 .io = agent.io,
+                                                                 .pool = agent.pool,
+                                                                 .removal_pool = agent.removal_pool,
+                                                                 .store = agent.store,
+                                                                 .logs = agent.logs,
+                                                                 .services = agent.services,
+                                                                 .tokens = agent.tokens,
+                                                                 .client = agent.client,
+                                                                 .boot_id = agent.boot_id});
 }
 
 }  // namespace drover::agent

@@ -26,7 +26,7 @@ drover_test(NAME agent_alloc_machine PCH FULL DEPS agent_alloc_machine
 )
 
 drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS agent_alloc_machine agent_network
-  agent_metrics agent_task agent_volumes
+  agent_task agent_volumes
   SRCS
     alloc_registry.cpp
     alloc_requests.cpp
@@ -35,13 +35,12 @@ drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS
     hooks/disk_transfer.cpp
     hooks/handover_hook.cpp
     hooks/handover_watch.cpp
-    hooks/hooks.cpp
     hooks/network_hook.cpp
     hooks/services_hook.cpp
     hooks/transparent_hook.cpp
     instances.cpp
 )
-drover_test(NAME agent_alloc PCH FULL DEPS agent_alloc http_testing
+drover_test(NAME agent_alloc PCH FULL DEPS agent_wiring http_testing
   SRCS
     alloc_registry_test.cpp
     alloc_requests_test.cpp

@@ -4,13 +4,14 @@
 #include <algorithm>
 
 #include "agent/task/events.h"
+#include "base/backoff.h"
 #include "base/clock.h"
 
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kStopPauseNsMax = 5 * kMinute;
-constexpr int64_t kRemovePauseNs = 5 * kSecond;
+constexpr int64_t kCleanupRetryNsMax = 5 * kMinute;
+constexpr int64_t kCleanupRetryNs = 5 * kSecond;
 
 }  // namespace
 
@@ -297,8 +298,7 @@ void AllocMachine::on(const alloc_event::HooksStopped& stopped) {
         phase_ = Phase::Over;
     } else {
         phase_ = Phase::Stuck;
-        again_at_ns_ = now_ns_ + stop_pause_ns_;
-        stop_pause_ns_ = std::min(2 * stop_pause_ns_, kStopPauseNsMax);
+        again_at_ns_ = now_ns_ + backoff_delay(kCleanupRetryNs, kCleanupRetryNsMax, stop_retries_++);
     }
     look();
 }
@@ -306,7 +306,7 @@ void AllocMachine::on(const alloc_event::HooksStopped& stopped) {
 void AllocMachine::on(const alloc_event::Removed& removed) {
     if (phase_ != Phase::Removing) return;
     if (!removed.error.empty()) {
-        again_at_ns_ = now_ns_ + kRemovePauseNs;
+        again_at_ns_ = now_ns_ + kCleanupRetryNs;
         return look();
     }
     phase_ = Phase::Gone;

@@ -225,7 +225,7 @@ class AllocMachine {
     ChecksView checks_;
     int64_t watched_since_ns_ = 0;  // when health tracking began
     int64_t again_at_ns_ = 0;       // next retry in STUCK or REMOVING; 0 during an attempt
-    int64_t stop_pause_ns_ = 5'000'000'000;
+    int64_t stop_retries_ = 0;
     int64_t timer_at_ns_ = 0;
 
     // Valid during one step().

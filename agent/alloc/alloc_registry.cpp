@@ -6,9 +6,10 @@
 
 #include "agent/alloc/diff.h"
 #include "agent/allocdir/user_pool.h"
+#include "agent/common/client_config.h"
+#include "agent/common/disk_usage.h"
 #include "agent/common/strand.h"
 #include "agent/logs/logd_client.h"
-#include "agent/metrics/host_stats.h"
 #include "agent/services/node_services.h"
 #include "base/clock.h"
 #include "base/files.h"
@@ -25,8 +26,8 @@ constexpr int64_t kKeepDiskNsMax = 24 * kHour;  // for a replacement that never 
 
 }  // namespace
 
-AllocRegistry::AllocRegistry(RunnerContext& context, CollectRules rules, Report report)
-    : context_(context), rules_(rules), report_(std::move(report)) {}
+AllocRegistry::AllocRegistry(const AllocRunner::Deps& deps, CollectRules rules, Report report)
+    : deps_(deps), rules_(rules), report_(std::move(report)) {}
 
 AllocRegistry::~AllocRegistry() {
     detach_all();
@@ -39,7 +40,7 @@ std::shared_ptr<AllocRunner> AllocRegistry::make(std::shared_ptr<const model::Al
     };
     callbacks.settled = [this](const std::string& id) { settled(id); };
     callbacks.destroyed = [this](const std::string& id) { destroyed(id); };
-    return std::make_shared<AllocRunner>(context_, std::move(alloc), std::move(callbacks));
+    return std::make_shared<AllocRunner>(deps_, std::move(alloc), std::move(callbacks));
 }
 
 // ---- from disk
@@ -48,15 +49,15 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
     Lock lock(mutex_);
     // An instance that no record knows was started by an agent whose state was lost; if the servers still want its
     // allocation it is asked for by that id, not started twice. The allocation itself may be known again.
-    orphans_ = find_instances(context_.task_root);
+    orphans_ = find_instances(task_state_dir(deps_.client));
     for (const auto& [id, one] : stored)
         if (const auto found = orphans_.find(id); found != orphans_.end())
             std::erase_if(found->second, [&one](const auto& task) { return one.tasks.contains(task.first); });
     for (const auto& [id, one] : stored)  // before any task takes one
         for (const auto& [name, task] : one.tasks)
-            if (task->dynamic_user() != 0) context_.users.hold(task->dynamic_user());
-    std::shared_ptr<void> services;  // of an agent before this one: until each allocation holds them itself
-    if (context_.services != nullptr) services = context_.services->hold();
+            if (task->dynamic_user() != 0) deps_.tasks.users.hold(task->dynamic_user());
+    // Keeps the services from before the agent restart registered until each allocation holds them itself.
+    const auto services = deps_.services.hold();
     for (auto& [id, one] : stored) {
         auto alloc = std::make_shared<model::Allocation>(one.alloc->alloc());
         Entry entry;
@@ -133,10 +134,10 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
     }
     // Of allocations that ended before the state was lost: their files may still be worth a look by a person.
     // trusted path: configured
-    for (const auto& name : list_dir(context_.alloc_root).value_or(std::vector<std::string>()))
+    for (const auto& name : list_dir(deps_.client.alloc_dir()).value_or(std::vector<std::string>()))
         if (is_uuid(name) && !entries_.contains(name) && !orphans_.contains(name))
             log::warn("client", "files of an unknown allocation are kept; remove them when nobody needs them",
-                      {{"dir", join_path(context_.alloc_root, name)}});
+                      {{"dir", join_path(deps_.client.alloc_dir(), name)}});
 }
 
 // With the mutex held.
@@ -356,10 +357,10 @@ void AllocRegistry::collect_above(size_t keep) {
 
 void AllocRegistry::collect_by_rules() {
     collect_above(static_cast<size_t>(std::max(rules_.allocs_max, 0)));
-    const auto pressure = disk_pressure(context_.alloc_root);
-    if (!pressure) return;
-    if (pressure->bytes_percent <= rules_.disk_percent_max &&
-        pressure->inodes_percent <= rules_.inodes_percent_max)
+    model::HostDiskStats disk;
+    if (!read_disk_usage(deps_.client.alloc_dir(), disk)) return;
+    if (disk.used_percent() <= rules_.disk_percent_max &&
+        disk.inodes_used_percent() <= rules_.inodes_percent_max)
         return;
     // One at a time: the next look at the disk tells whether it helped.
     size_t running = 0;

@@ -30,7 +30,7 @@ struct CollectRules {
 class AllocRegistry {
  public:
     using Report = std::function<void(std::unique_ptr<model::Allocation>)>;  // takes what the servers should hear
-    AllocRegistry(RunnerContext& context, CollectRules rules, Report report);
+    AllocRegistry(const AllocRunner::Deps& deps, CollectRules rules, Report report);
     ~AllocRegistry();
 
     // Once, before the link starts. Looks for task directories of which no record tells, too.
@@ -87,7 +87,7 @@ class AllocRegistry {
     using Each = std::function<void(AllocRunner&, std::function<void()> done)>;
     bool close(int64_t timeout_ns, const Each& each);
 
-    RunnerContext& context_;
+    const AllocRunner::Deps& deps_;
     const CollectRules rules_;
     Report report_;
     mutable std::mutex mutex_;

@@ -4,7 +4,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/alloc/alloc_spec.h"
-#include "agent/alloc/hooks/handover_hook.h"
+#include "agent/common/client_config.h"
 #include "agent/common/failpoint.h"
 #include "agent/integrations/common/tokens.h"
 #include "agent/logs/logd_client.h"
@@ -26,16 +26,15 @@ std::string error_text(const Status& status) {
 
 }  // namespace
 
-AllocRunner::AllocRunner(RunnerContext& context, std::shared_ptr<const model::Allocation> alloc,
-                         Callbacks callbacks, std::span<const AllocHook> hooks)
-    : context_(context),
-      strand_(boost::asio::make_strand(context.io)),
+AllocRunner::AllocRunner(const Deps& deps, std::shared_ptr<const model::Allocation> alloc,
+                         Callbacks callbacks)
+    : deps_(deps),
+      strand_(boost::asio::make_strand(deps_.io)),
       alloc_(std::move(alloc)),
       id_(alloc_->id()),
       callbacks_(std::move(callbacks)),
-      dir_(context.alloc_root, id_, context.mounts_root),
+      dir_(deps_.client.alloc_dir(), id_, deps_.client.alloc_mounts_dir()),
       machine_(make_alloc_spec(*alloc_)),
-      hook_table_(hooks),
       timer_(strand_),
       keeps_disk_(has_sticky_disk(*alloc_)) {}
 
@@ -44,12 +43,12 @@ AllocRunner::~AllocRunner() = default;
 // ---- beginning
 
 void AllocRunner::begin_new(const Orphans& orphans) {
-    make_tasks({}, orphans, context_.boot_id);
-    input(alloc_event::Begin{context_.boot_id});
+    make_tasks({}, orphans, deps_.boot_id);
+    input(alloc_event::Begin{deps_.boot_id});
 }
 
 void AllocRunner::begin_loaded(const Store::StoredAlloc& stored, const Orphans& orphans) {
-    if (context_.services != nullptr) earlier_services_ = context_.services->hold();
+    earlier_services_ = deps_.services.hold();
     client::AllocRecord record = *stored.alloc;
     record.clear_alloc();
     make_tasks(stored.tasks, orphans, record.boot_id());
@@ -59,8 +58,8 @@ void AllocRunner::begin_loaded(const Store::StoredAlloc& stored, const Orphans& 
 
 void AllocRunner::make_tasks(const StoredTasks& stored, const Orphans& orphans, const std::string& boot_id) {
     std::vector<HookRunner::Row> rows;
-    for (const auto& hook : hook_table_)
-        rows.push_back({hook.name, [this, make = hook.make] { return make(*this); }});
+    for (const auto& hook : deps_.hooks)
+        rows.push_back({hook.name, [this, &hook] { return hook.make(*this); }});
     hooks_ = std::make_shared<HookRunner>(strand_, std::move(rows));
     const auto* group = model::find_group(alloc_->job(), alloc_->task_group());
     if (group == nullptr) return;
@@ -68,7 +67,7 @@ void AllocRunner::make_tasks(const StoredTasks& stored, const Orphans& orphans, 
         const auto& name = task.name();
         auto& runner = tasks_[name];
         runner = std::make_shared<TaskRunner>(
-            context_, strand_, alloc_, name, [this] { look_soon(); },
+            deps_.tasks, strand_, alloc_, name, [this] { look_soon(); },
             [this](Done done) { check_hooks(std::move(done)); });
         const auto record = stored.find(name);
         const auto orphan = orphans.find(name);
@@ -109,14 +108,13 @@ void AllocRunner::look_soon() {
     if (std::exchange(looking_, true)) return;
     on_strand([](AllocRunner& self) {
         self.looking_ = false;
-        const auto* services = self.context_.services;
-        self.input(alloc_event::TasksChanged{services ? services->results.healthy(self.id_) : ChecksView{}});
+        self.input(alloc_event::TasksChanged{self.deps_.services.results.healthy(self.id_)});
     })();
 }
 
 void AllocRunner::perform(const alloc_action::Persist& action) {
-    context_.store.put_alloc(action.record, *alloc_,
-                             on_strand([](AllocRunner& self) { self.input(alloc_event::Stored{}); }));
+    deps_.store.put_alloc(action.record, *alloc_,
+                          on_strand([](AllocRunner& self) { self.input(alloc_event::Stored{}); }));
 }
 
 void AllocRunner::perform(const alloc_action::BuildDirs&) {
@@ -125,7 +123,7 @@ void AllocRunner::perform(const alloc_action::BuildDirs&) {
         failpoint("dirs_built");
         self.input(alloc_event::DirsBuilt{error_text(status)});
     });
-    run_on(context_.pool, [dir = dir_, built]() mutable { built(dir.build()); });
+    run_on(deps_.pool, [dir = dir_, built]() mutable { built(dir.build()); });
 }
 
 void AllocRunner::perform(const alloc_action::Tell& action) {
@@ -182,7 +180,7 @@ void AllocRunner::perform(const alloc_action::StopHooks&) {
 }
 
 void AllocRunner::stop_own_hooks() {
-    if (context_.tokens) context_.tokens->end_alloc(alloc()->id());
+    deps_.tokens->end_alloc(alloc()->id());
     hooks_->make();
     hooks_->stop(on_strand([](AllocRunner& self, size_t row, const Status& status) {
         self.log_hook("hook not ended; trying again", row, status);
@@ -210,7 +208,7 @@ void AllocRunner::check_hooks(Done done) {
 void AllocRunner::log_hook(const char* what, size_t row, const Status& status) const {
     if (!status)
         log::error(kAllocLog, what,
-                   {{"alloc_id", id_}, {"hook", hook_table_[row].name}, {"error", status.error().message()}});
+                   {{"alloc_id", id_}, {"hook", deps_.hooks[row].name}, {"error", status.error().message()}});
 }
 
 void AllocRunner::use_network(const AllocNetwork& network) {
@@ -343,20 +341,20 @@ void AllocRunner::perform(const alloc_action::Remove&) {
             return self.input(alloc_event::Removed{status.error().message()});
         }
         failpoint("alloc_destroyed");
-        self.context_.store.erase_alloc(
+        self.deps_.store.erase_alloc(
             self.id_, self.on_strand([](AllocRunner& gone) { gone.input(alloc_event::Removed{}); }));
     });
     std::vector<std::string> names;
     for (const auto& [name, task] : tasks_) names.push_back(name);
-    run_on(context_.removal_pool,
-           [names, dir = dir_, logd = context_.logd, id = id_, cgroups = context_.cgroup_parent,
-            fifos = fmt::format("{}/{}", context_.fifo_root, id_), removed]() mutable {
+    run_on(deps_.removal_pool,
+           [names, dir = dir_, logd = &deps_.logs, id = id_, cgroups = deps_.client.cgroup_parent(),
+            fifos = log_fifo_dir(deps_.client, id_), removed]() mutable {
                std::vector<std::string> streams;
                for (const auto& name : names)
                    for (const char* which : {"stdout", "stderr"})
                        streams.push_back(fmt::format("{}/{}/{}", id, name, which));
                Status status = remove_task_scopes(cgroups, id, names);
-               if (status && logd != nullptr) status = logd->remove(streams);
+               if (status) status = logd->remove(streams);
                for (const auto& name : names)
                    if (status) remove_fifos(fifos, name);
                if (status) status = remove_tree(fifos);  // trusted path: client state

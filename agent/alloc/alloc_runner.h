@@ -21,8 +21,24 @@
 
 namespace drover::agent {
 
+struct NodeServices;
+
 class AllocRunner final : public AllocControl, public std::enable_shared_from_this<AllocRunner> {
  public:
+    // Shared by all allocation runners, which it must outlive. Every member is thread-safe.
+    struct Deps {
+        std::vector<AllocHook> hooks;  // in order
+        TaskRunner::Deps tasks;        // passed on to the task runners
+        boost::asio::io_context& io;
+        boost::asio::thread_pool& pool;          // for blocking work
+        boost::asio::thread_pool& removal_pool;  // deleting millions of files must not delay any task
+        Store& store;
+        LogCollector& logs;
+        NodeServices& services;
+        std::shared_ptr<Tokens> tokens;
+        const agentconfig::Client& client;
+        std::string boot_id;
+    };
     struct Callbacks {
         // What a client may write of an allocation: ID, ClientStatus, ClientDescription, TaskStates,
         // DeploymentStatus.
@@ -32,8 +48,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     };
 
     // From any thread; nothing happens before begin_*().
-    AllocRunner(RunnerContext& context, std::shared_ptr<const model::Allocation> alloc, Callbacks callbacks,
-                std::span<const AllocHook> hooks = alloc_hooks());
+    AllocRunner(const Deps& deps, std::shared_ptr<const model::Allocation> alloc, Callbacks callbacks);
     ~AllocRunner() override;
 
     const std::string& id() const { return id_; }       // any thread
@@ -76,7 +91,6 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     const TaskRunner* find(const std::string& task) const;
 
     // For its hooks.
-    RunnerContext& agent() override { return context_; }
     const std::shared_ptr<const model::Allocation>& alloc() const override { return alloc_; }
     void use_network(const AllocNetwork& network) override;
     void show_wait(const std::string& why) override;  // also before it begins; nothing once a task has begun
@@ -125,7 +139,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
                            });
     }
 
-    RunnerContext& context_;
+    const Deps& deps_;
     Strand strand_;
     std::shared_ptr<const model::Allocation> alloc_;
     const std::string id_;
@@ -133,8 +147,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     AllocDir dir_;
     AllocMachine machine_;
     std::map<std::string, std::shared_ptr<TaskRunner>> tasks_;  // from begin_*() on
-    const std::span<const AllocHook> hook_table_;
-    std::shared_ptr<HookRunner> hooks_;  // by its rows; from begin_*() on
+    std::shared_ptr<HookRunner> hooks_;                         // from begin_*() on
     std::vector<Done> starts_;          // of tasks, that wait for what the hooks make anew
     std::optional<model::AllocNetworkStatus> network_status_;
     // Of an agent before this one: they stay known until the hooks have heard which of the tasks still run.

@@ -7,19 +7,10 @@
 #include "agent/services/node_services.h"
 #include "agent/testing/test_agent.h"
 #include "http/testing/server.h"
-#include "ports/cluster_port.h"
 #include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
-
-struct UnreachableCluster : ports::ClusterPort {
-    void call(const google::protobuf::MethodDescriptor& /*method*/,
-              std::shared_ptr<const Message> /*request*/, Done done,
-              std::shared_ptr<ports::CancelToken> /*cancel*/) override {
-        done(Error(Code::Unavailable, "no known servers"));
-    }
-};
 
 class CredentialsTest : public AgentTest {
  protected:
@@ -31,24 +22,16 @@ class CredentialsTest : public AgentTest {
         auto& consul = *config_.add_consul();
         consul.set_address(server_.url());
         consul.mutable_service_identity();
-        before_load_ = [this] { configure(agent_->context()); };
+        before_load_ = [this] {
+            agent_->deps().tokens->end_unknown([](const std::string&) { return true; });
+            agent_->own(agent_->deps().services.hold());  // a service keeps its token while its task restarts
+        };
     }
-    void configure(RunnerContext& context) {
-        context.cluster = &cluster_;
-        context.vaults = *VaultClient::create(config_);
-        context.consuls = *ConsulClient::create_all(config_);
-        context.tokens =
-            std::make_shared<Tokens>(context.io, dir_,
-                                     Tokens::Issuers{{"vault/default", context.vaults.at("default")},
-                                                     {"consul/default", context.consuls.at("default")}});
-        context.tokens->end_unknown([](const std::string&) { return true; });
-        const ServiceLogins logins{
-            context.tokens, [](const auto&, const auto&, const auto& done) { done(std::string("jwt")); }};
-        const auto services = std::make_shared<NodeServices>(
-            context.io, [](const auto&, const auto&) {}, context.consuls, "n1", logins);
-        context.services = services.get();
-        agent_->own(services);
-        agent_->own(services->hold());  // so that a service keeps its token while its task restarts
+    void boot() {
+        overrides_.vaults = *VaultClient::create(config_);
+        overrides_.consuls = *ConsulClient::create_all(config_);
+        AgentTest::boot();
+        overrides_ = {};  // the clients and their connections must end with the agent
     }
     // Leaves the state of an agent that was killed right after a login.
     void store_token(const Tokens::Owner& owner, const std::string& use, const std::string& secret) {
@@ -77,7 +60,6 @@ class CredentialsTest : public AgentTest {
     model::TaskGroup& group() { return *alloc_.mutable_job()->mutable_task_groups(0); }
 
     agentconfig::AgentConfig config_;
-    UnreachableCluster cluster_;
     std::atomic<int> reads_ = 0, renewals_ = 0;
     http::testing::Server server_{[this](http::testing::Peer& peer) {
         for (std::string request; !(request = peer.read_request()).empty();) peer.answer(respond(request));
@@ -110,7 +92,7 @@ TEST_F(CredentialsTest, AConnectTaskRestartsForATokenThatWasReplacedBeforeACrash
     boot();
     give();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
-    const auto records = agent_->context().tokens->secrets().all();
+    const auto records = agent_->deps().tokens->secrets().all();
     ASSERT_EQ(records.size(), 1u);
     const auto& owner = records.begin()->first;
 
@@ -118,7 +100,7 @@ TEST_F(CredentialsTest, AConnectTaskRestartsForATokenThatWasReplacedBeforeACrash
     boot();
     give();
     ASSERT_TRUE(driver_->wait_until([&] { return driver_->started.size() >= 2; }));
-    ASSERT_EQ(TaskStore(agent_->context().tokens, owner).pending(ConsulLogins::kUse), 0);
+    ASSERT_EQ(TaskStore(agent_->deps().tokens, owner).pending(ConsulLogins::kUse), 0);
     const std::lock_guard lock(driver_->mutex);
     EXPECT_EQ(driver_->tasks.at(driver_->started[1]).config.env.at("CONSUL_HTTP_TOKEN"), "second");
 }

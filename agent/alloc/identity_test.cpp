@@ -30,10 +30,7 @@ class Signers : public ports::ClusterPort {
 
 class Identities : public AgentTest {
  protected:
-    void boot_with_signers() {
-        boot();
-        agent_->context().cluster = &signers_;
-    }
+    Identities() { overrides_.cluster = &signers_; }
     void ask_for(const std::string& name, const std::string& mode = "") {
         auto& task = *alloc_.mutable_job()->mutable_task_groups(0)->mutable_tasks(0);
         auto& identity = name == "default" ? *task.mutable_identity() : *task.add_identities();
@@ -63,7 +60,7 @@ TEST_F(Identities, AStartWaitsForTheServersAndARestartTakesWhatIsStillGood) {
     ask_for("default");
     ask_for("my-bank");
     signers_.error = Code::Unavailable;
-    boot_with_signers();
+    boot();
     give();
     ASSERT_TRUE(shows("Waits for the servers to sign: identity \""));
     signers_.error = Code::Ok;
@@ -85,10 +82,10 @@ TEST_F(Identities, ARenewedOneRestartsItsTaskIfTheBlockSaysSoAlsoWithAnotherAgen
     signers_.life_ns = 500 * kMillisecond;
     alloc_.mutable_job()->mutable_task_groups(0)->mutable_tasks(0)->mutable_identities(0)->set_ttl(
         signers_.life_ns);
-    boot_with_signers();
+    boot();
     give();
     ASSERT_TRUE(restarted(1));
-    boot_with_signers();
+    boot();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
     const auto before = agent_->last(alloc_.id()).task_states().at("server").restarts();
     ASSERT_TRUE(restarted(before + 1));
@@ -98,7 +95,7 @@ TEST_F(Identities, OneThatTheServersDoNotKnowFailsTheStart) {
     ask_for("bank");
     alloc_.mutable_job()->mutable_task_groups(0)->mutable_restart_policy()->set_mode("fail");
     signers_.error = Code::NotFound;
-    boot_with_signers();
+    boot();
     give();
     EXPECT_TRUE(shows("identity \"bank\": nobody signs", "Setup Failure"));
 }

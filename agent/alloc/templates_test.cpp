@@ -111,10 +111,7 @@ class Templates : public AgentTest {
         AgentTest::SetUp();
         cluster_.set_ports({80});
         cluster_.set_password(std::nullopt);
-        boot_with_cluster();
-    }
-    void boot_with_cluster() {
-        before_load_ = [this] { agent_->context().cluster = &cluster_; };
+        overrides_.cluster = &cluster_;
         boot();
     }
     model::Task& task() { return *alloc_.mutable_job()->mutable_task_groups(0)->mutable_tasks(0); }
@@ -192,7 +189,7 @@ TEST_F(Templates, ARestartWaitsForItsTurnAlsoInTheNextAgent) {
     cluster_.set_ports({80, 81});
     ASSERT_TRUE(shows("Restarts when allocation 0a1b2c3d of its group is healthy"));
     EXPECT_EQ(restarts(), 0u);
-    boot_with_cluster();
+    boot();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
     EXPECT_EQ(restarts(), 0u);
     cluster_.set_before("");
@@ -205,7 +202,7 @@ TEST_F(Templates, ARestartWaitsForItsTurnAlsoInTheNextAgent) {
 TEST_F(Templates, AreTheSameForTheNextAgent) {
     add("local/a", kServers);
     start();
-    boot_with_cluster();
+    boot();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
     cluster_.set_ports({82});  // the new agent still watches the service
     ASSERT_TRUE(shows("Template with change_mode restart re-rendered"));

@@ -27,6 +27,15 @@ inline void complete_directories(agentconfig::Client& client, const std::string&
         if (dir->empty()) *dir = data_dir + usual;
 }
 
+// Returns the directory in which drivers record their tasks.
+inline std::string task_state_dir(const agentconfig::Client& client) {
+    return client.state_dir() + "/tasks";
+}
+
+inline std::string log_fifo_dir(const agentconfig::Client& client, const std::string& alloc_id) {
+    return client.state_dir() + "/fifos/" + alloc_id;
+}
+
 inline Status make_directories(const agentconfig::Client& client, const std::string& data_dir) {
     if (data_dir.empty() || data_dir[0] != '/') {
         return make_error(Code::InvalidArgument, "data_dir must be an absolute path, found {:?}", data_dir);
@@ -34,7 +43,7 @@ inline Status make_directories(const agentconfig::Client& client, const std::str
     // Mode 0711 lets non-root tasks reach their directories. Existing directories keep their modes.
     DROVER_CHECK(make_dirs(data_dir, 0711));
     DROVER_CHECK(make_dirs(client.state_dir(), 0700));
-    DROVER_CHECK(make_dirs(client.state_dir() + "/tasks", 0700));
+    DROVER_CHECK(make_dirs(task_state_dir(client), 0700));
     DROVER_CHECK(make_dirs(client.state_dir() + "/fifos", 0700));
     return make_dirs(client.alloc_dir(), 0711);
 }

@@ -7,10 +7,18 @@
 // the task still runs, or else prestart(). A hook must therefore rediscover its external resources.
 #pragma once
 #include <functional>
+#include <memory>
 
 #include "base/result.h"
 
+namespace drover::model {
+class Node;
+}
+
 namespace drover::agent {
+
+// Returns the current version of this node. Thread-safe.
+using NodeSource = std::function<std::shared_ptr<const model::Node>()>;
 
 class LifecycleHook {
  public:

@@ -5,7 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "agent/agent.h"
+#include "agent/options.h"
+#include "base/result.h"
 
 namespace drover::agent {
 

@@ -132,4 +132,6 @@ class Driver {
                                                                        const sdk::ExecRequest& request) = 0;
 };
 
+using DriverLookup = std::function<Result<std::shared_ptr<Driver>>(const std::string& name)>;
+
 }  // namespace drover::agent

@@ -15,10 +15,10 @@
 #include <string_view>
 #include <vector>
 
-#include "agent/agent.h"
 #include "agent/host/device.h"
 #include "agent/host/driver.h"
 #include "agent/host/limits.h"
+#include "agent/options.h"
 #include "base/result.h"
 
 namespace boost::asio {

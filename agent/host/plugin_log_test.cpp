@@ -5,8 +5,8 @@
 
 #include <gtest/gtest.h>
 
-#include "agent/host/backoff.h"
 #include "agent/host/limits.h"
+#include "base/backoff.h"
 
 namespace drover::agent {
 namespace {

@@ -18,7 +18,6 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "agent/common/strand.h"
-#include "agent/host/backoff.h"
 #include "agent/host/device_client.h"
 #include "agent/host/discover.h"
 #include "agent/host/driver_client.h"
@@ -27,6 +26,7 @@
 #include "agent/host/plugin_rpc.h"
 #include "agent/host/record.h"
 #include "agent/host/spawn.h"
+#include "base/backoff.h"
 
 namespace drover::agent {
 

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/integrations/integrations.h"
 
-#include "agent/agent.h"
 #include "agent/integrations/consul/attributes.h"
 #include "agent/integrations/consul/client.h"
 #include "agent/integrations/vault/client.h"
-#include "agent/task/sign_identity.h"
+#include "agent/options.h"
 #include "base/log_filter.h"
 #include "proto/model/model.pb.h"
 
@@ -37,24 +36,6 @@ Integrations::Integrations(boost::asio::io_context& io, const ClientOptions& opt
              .path = "/v1/sys/seal-status",
              .read = [cluster = name](const std::string& said) { return vault_attributes(cluster, said); },
              .consequence = "this node gets no job that needs Vault"});
-}
-
-ServiceLogins Integrations::service_logins(ports::ClusterPort& cluster, const Identity& node) const {
-    auto prove = [&cluster, &node](const std::string& alloc, const model::Service& service,
-                                   TokenRenewer::Identity done) {
-        agent::prove(cluster,
-                     {.node_id = node.node_id,
-                      .node_secret = node.secret_id,
-                      .alloc_id = alloc,
-                      .task = {},
-                      .service = service.name(),
-                      .identity = "consul_" + (service.cluster().empty() ? "default" : service.cluster())},
-                     [done = std::move(done)](Result<Proof> proof) {
-                         done(proof ? Result<std::string>(std::move(proof->token))
-                                    : Result<std::string>(std::move(proof).error()));
-                     });
-    };
-    return {.tokens = tokens_, .prove = std::move(prove)};
 }
 
 void Integrations::watch(const std::function<void()>& changed) {

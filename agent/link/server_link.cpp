@@ -4,11 +4,12 @@
 #include <future>
 #include <mutex>
 #include <optional>
+#include <random>
 #include <set>
 
 #include "agent/common/strand.h"
-#include "agent/link/backoff.h"
 #include "agent/link/node_credentials.h"
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/node_instance.h"
@@ -130,7 +131,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                     log::warn(kComponent, "servers do not know this node; registering again");
                     self.set_health(result.error());
                     self.registered = false;
-                    return self.after(self.beat_timer, self.beat_backoff.next(), &Impl::register_node);
+                    return self.after(self.beat_timer, self.delay(self.beat_backoff), &Impl::register_node);
                 }
                 if (!result) return self.beat_failed("heartbeat failed", result.error());
                 if (!self.complaints.empty()) log::info(kComponent, "heartbeats are answered again");
@@ -171,7 +172,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         // The first reason may only be that it took too long; but none is told twice.
         if (complaints.size() < kComplaintsMax && complaints.insert(error.message()).second)
             log::error(kComponent, what, {{"error", error.message()}});
-        after(beat_timer, beat_backoff.next(), registered ? &Impl::beat : &Impl::register_node);
+        after(beat_timer, delay(beat_backoff), registered ? &Impl::beat : &Impl::register_node);
     }
 
     void take(const cluster::NodeHeartbeatResponse& response) {
@@ -281,7 +282,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         } else {
             log::debug(kComponent, "cannot ask for allocations", {{"error", error.message()}});
         }
-        after(watch_timer, watch_backoff.next(), &Impl::watch);
+        after(watch_timer, delay(watch_backoff), &Impl::watch);
     }
 
     // ---- updates: one batch at a time; what comes meanwhile is the next one
@@ -350,7 +351,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                         if (auto& slot = self.pending[update.id()]; !slot)  // newer ones stay
                             slot = std::make_unique<model::Allocation>(update);
                     self.flush_delay = 1;  // nothing goes before the next try
-                    return self.after(self.flush_timer, self.flush_backoff.next(), &Impl::flush);
+                    return self.after(self.flush_timer, self.delay(self.flush_backoff), &Impl::flush);
                 }
                 self.flush_backoff.reset();
                 self.last_batch = request->allocs_size();
@@ -370,13 +371,16 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         for (auto& [serial, cancel] : open) cancel->cancel();
     }
 
+    int64_t delay(Backoff& backoff) { return backoff.next(random(), Jitter::Half); }
+
     ports::ClusterPort& cluster;
     const Callbacks callbacks;
     const Timing timing;
     Strand strand;
     const std::shared_ptr<WayBack> way_back;
     Timer beat_timer, watch_timer, flush_timer, node_timer, silence_timer;
-    LinkBackoff beat_backoff, watch_backoff, flush_backoff;
+    Backoff beat_backoff, watch_backoff, flush_backoff;
+    std::minstd_rand random{std::random_device{}()};
 
     std::atomic<bool> stopped{false};
     std::map<uint64_t, std::shared_ptr<ports::CancelToken>> open_calls;

@@ -50,12 +50,21 @@ struct LogdOptions {
     std::string cgroup;     // "<parent>/logd"; empty: none
 };
 
+// The operations of LogdClient that runners and hooks use.
+class LogCollector {
+ public:
+    virtual ~LogCollector() = default;
+    virtual Status add(const std::vector<LogStream>& streams) = 0;
+    virtual Status flush(const std::string& id, int64_t timeout_ns) = 0;
+    virtual Status remove(const std::vector<std::string>& ids) = 0;
+};
+
 // Thread-safe. Calls block for one exchange on a unix socket (milliseconds; seconds while logd is being
 // restarted).
-class LogdClient {
+class LogdClient final : public LogCollector {
  public:
     static Result<std::unique_ptr<LogdClient>> open(LogdOptions options);
-    ~LogdClient();  // logd goes on
+    ~LogdClient() override;  // logd goes on
 
     // Starts the keeper unless one lives. Called by add() too; the agent calls it at start, and after that a
     // thread of this client sees a dead keeper at once and starts the next.
@@ -64,16 +73,16 @@ class LogdClient {
     // Makes the FIFOs when missing and has logd hold and drain them; when this returns, both processes have them
     // open, so that a writer can be started. Adding again what is there is fine; other limits replace the old
     // ones.
-    Status add(const std::vector<LogStream>& streams);
+    Status add(const std::vector<LogStream>& streams) override;
 
     // Once the writers are gone: returns when the FIFO is empty, i.e. every byte is in the files.
     // DeadlineExceeded otherwise (disk full): the stream goes on as before. A stream that is not there is
     // success.
-    Status flush(const std::string& id, int64_t timeout_ns);
+    Status flush(const std::string& id, int64_t timeout_ns) override;
 
     // Forgets streams; bytes still in the pipes are lost unless flushed. Does not unlink the FIFOs or the
     // files. Removing what is not there is fine.
-    Status remove(const std::vector<std::string>& ids);
+    Status remove(const std::vector<std::string>& ids) override;
 
     Result<std::vector<LogStreamStatus>> status();
     std::vector<LogStream> streams() const;  // as persisted

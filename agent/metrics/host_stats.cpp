@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/metrics/host_stats.h"
 
-#include <sys/statvfs.h>
-
 #include <sstream>
 
+#include "agent/common/disk_usage.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"
@@ -12,29 +11,6 @@
 
 namespace drover::agent {
 namespace {
-
-Result<struct statvfs> stat_fs(const std::string& path) {
-    struct statvfs fs {};
-    if (::statvfs(path.c_str(), &fs) != 0) return Error::from_errno(fmt::format("statvfs {}", path));
-    return fs;
-}
-
-Status fill_disk(const std::string& path, model::HostDiskStats& out) {
-    DROVER_TRY(const auto fs, stat_fs(path));
-    const uint64_t size = fs.f_blocks * fs.f_frsize;
-    const uint64_t used = size - fs.f_bfree * fs.f_frsize;
-    out.set_size(size);
-    out.set_used(used);
-    out.set_available(fs.f_bavail * fs.f_frsize);
-    const uint64_t reachable = used + out.available();
-    if (reachable > 0)
-        out.set_used_percent(100.0 * static_cast<double>(used) / static_cast<double>(reachable));
-    if (fs.f_files > 0) {
-        out.set_inodes_used_percent(100.0 * static_cast<double>(fs.f_files - fs.f_ffree) /
-                                    static_cast<double>(fs.f_files));
-    }
-    return {};
-}
 
 Status fill_memory(model::HostMemoryStats& out) {
     DROVER_TRY(const auto text, read_file("/proc/meminfo"));
@@ -101,9 +77,9 @@ Result<model::HostStats> HostStatsProbe::read() {
         model::HostDiskStats disk;
         disk.set_device(words[0]);
         disk.set_mountpoint(replace_all(words[1], "\\040", " "));
-        if (fill_disk(disk.mountpoint(), disk)) *out.add_disk_stats() = std::move(disk);
+        if (read_disk_usage(disk.mountpoint(), disk)) *out.add_disk_stats() = std::move(disk);
     }
-    DROVER_CHECK(fill_disk(alloc_dir_, *out.mutable_alloc_dir_stats()));
+    DROVER_CHECK(read_disk_usage(alloc_dir_, *out.mutable_alloc_dir_stats()));
     DROVER_TRY(const auto uptime, read_file("/proc/uptime"));
     out.set_uptime(static_cast<uint64_t>(parse_double(split(uptime, ' ')[0]).value_or(0)));
     return out;
@@ -116,12 +92,6 @@ double core_mhz(const model::Node& node) {
     };
     const double cores = number("cpu.numcores");
     return cores > 0 ? number("cpu.totalcompute") / cores : 0;
-}
-
-Result<DiskPressure> disk_pressure(const std::string& path) {
-    model::HostDiskStats disk;
-    DROVER_CHECK(fill_disk(path, disk));
-    return DiskPressure{disk.used_percent(), disk.inodes_used_percent()};
 }
 
 namespace {

@@ -43,13 +43,6 @@ class HostStatsProbe {
 // place); 0: unknown.
 double core_mhz(const model::Node& node);
 
-// Used part of the file system in percent: bytes and inodes. For the collection of terminal allocations.
-struct DiskPressure {
-    double bytes_percent = 0;
-    double inodes_percent = 0;
-};
-Result<DiskPressure> disk_pressure(const std::string& path);
-
 model::TaskResourceUsage to_model(const sdk::TaskStats& stats, double core_mhz);
 // Adds one task's usage to the allocation's total.
 void add_usage(model::ResourceUsage& total, const model::ResourceUsage& part);

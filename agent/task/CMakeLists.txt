@@ -33,7 +33,6 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     hooks/logs_hook.cpp
     hooks/network_hook.cpp
     hooks/notify.cpp
-    ../wiring.cpp
     hooks/resources_hook.cpp
     hooks/secrets_hook.cpp
     hooks/services_hook.cpp

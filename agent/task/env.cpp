@@ -293,4 +293,11 @@ std::map<std::string, std::string> hcl_variables(const TaskEnv& env) {
     return all;
 }
 
+TaskEnv with_relative_dirs(TaskEnv env) {
+    env.env["NOMAD_TASK_DIR"] = "local";
+    env.env["NOMAD_SECRETS_DIR"] = "secrets";
+    env.env["NOMAD_ALLOC_DIR"] = "../alloc";
+    return env;
+}
+
 }  // namespace drover::agent

@@ -59,4 +59,7 @@ std::map<std::string, std::string> hcl_variables(const TaskEnv& env);
 // [A-Za-z0-9_], everything else becomes '_'.
 std::string env_key(std::string_view text);
 
+// Makes the NOMAD_*_DIR variables relative to the task directory, for paths that the agent itself opens.
+TaskEnv with_relative_dirs(TaskEnv env);
+
 }  // namespace drover::agent

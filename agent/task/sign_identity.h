@@ -1,40 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a task proves to others who it is: by a token that the servers sign for it. Each call makes a fresh
-// one, and nothing of it is kept here. For hooks of tasks: the hook `identity` gives such tokens to the task
-// itself, others log in somewhere with them.
+// Requests workload identities (JWTs) from the servers. Each call signs a new one; nothing is cached.
 #pragma once
-#include <cstdint>
 #include <functional>
 #include <string>
 
-#include "base/result.h"
+#include "agent/common/identity.h"
+#include "ports/cluster_port.h"
 
-namespace drover::ports {
-class ClusterPort;
+namespace drover::model {
+class Service;
 }
 
 namespace drover::agent {
 
-class TaskControl;
+struct TaskContext;
 
-struct Proof {
-    std::string token;  // a JWT
-    int64_t life_ns =
-        0;  // from now on; ask for the next one after half of it. 0: good as long as the allocation
+struct SignedIdentity {
+    std::string token;
+    int64_t ttl_ns = 0;  // 0 if the token is valid for the allocation's lifetime
 };
+using OnSigned = std::function<void(Result<SignedIdentity>)>;  // called once, on any thread
 
-// `identity`: "default", the name of an `identity` block of the task, "vault_CLUSTER" or "consul_CLUSTER"
-// (whose audience and life the servers' configuration says: vault.default_identity, consul.task_identity).
-// `done` is called once, on any thread. An error with Retry::Yes: the servers could not be reached; ask again
-// after a pause.
-void prove_task(TaskControl& task, const std::string& identity, std::function<void(Result<Proof>)> done);
+// `identity` is "default", the name of an `identity` block, "vault_CLUSTER" or "consul_CLUSTER". The servers'
+// configuration sets the audience and TTL of the last two. Errors with Retry::Yes are transient.
+void sign_task_identity(ports::ClusterPort& cluster, const TaskContext& task, const std::string& identity,
+                        OnSigned done);
 
-// The same for whatever runs here, in the words of the servers.
-struct Bearer {
-    std::string node_id, node_secret, alloc_id;
-    std::string task, service;  // one of them
-    std::string identity;
-};
-void prove(ports::ClusterPort& cluster, const Bearer& bearer, std::function<void(Result<Proof>)> done);
+// Signs the identity with which a service logs in to Consul.
+void sign_service_identity(ports::ClusterPort& cluster, const Identity& node, const std::string& alloc_id,
+                           const model::Service& service, OnSigned done);
+
+// Adapts a callback that does not need the TTL.
+OnSigned token_only(std::function<void(Result<std::string>)> done);
 
 }  // namespace drover::agent

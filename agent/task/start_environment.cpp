@@ -2,7 +2,7 @@
 #include "agent/task/start_environment.h"
 
 #include "agent/integrations/common/tokens.h"
-#include "agent/task/task_runner.h"
+#include "agent/task/hooks/hook.h"
 #include "base/log.h"
 
 namespace drover::agent {
@@ -12,8 +12,8 @@ constexpr size_t kStartEnvironmentBytesMax = 256u << 10;  // all tasks share the
 
 }  // namespace
 
-void save_start_environment(const RunnerContext& agent, const TaskContext& task) {
-    if (!agent.tokens || (task.task->templates().empty() && task.task->secrets().empty())) return;
+void save_start_environment(SecretStore& store, const TaskContext& task) {
+    if (task.task->templates().empty() && task.task->secrets().empty()) return;
     const auto copy = [](const auto& from, auto& to) {
         for (const auto& [name, value] : from) {
             auto& entry = *to.Add();
@@ -31,17 +31,15 @@ void save_start_environment(const RunnerContext& agent, const TaskContext& task)
                   {{"alloc_id", task.alloc->id()}, {"task", task.task->name()}});
         stored.Clear();
     }
-    agent.tokens->secrets().change({task.alloc->id(), task.task->name()}, [&](client::TaskSecrets& record) {
-        record.mutable_environment()->Swap(&stored);
-    });
+    store.change({task.alloc->id(), task.task->name()},
+                 [&](client::TaskSecrets& record) { record.mutable_environment()->Swap(&stored); });
 }
 
-void restore_start_environment(const RunnerContext& agent, TaskContext& task) {
-    if (!agent.tokens) return;
+void restore_start_environment(SecretStore& store, TaskContext& task) {
     const auto copy = [](const auto& from, auto& to) {
         for (const auto& entry : from) to[entry.name()] = entry.value();
     };
-    const auto record = agent.tokens->secrets().of({task.alloc->id(), task.task->name()});
+    const auto record = store.of({task.alloc->id(), task.task->name()});
     copy(record.environment().env(), task.env.env);
     copy(record.environment().as_written(), task.env.as_written);
     copy(record.environment().secrets(), task.env.secrets);

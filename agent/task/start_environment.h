@@ -5,10 +5,10 @@
 
 namespace drover::agent {
 
-struct RunnerContext;
+class SecretStore;
 struct TaskContext;
 
-void save_start_environment(const RunnerContext& agent, const TaskContext& task);
-void restore_start_environment(const RunnerContext& agent, TaskContext& task);
+void save_start_environment(SecretStore& store, const TaskContext& task);
+void restore_start_environment(SecretStore& store, TaskContext& task);
 
 }  // namespace drover::agent

@@ -34,7 +34,7 @@ void TaskRunner::stop_hooks(LifecycleHook::Done done) {
     // The hooks ran before an agent restart, so they must be recreated to clean up.
     auto make = on_strand([](TaskRunner& self, Result<sdk::Capabilities> able) {
         self.hook_context_ = self.context_of_running(able ? std::move(*able) : sdk::Capabilities{});
-        self.hooks_ = make_task_hooks(self, self.context_.pool);
+        self.hooks_ = make_task_hooks(self, self.deps_.pool, self.deps_.hooks);
         self.stop_made_hooks();
     });
     const auto found = driver();
@@ -49,7 +49,7 @@ void TaskRunner::stop_made_hooks() {
             log::warn(kTaskLog, "hook not ended",
                       {{"alloc_id", alloc_->id()},
                        {"task", name_},
-                       {"hook", task_hooks()[row].name},
+                       {"hook", deps_.hooks[row].name},
                        {"error", stopped.error().message()}});
         hooks_left_ = !stopped || !machine_->dead();  // the task may have been restarted meanwhile
         for (const auto& done : std::exchange(stop_waiting_, {})) done(stopped);
@@ -58,7 +58,7 @@ void TaskRunner::stop_made_hooks() {
 
 // Also applies an in-place update that arrived while the task was being set up or recovered.
 void TaskRunner::tell_hooks_running() {
-    if (!hooks_) hooks_ = make_task_hooks(*this, context_.pool);
+    if (!hooks_) hooks_ = make_task_hooks(*this, deps_.pool, deps_.hooks);
     if (!hook_context_) return begin_hooks();
     const bool outdated = hook_context_->alloc != alloc_;
     if (outdated) update_hook_context();

@@ -7,13 +7,14 @@
 #include "agent/task/task_runner.h"
 #include "agent/task/task_scope.h"
 #include "base/log.h"
+#include "proto/agent/config.pb.h"
 
 namespace drover::agent {
 
 void TaskRunner::mind_cores() {
     const auto& tasks = alloc_->allocated_resources().tasks();
     const auto given = tasks.find(name_);
-    if (!context_.cores || given == tasks.end()) return;
+    if (given == tasks.end()) return;
     const auto& reserved = given->second.cpu().reserved_cores();
     const bool minds = reserved.empty()
                            ? machine_->record().phase() == client::RUNNING && machine_->attached()
@@ -21,16 +22,16 @@ void TaskRunner::mind_cores() {
     if (!minds) return cores_.reset();
     if (cores_) return;
     if (!reserved.empty()) {
-        cores_ = context_.cores->reserve({reserved.begin(), reserved.end()});
+        cores_ = deps_.cores->reserve({reserved.begin(), reserved.end()});
         return;
     }
-    cores_ = context_.cores->watch(on_strand([](TaskRunner& self) { self.confine(); }));
+    cores_ = deps_.cores->watch(on_strand([](TaskRunner& self) { self.confine(); }));
     confine();
 }
 
 // Updates the task's cpuset. Makes one driver call at a time, so that updates cannot be reordered.
 void TaskRunner::confine() {
-    const auto wanted = context_.cores->now();
+    const auto wanted = deps_.cores->now();
     if (!cores_ || confining_ || confined_to_ == wanted) return;
     const auto found = driver();
     if (!found) return;
@@ -46,13 +47,14 @@ void TaskRunner::confine() {
                 {{"alloc_id", self.alloc_->id()}, {"task", self.name_}, {"error", status.error().message()}});
         self.confine();
     });
-    (*found)->confine_task(
-        machine_->record().task_id(), wanted,
-        [done, wanted, &context = context_, alloc = alloc_->id(), task = name_](Status status) {
-            if (status || status.error().code() != Code::Unimplemented) return done(std::move(status));
-            run_on(context.pool,
-                   [=, &context] { done(confine_task_scope(context.cgroup_parent, alloc, task, wanted)); });
-        });
+    (*found)->confine_task(machine_->record().task_id(), wanted,
+                           [done, wanted, &deps = deps_, alloc = alloc_->id(), task = name_](Status status) {
+                               if (status || status.error().code() != Code::Unimplemented)
+                                   return done(std::move(status));
+                               run_on(deps.pool, [=, &deps] {
+                                   done(confine_task_scope(deps.client.cgroup_parent(), alloc, task, wanted));
+                               });
+                           });
 }
 
 }  // namespace drover::agent

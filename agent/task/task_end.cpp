@@ -5,11 +5,13 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/allocdir/mounts.h"
+#include "agent/common/client_config.h"
 #include "agent/common/failpoint.h"
 #include "agent/common/strand.h"
 #include "agent/logs/logd_client.h"
 #include "agent/task/events.h"
 #include "agent/task/task_runner.h"
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -25,7 +27,7 @@ constexpr int64_t kDestroyRetryNsMax = kMinute;
 
 void TaskRunner::perform(const task_action::Destroy& action) {
     wait_.reset();
-    if (context_.logd == nullptr || task_->log_config().disabled()) return destroy_in_driver(action.task_id);
+    if (task_->log_config().disabled()) return destroy_in_driver(action.task_id);
     // The last lines are in the pipe when the exit is known; they are in the file before anyone hears of the
     // end.
     auto next = on_strand([task_id = action.task_id](TaskRunner& self, bool drained) {
@@ -34,7 +36,7 @@ void TaskRunner::perform(const task_action::Destroy& action) {
         self.destroy_in_driver(task_id);
     });
     const std::string id = fmt::format("{}/{}", alloc_->id(), name_);
-    run_on(context_.end_pool, [logd = context_.logd, id, next]() mutable {
+    run_on(deps_.end_pool, [logd = &deps_.logs, id, next]() mutable {
         bool drained = true;
         for (const char* which : {"stdout", "stderr"}) {
             auto flushed = logd->flush(fmt::format("{}/{}", id, which), kLogFlushNs);
@@ -72,10 +74,10 @@ void TaskRunner::release_all() {
         self.releasing_ = false;
         if (std::exchange(self.setup_waits_, false)) self.perform(task_action::RunSetup{});
     });
-    run_on(context_.end_pool,
-           [logd = logs_drained_ ? context_.logd : nullptr, id = fmt::format("{}/{}", alloc_->id(), name_),
-            fifo_dir = fmt::format("{}/{}", context_.fifo_root, alloc_->id()), name = name_,
-            alloc_dir = join_path(context_.alloc_root, alloc_->id()), done]() mutable {
+    run_on(deps_.end_pool,
+           [logd = logs_drained_ ? &deps_.logs : nullptr, id = fmt::format("{}/{}", alloc_->id(), name_),
+            fifo_dir = log_fifo_dir(deps_.client, alloc_->id()), name = name_,
+            alloc_dir = join_path(deps_.client.alloc_dir(), alloc_->id()), done]() mutable {
                for (const char* folder : {"/secrets", "/private"})
                    if (auto gone = unmount_memory(alloc_dir, name + folder);
                        !gone && gone.error().code() != Code::NotFound)
@@ -108,7 +110,7 @@ void TaskRunner::destroy_in_driver(const std::string& task_id) {
                 if (held && result.error().retry() == Retry::Yes)
                     return self.destroy_later(task_id, result.error().message());
             }
-            self.destroy_pause_ns_ = kDestroyRetryNs;
+            self.destroy_retries_ = 0;
             failpoint("after_destroy");
             self.input(task_event::Destroyed{});
         }));
@@ -116,10 +118,10 @@ void TaskRunner::destroy_in_driver(const std::string& task_id) {
 
 // The daemon behind the driver may be away: what it runs holds the allocation's ports and memory until it is back.
 void TaskRunner::destroy_later(const std::string& task_id, const std::string& why) {
-    if (destroy_pause_ns_ == kDestroyRetryNs)
+    if (destroy_retries_ == 0)
         input(task_event::Note{events::driver_message(unix_now(), fmt::format("Not cleaned up yet: {}", why))});
-    retry_timer_.expires_after(std::chrono::nanoseconds(destroy_pause_ns_));
-    destroy_pause_ns_ = std::min(2 * destroy_pause_ns_, kDestroyRetryNsMax);
+    retry_timer_.expires_after(
+        std::chrono::nanoseconds(backoff_delay(kDestroyRetryNs, kDestroyRetryNsMax, destroy_retries_++)));
     retry_timer_.async_wait([weak = weak_from_this(), task_id](const boost::system::error_code& ec) {
         auto self = weak.lock();
         if (!ec && self && !self->detached_) self->destroy_in_driver(task_id);

@@ -12,7 +12,7 @@ std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::t
     std::vector<HookRunner::Row> rows;
     for (const Hook& hook : table) {
         auto& row = rows.emplace_back(HookRunner::Row{hook.name, nullptr});
-        if (hook.make != nullptr) row.make = [&control, make = hook.make] { return make(control); };
+        if (hook.make != nullptr) row.make = [&control, &hook] { return hook.make(control); };
     }
     // Runs consecutive plain functions as a single job, to save thread switches.
     auto run = [&control, &pool, table](size_t first, const HookRunner::Answer& answer) {

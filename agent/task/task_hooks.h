@@ -15,6 +15,6 @@ namespace drover::agent {
 
 // All three arguments must outlive the result.
 std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::thread_pool& pool,
-                                            std::span<const Hook> table = task_hooks());
+                                            std::span<const Hook> table);
 
 }  // namespace drover::agent

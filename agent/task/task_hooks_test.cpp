@@ -70,12 +70,10 @@ class Control final : public TaskControl {
                                                              .cgroup_parent = {},
                                                              .fifo_dir = {},
                                                              .network = {},
-                                                             .reserve = {},
                                                              .owner = {},
                                                              .env = {},
                                                              .config = {},
                                                              .devices = {}})) {}
-    RunnerContext& agent() override { std::abort(); }
     Strand strand() const override { return strand_; }
     const std::shared_ptr<TaskContext>& context() const override { return context_; }
     const client::TaskRecord& record() const override { return record_; }
@@ -125,10 +123,10 @@ class TaskHooksTest : public ::testing::Test {
     Control control_{boost::asio::make_strand(io_)};
 };
 
-constexpr Hook kTable[] = {
-    {"first", HookFailure::Setup, true, first_step},
-    {"none", HookFailure::Setup, false, nullptr, make_none},
-    {"recorder", HookFailure::Setup, false, nullptr, make_recorder},
+const Hook kTable[] = {
+    {"first", first_step},
+    {"none", nullptr, make_none},
+    {"recorder", nullptr, make_recorder},
 };
 
 TEST_F(TaskHooksTest, RunInTheirOrderAndHearOfTheWholeLife) {
@@ -150,9 +148,8 @@ TEST_F(TaskHooksTest, AnEndInterruptsWhatTakesItsTime) {
 }
 
 TEST_F(TaskHooksTest, AFailureNamesItsHookAndEndsTheSetup) {
-    static constexpr Hook table[] = {{"first", HookFailure::Setup, true, first_step},
-                                     {"refusing", HookFailure::Validation, false, refusing_step},
-                                     {"recorder", HookFailure::Setup, false, nullptr, make_recorder}};
+    const Hook table[] = {
+        {"first", first_step}, {"refusing", refusing_step}, {"recorder", nullptr, make_recorder}};
     EXPECT_EQ(prestart(*hooks(table)), "row 1: no such thing");
     EXPECT_EQ(said, "first ");
 }

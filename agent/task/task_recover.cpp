@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // TaskRunner's way back to a task that runs: after the death of the agent or of the plugin, and after an upgrade.
+#include "agent/integrations/common/tokens.h"
 #include "agent/task/reserved_devices.h"
 #include "agent/task/start_environment.h"
 #include "agent/task/task_runner.h"
@@ -33,13 +34,13 @@ void TaskRunner::perform(const task_action::RecoverTask& action) {
 // What the hooks made before the start, once more.
 std::shared_ptr<TaskContext> TaskRunner::context_of_running(sdk::Capabilities capabilities) const {
     auto context = std::make_shared<TaskContext>(make_context(std::move(capabilities)));
-    for (const auto& hook : task_hooks()) {
+    for (const auto& hook : deps_.hooks) {
         if (!hook.again_to_recover) continue;
         if (auto status = hook.run(*context); !status)
             log::debug(kTaskLog, "config of a running task", {{"error", status.error().message()}});
     }
     context->add_devices(from_record(machine_->record().devices()));
-    restore_start_environment(context_, *context);
+    restore_start_environment(deps_.tokens->secrets(), *context);
     return context;
 }
 
@@ -50,7 +51,8 @@ void TaskRunner::recover_with(const std::string& task_id, Result<sdk::Capabiliti
     auto found = driver();
     if (!found) return input(task_event::RecoverFailed{found.error().message()});
     const auto context = context_of_running(std::move(*capabilities));
-    if (!api_socket_ && api_socket_hook(*context)) api_socket_ = std::move(context->api_socket);
+    if (!api_socket_ && api_socket_hook(*context, deps_.sockets))
+        api_socket_ = std::move(context->api_socket);
     const auto& record = machine_->record();
     sdk::TaskHandle handle;
     handle.config = std::move(context->config);

@@ -6,6 +6,7 @@
 #include <boost/asio/thread_pool.hpp>
 #include <random>
 
+#include "agent/common/client_config.h"
 #include "agent/common/failpoint.h"
 #include "agent/common/strand.h"
 #include "agent/integrations/common/tokens.h"
@@ -44,9 +45,9 @@ client::ExitResult to_record(const sdk::ExitResult& exit) {
 
 }  // namespace
 
-TaskRunner::TaskRunner(RunnerContext& context, Strand strand, std::shared_ptr<const model::Allocation> alloc,
+TaskRunner::TaskRunner(const Deps& deps, Strand strand, std::shared_ptr<const model::Allocation> alloc,
                        std::string name, std::function<void()> changed, StartCheck start_check)
-    : context_(context),
+    : deps_(deps),
       strand_(strand),
       name_(std::move(name)),
       changed_(std::move(changed)),
@@ -67,9 +68,9 @@ void TaskRunner::use(std::shared_ptr<const model::Allocation> alloc) {
 }
 
 TaskSpec TaskRunner::spec() const {
-    TaskSpec spec = make_task_spec(*alloc_, *group_, *task_, context_.client.max_kill_timeout());
-    spec.boot_id = context_.boot_id;
-    spec.redact = alloc_redactor(context_.tokens, alloc_->id());
+    TaskSpec spec = make_task_spec(*alloc_, *group_, *task_, deps_.client.max_kill_timeout());
+    spec.boot_id = deps_.boot_id;
+    spec.redact = alloc_redactor(deps_.tokens, alloc_->id());
     return spec;
 }
 
@@ -83,26 +84,26 @@ void TaskRunner::begin_fresh(const std::string& boot_id) {
 void TaskRunner::begin_loaded(client::TaskRecord record) {
     machine_ = std::make_unique<TaskMachine>(TaskMachine::loaded(spec(), std::move(record)));
     hooks_left_ = machine_->begun() || started();
-    if (const uint32_t id = machine_->record().dynamic_user(); id != 0) user_.emplace(context_.users, id);
+    if (const uint32_t id = machine_->record().dynamic_user(); id != 0) user_.emplace(deps_.users, id);
     for (const auto& event : machine_->record().state().events())
         logged_until_ns_ = std::max(logged_until_ns_, event.time());
 }
 
 void TaskRunner::begin_adopted(const std::string& task_id) {
-    begin_fresh(context_.boot_id);
+    begin_fresh(deps_.boot_id);
     client::TaskRecord record = machine_->record();
     record.set_phase(client::STARTING);
     record.set_task_id(task_id);
-    context_.store.put_task(alloc_->id(), name_, record);
+    deps_.store.put_task(alloc_->id(), name_, record);
     begin_loaded(std::move(record));
 }
 
 void TaskRunner::begin_ended(const model::TaskState& state) {
-    begin_fresh(context_.boot_id);
+    begin_fresh(deps_.boot_id);
     client::TaskRecord record = machine_->record();
     record.set_phase(client::DEAD);
     *record.mutable_state() = state;
-    context_.store.put_task(alloc_->id(), name_, record);
+    deps_.store.put_task(alloc_->id(), name_, record);
     begin_loaded(std::move(record));
 }
 
@@ -168,13 +169,13 @@ void TaskRunner::perform(const task_action::Persist& action) {
     if (phase == client::STARTING) failpoint("before_intent");
     if (phase == client::RUNNING) failpoint("after_start");
     if (phase == client::EXITED) failpoint("after_exit");
-    context_.store.put_task(alloc_->id(), name_, action.record, on_strand([phase](TaskRunner& self) {
-                                if (phase == client::STARTING) failpoint("after_intent");
-                                if (phase == client::RUNNING) failpoint("after_handle");
-                                if (phase == client::EXITED) failpoint("exit_stored");
-                                self.storing_ = false;
-                                self.pump();
-                            }));
+    deps_.store.put_task(alloc_->id(), name_, action.record, on_strand([phase](TaskRunner& self) {
+                             if (phase == client::STARTING) failpoint("after_intent");
+                             if (phase == client::RUNNING) failpoint("after_handle");
+                             if (phase == client::EXITED) failpoint("exit_stored");
+                             self.storing_ = false;
+                             self.pump();
+                         }));
 }
 
 void TaskRunner::perform(const task_action::Report&) {
@@ -184,30 +185,28 @@ void TaskRunner::perform(const task_action::Report&) {
 // ---- before the start
 
 Result<std::shared_ptr<Driver>> TaskRunner::driver() const {
-    return context_.driver(task_->driver());
+    return deps_.driver(task_->driver());
 }
 
 TaskContext TaskRunner::make_context(sdk::Capabilities capabilities) const {
-    return TaskContext{.alloc = alloc_,
-                       .group = group_,
-                       .task = task_,
-                       .node = context_.node(),
-                       .capabilities = std::move(capabilities),
-                       .dir = AllocDir(context_.alloc_root, alloc_->id(), context_.mounts_root),
-                       .region = context_.region,
-                       .cgroup_parent = context_.cgroup_parent,
-                       .fifo_dir = fmt::format("{}/{}", context_.fifo_root, alloc_->id()),
-                       .client = &context_.client,
-                       .dynamic_user = user_ ? user_->id() : 0,
-                       .network = network_,
-                       .logd = context_.logd,
-                       .sockets = context_.sockets,
-                       .reserve = context_.reserve,
-                       .shared_cpus = context_.cores ? context_.cores->now() : "",
-                       .owner = {},
-                       .env = {},
-                       .config = {},
-                       .devices = {}};
+    return TaskContext{
+        .alloc = alloc_,
+        .group = group_,
+        .task = task_,
+        .node = deps_.node(),
+        .capabilities = std::move(capabilities),
+        .dir = AllocDir(deps_.client.alloc_dir(), alloc_->id(), deps_.client.alloc_mounts_dir()),
+        .region = deps_.region,
+        .cgroup_parent = deps_.client.cgroup_parent(),
+        .fifo_dir = log_fifo_dir(deps_.client, alloc_->id()),
+        .client = &deps_.client,
+        .dynamic_user = user_ ? user_->id() : 0,
+        .network = network_,
+        .shared_cpus = deps_.cores->now(),
+        .owner = {},
+        .env = {},
+        .config = {},
+        .devices = {}};
 }
 
 void TaskRunner::setup_failed(model::TaskEvent event, Retry retry) {
@@ -238,8 +237,7 @@ void TaskRunner::ask_capabilities() {
             return self.setup_failed(events::driver_failure(unix_now(), error.message()),
                                      plugin_lost(error) ? Retry::Yes : error.retry());
         }
-        if (!self.context_.turns) return self.run_hooks(std::move(*result));
-        self.context_.turns->take(
+        self.deps_.start_limiter->take(
             self.on_strand([can = std::move(*result)](TaskRunner& next, StartLimiter::Turn turn) {
                 next.turn_ = std::move(turn);
                 next.run_hooks(can);
@@ -249,16 +247,16 @@ void TaskRunner::ask_capabilities() {
 
 void TaskRunner::run_hooks(sdk::Capabilities capabilities) {
     if (capabilities.dynamic_workload_users && task_->user().empty() && !user_) {
-        auto taken = context_.users.take(tick().random);
+        auto taken = deps_.users.take(tick().random);
         if (!taken) return setup_failed(events::setup_failure(unix_now(), taken.error().message()), Retry::Yes);
         user_.emplace(std::move(*taken));
     }
     hook_context_ = std::make_shared<TaskContext>(make_context(std::move(capabilities)));
-    if (!hooks_) hooks_ = make_task_hooks(*this, context_.pool);
+    if (!hooks_) hooks_ = make_task_hooks(*this, deps_.pool, deps_.hooks);
     hooks_left_ = true;
     hooks_->prestart([this](size_t row, const Status& status) {
         if (status) return decode_config();
-        const Hook& failed = task_hooks()[row];
+        const Hook& failed = deps_.hooks[row];
         if (failed.failure == HookFailure::Download)
             return setup_failed(events::failed_download(unix_now(), status.error().message()),
                                 status.error().retry());
@@ -285,7 +283,7 @@ void TaskRunner::decode_config() {
                     return self.setup_failed(events::driver_failure(unix_now(), error.message()), Retry::Yes);
                 return self.setup_failed(events::failed_validation(unix_now(), error.message()), Retry::No);
             }
-            save_start_environment(self.context_, *context);
+            save_start_environment(self.deps_.tokens->secrets(), *context);
             self.api_socket_ = std::move(context->api_socket);
             self.config_ = std::move(context->config);
             self.config_.msgpack_driver_config = std::move(*result);

@@ -16,22 +16,41 @@
 #include "agent/common/strand.h"
 #include "agent/host/driver.h"
 #include "agent/task/hooks/hook.h"
-#include "agent/task/runner_context.h"
 #include "agent/task/task_hooks.h"
 #include "agent/task/task_machine.h"
 
 namespace drover::agent {
 
-// Its name in the log, as in Nomad's.
-constexpr std::string_view kTaskLog = "client.alloc_runner.task_runner";
+class SharedCores;
+class StartLimiter;
+class Store;
+class Tokens;
 
 class TaskRunner final : public TaskControl, public std::enable_shared_from_this<TaskRunner> {
  public:
+    // Shared by all task runners, which it must outlive. Every member is thread-safe.
+    struct Deps {
+        std::vector<Hook> hooks;         // in order
+        boost::asio::thread_pool& pool;  // for blocking work
+        // For cleanup after an exit, which must not queue behind the starts of a thousand other tasks.
+        boost::asio::thread_pool& end_pool;
+        Store& store;
+        UserPool& users;
+        LogCollector& logs;
+        ports::TaskSockets& sockets;
+        std::shared_ptr<Tokens> tokens;
+        std::shared_ptr<SharedCores> cores;
+        std::shared_ptr<StartLimiter> start_limiter;
+        DriverLookup driver;
+        NodeSource node;
+        const agentconfig::Client& client;
+        std::string region, boot_id;
+    };
     // On the strand, before each start: `done` when all is there that the allocation has for its tasks.
     using StartCheck = std::function<void(std::function<void(Status)> done)>;
     // `changed` is called on the strand whenever the shown state has changed. `alloc` has its job and this
     // task.
-    TaskRunner(RunnerContext& context, Strand strand, std::shared_ptr<const model::Allocation> alloc,
+    TaskRunner(const Deps& deps, Strand strand, std::shared_ptr<const model::Allocation> alloc,
                std::string name, std::function<void()> changed, StartCheck start_check);
     ~TaskRunner() override;
 
@@ -77,7 +96,6 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     const model::Task& task() const { return *task_; }
 
     // For its hooks: task_control.cpp.
-    RunnerContext& agent() override { return context_; }
     Strand strand() const override { return strand_; }
     const std::shared_ptr<TaskContext>& context() const override { return hook_context_; }
     const client::TaskRecord& record() const override { return machine_->record(); }
@@ -144,7 +162,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void mind_cores();
     void confine();
 
-    RunnerContext& context_;
+    const Deps& deps_;
     Strand strand_;
     std::shared_ptr<const model::Allocation> alloc_;
     const model::TaskGroup* group_ = nullptr;
@@ -169,7 +187,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     bool logs_drained_ = false;    // after the last exit: nothing is left in the FIFOs
     bool releasing_ = false;       // a start that comes meanwhile waits
     bool setup_waits_ = false;
-    std::shared_ptr<void> turn_;  // of StartTurns, until the start is over
+    std::shared_ptr<void> turn_;  // from StartLimiter, held during a start
 
     std::shared_ptr<void> cores_;             // holds its own, or watches what is left to it
     std::optional<std::string> confined_to_;  // empty: nobody knows, as after a start of the agent
@@ -185,7 +203,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     boost::asio::steady_timer timer_;
     uint64_t timer_serial_ = 0;
     boost::asio::steady_timer retry_timer_;
-    int64_t destroy_pause_ns_ = 1'000'000'000;
+    int64_t destroy_retries_ = 0;
     std::deque<std::function<void(Status)>> signal_done_;  // one for each SendSignal on its way, in order
 
     std::unique_ptr<OpenCall> stats_;

@@ -2,7 +2,7 @@
 // See the header.
 #include "agent/task/task_scope.h"
 
-#include "agent/task/task_runner.h"
+#include "agent/task/hooks/hook.h"
 #include "base/clock.h"
 #include "base/log.h"
 

@@ -3,6 +3,7 @@
 // servers. Destroying it leaves what it ran as a kill would. AgentTest is the fixture around it.
 #pragma once
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 
 #include <boost/asio/thread_pool.hpp>
 #include <condition_variable>
@@ -11,65 +12,117 @@
 #include "agent/alloc/alloc_registry.h"
 #include "agent/allocdir/mounts.h"
 #include "agent/allocdir/user_pool.h"
+#include "agent/artifacts/artifacts.h"
 #include "agent/integrations/common/tokens.h"
 #include "agent/logs/logd_client.h"
 #include "agent/network/alloc_network.h"
+#include "agent/services/node_services.h"
+#include "agent/storage/csi/csi.h"
 #include "agent/testing/fake_driver.h"
+#include "agent/wiring.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/uuid.h"
+#include "ports/task_sockets.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
 
+struct UnreachableCluster : ports::ClusterPort {
+    void call(const google::protobuf::MethodDescriptor& /*method*/,
+              std::shared_ptr<const Message> /*request*/, Done done,
+              std::shared_ptr<ports::CancelToken> /*cancel*/) override {
+        done(Error(Code::Unavailable, "no known servers"));
+    }
+};
+
+// Creates the FIFOs, but never reads them.
+struct FakeLogCollector : LogCollector {
+    Status add(const std::vector<LogStream>& streams) override {
+        for (const auto& stream : streams)
+            if (::mkfifo(stream.fifo.c_str(), 0600) != 0 && errno != EEXIST)
+                return Error::from_errno(stream.fifo);
+        return {};
+    }
+    Status flush(const std::string&, int64_t) override { return {}; }
+    Status remove(const std::vector<std::string>&) override { return {}; }
+};
+
 class TestAgent {
  public:
+    // Components that replace the test agent's own.
+    struct Overrides {
+        LogCollector* logs = nullptr;
+        AllocNetworks* networks = nullptr;
+        NodeServices* services = nullptr;
+        ports::ClusterPort* cluster = nullptr;
+        ConsulClient::All consuls;
+        VaultClient::All vaults;
+    };
+
     TestAgent(const std::string& dir, std::shared_ptr<FakeDriver> driver, CollectRules rules,
-              LogdClient* logd, AllocNetworks* networks = nullptr, std::string boot_id = "b1",
-              NodeServices* services = nullptr)
+              const Overrides& with, const std::string& boot_id)
         : driver_(driver),
-          networks_(networks),
           work_(boost::asio::make_work_guard(io_)),
           pool_(2),
           end_pool_(1),
           removal_pool_(1),
           store_(*Store::open(dir + "/state.db", Durability::Process)) {
         client_.set_max_kill_timeout(30 * kSecond);
+        client_.set_state_dir(dir);
+        client_.set_alloc_dir(dir + "/alloc");
+        client_.set_alloc_mounts_dir(dir + "/mounts");
+        client_.set_cgroup_parent("drover");
         auto node = std::make_shared<model::Node>();
         node->set_id("n1");
         (*node->mutable_host_volumes())["data"].set_path("/srv/data");
-        context_ = std::make_unique<RunnerContext>(
-            RunnerContext{.io = io_,
-                          .pool = pool_,
-                          .end_pool = end_pool_,
-                          .removal_pool = removal_pool_,
-                          .store = *store_,
-                          .users = users_,
-                          .logd = logd,
-                          .networks = networks,
-                          .services = services,
-                          .tokens = std::make_shared<Tokens>(io_, dir, Tokens::Issuers()),
-                          .driver = [driver](const std::string& name) -> Result<std::shared_ptr<Driver>> {
-                              if (!name.starts_with("fake"))  // "fake2": the same, as a driver of its own
-                                  return make_error(Code::NotFound, "unknown driver {:?}", name);
-                              return std::shared_ptr<Driver>(driver);
-                          },
-                          .node = [node] { return node; },
-                          .reserve = driver->reserve,
-                          .alloc_root = dir + "/alloc",
-                          .mounts_root = dir + "/mounts",
-                          .fifo_root = dir + "/fifos",
-                          .task_root = dir + "/tasks",
-                          .region = "global",
-                          .cgroup_parent = "drover",
-                          .client = client_,
-                          .boot_id = std::move(boot_id)});
-        registry = std::make_unique<AllocRegistry>(*context_, rules, [this](std::unique_ptr<model::Allocation> update) {
-            std::lock_guard lock(mutex_);
-            updates_[update->id()] = std::move(*update);
-            changed_.notify_all();
-        });
+        Tokens::Issuers issuers;
+        for (const auto& [name, consul] : with.consuls) issuers["consul/" + name] = consul;
+        for (const auto& [name, vault] : with.vaults) issuers["vault/" + name] = vault;
+        const auto tokens = std::make_shared<Tokens>(io_, dir, issuers);
+        const ServiceLogins logins{
+            tokens, [](const auto&, const auto&, const auto& done) { done(std::string("jwt")); }};
+        const auto drop_update = [](const auto&, const auto&) {};
+        const auto find_driver = [driver](const std::string& name) -> Result<std::shared_ptr<Driver>> {
+            if (!name.starts_with("fake"))  // "fake2": the same, as a driver of its own
+                return make_error(Code::NotFound, "unknown driver {:?}", name);
+            return std::shared_ptr<Driver>(driver);
+        };
+        auto& cluster = with.cluster ? *with.cluster : make<UnreachableCluster>();
+        auto& services =
+            with.services ? *with.services : make<NodeServices>(io_, drop_update, with.consuls, "n1", logins);
+        networks_ = with.networks ? with.networks : &make<AllocNetworks>(client_, boot_id);
+        deps_ = wire_runners({.io = io_,
+                              .pool = pool_,
+                              .end_pool = end_pool_,
+                              .removal_pool = removal_pool_,
+                              .store = *store_,
+                              .users = users_,
+                              .logs = with.logs ? *with.logs : make<FakeLogCollector>(),
+                              .networks = *networks_,
+                              .artifacts = make<Artifacts>(client_, users_, "", boot_id),
+                              .cluster = cluster,
+                              .sockets = *sockets_,
+                              .services = services,
+                              .csi = make<Csi>(dir, boot_id, CsiServers{cluster, "n1", ""}, [] {}),
+                              .consuls = with.consuls,
+                              .vaults = with.vaults,
+                              .tokens = tokens,
+                              .peers = make<http::Client>(),
+                              .driver = find_driver,
+                              .node = [node] { return node; },
+                              .reserve = driver->reserve,
+                              .device_fault = [](const auto&) { return std::string(); },
+                              .client = client_,
+                              .region = "global",
+                              .boot_id = boot_id});
+        registry =
+            std::make_unique<AllocRegistry>(*deps_, rules, [this](std::unique_ptr<model::Allocation> update) {
+                std::lock_guard lock(mutex_);
+                updates_[update->id()] = std::move(*update);
+                changed_.notify_all();
+            });
         for (int i = 0; i < 2; ++i) threads_.emplace_back([this] { io_.run(); });
     }
     void load() { registry->load(store_->take_contents().allocs); }
@@ -81,7 +134,7 @@ class TestAgent {
         pool_.join();
         end_pool_.join();
         removal_pool_.join();
-        if (networks_) networks_->join();  // what it holds leads to io_
+        networks_->join();  // what it holds leads to io_
         driver_->end_calls();
         registry.reset();  // its runners have timers on io_
     }
@@ -99,14 +152,22 @@ class TestAgent {
         return wait(id, [&](const model::Allocation& update) { return update.client_status() == status; });
     }
 
-    RunnerContext& context() { return *context_; }
+    AllocRunner::Deps& deps() { return *deps_; }
     // Keeps `part` until the runners are gone, and destroys it before the io_context.
     void own(std::shared_ptr<void> part) { parts_.push_back(std::move(part)); }
 
     std::unique_ptr<AllocRegistry> registry;
 
  private:
+    template <class Part, class... Arguments>
+    Part& make(Arguments&&... arguments) {
+        const auto part = std::make_shared<Part>(std::forward<Arguments>(arguments)...);
+        own(part);
+        return *part;
+    }
+
     std::shared_ptr<FakeDriver> driver_;
+    const std::shared_ptr<ports::TaskSockets> sockets_ = *ports::TaskSockets::create();
     AllocNetworks* networks_;
     UserPool users_{80000, 80001};
     agentconfig::Client client_;
@@ -114,8 +175,8 @@ class TestAgent {
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
     boost::asio::thread_pool pool_, end_pool_, removal_pool_;
     std::unique_ptr<Store> store_;
-    std::unique_ptr<RunnerContext> context_;
     std::vector<std::shared_ptr<void>> parts_;
+    std::unique_ptr<AllocRunner::Deps> deps_;
     std::vector<std::thread> threads_;
     std::mutex mutex_;
     std::condition_variable changed_;
@@ -172,7 +233,9 @@ class AgentTest : public testing::Test {
     // An agent over what the one before has stored; that one dies.
     void boot(LogdClient* logd = nullptr, AllocNetworks* networks = nullptr, const std::string& boot_id = "b1") {
         agent_.reset();
-        agent_ = std::make_unique<TestAgent>(dir_, driver_, rules_, logd, networks, boot_id, services_);
+        overrides_.logs = logd;
+        overrides_.networks = networks;
+        agent_ = std::make_unique<TestAgent>(dir_, driver_, rules_, overrides_, boot_id);
         if (before_load_) before_load_();
         agent_->load();
     }
@@ -193,7 +256,7 @@ class AgentTest : public testing::Test {
     CollectRules rules_{50, 101, 101};
     model::Allocation alloc_ = make_alloc();
     std::shared_ptr<FakeDriver> driver_ = std::make_shared<FakeDriver>();
-    NodeServices* services_ = nullptr;
+    TestAgent::Overrides overrides_;
     std::function<void()> before_load_;  // the new agent is there, and has no allocations yet
     std::unique_ptr<TestAgent> agent_;
 };

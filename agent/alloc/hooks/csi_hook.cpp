@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/hooks/csi_hook.h"
-
+// Mounts an allocation's CSI volumes before its first task starts, and unmounts them after the last exits.
+#include <random>
+#include "agent/alloc/hooks/factories.h"
 #include "agent/storage/csi/csi.h"
-#include "agent/task/runner_context.h"
+#include "base/backoff.h"
 #include "base/clock.h"
 
 namespace drover::agent {
@@ -11,17 +12,12 @@ namespace {
 // How long to retry an unreachable or busy plugin. There is no limit on waiting for another allocation's
 // claim or for a controller, since rescheduling would not help.
 constexpr int64_t kPluginPatienceNs = kMinute;
-constexpr int64_t kMountPauseNs = 50 * kMillisecond;
-constexpr int64_t kMountPauseNsMax = 2 * kSecond;
 constexpr int64_t kMountQuietNs = kSecond;  // shorter waits emit no task event
 
 class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<CsiHook> {
  public:
-    CsiHook(AllocControl& control, std::vector<client::CSIMount> volumes)
-        : control_(control),
-          csi_(*control.agent().csi),
-          volumes_(std::move(volumes)),
-          timer_(control.strand()) {}
+    CsiHook(AllocControl& control, Csi& csi, std::vector<client::CSIMount> volumes)
+        : control_(control), csi_(csi), volumes_(std::move(volumes)), timer_(control.strand()) {}
     ~CsiHook() override { *cancelled_ = true; }
 
     void prestart(Done done) override {
@@ -60,21 +56,21 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
         if (at == volumes_.size()) return std::exchange(done_, nullptr)({});
         began_ = mono_now();
         failing_since_ = 0;
-        attempt(at, kMountPauseNs);
+        backoff_.reset();
+        attempt(at);
     }
 
-    void attempt(size_t at, int64_t pause_ns) {
+    void attempt(size_t at) {
         if (*cancelled_) return std::exchange(done_, nullptr)(make_error(Code::Cancelled, "it is to end"));
-        auto back = callback_on(control_.strand(), weak_from_this(),
-                                [at, pause_ns](CsiHook& self, Result<std::string> waits) {
-                                    self.attempted(at, pause_ns, waits);
-                                });
+        auto back =
+            callback_on(control_.strand(), weak_from_this(),
+                        [at](CsiHook& self, Result<std::string> waits) { self.attempted(at, waits); });
         csi_.work.run([&csi = csi_, volume = volumes_[at], cancelled = cancelled_, back]() mutable {
             back(csi.mounts.mount(volume, [&] { return *cancelled || csi.work.ending(); }));
         });
     }
 
-    void attempted(size_t at, int64_t pause_ns, const Result<std::string>& waits) {
+    void attempted(size_t at, const Result<std::string>& waits) {
         if (waits && waits->empty()) return mount(at + 1);
         const int64_t now = mono_now();
         failing_since_ = waits ? 0 : failing_since_ == 0 ? now : failing_since_;
@@ -83,9 +79,10 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
             return std::exchange(done_, nullptr)(Error(waits.error()).context(what));
         const auto why = fmt::format("Waiting for {}: {}", what, waits ? *waits : waits.error().message());
         if (now > began_ + kMountQuietNs && std::exchange(shown_, why) != why) control_.show_wait(why);
-        timer_.expires_after(std::chrono::nanoseconds(*cancelled_ ? 0 : pause_ns));
-        timer_.async_wait([weak = weak_from_this(), at, pause_ns](const boost::system::error_code&) {
-            if (const auto self = weak.lock()) self->attempt(at, std::min(2 * pause_ns, kMountPauseNsMax));
+        timer_.expires_after(
+            std::chrono::nanoseconds(*cancelled_ ? 0 : backoff_.next(std::random_device{}())));
+        timer_.async_wait([weak = weak_from_this(), at](const boost::system::error_code&) {
+            if (const auto self = weak.lock()) self->attempt(at);
         });
     }
 
@@ -96,21 +93,22 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
     Done done_;  // completes the prestart in progress
     std::shared_ptr<std::atomic<bool>> cancelled_ = std::make_shared<std::atomic<bool>>(false);
     int64_t began_ = 0, failing_since_ = 0;
+    Backoff backoff_{50 * kMillisecond, 2 * kSecond};
     std::string shown_;
 };
 
 }  // namespace
 
 // Volumes are mounted in ID order, so that two allocations that claim the same two cannot deadlock.
-std::shared_ptr<LifecycleHook> make_csi_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_csi_hook(AllocControl& control, Csi& csi) {
     const auto& alloc = *control.alloc();
     std::map<std::string, client::CSIMount> by_id;
     for (const auto& [block, given] : alloc.volumes())
         if (!given.csi_plugin().empty()) by_id[given.id()] = csi_mount_of(alloc, given);
-    if (by_id.empty() || !control.agent().csi) return nullptr;
+    if (by_id.empty()) return nullptr;
     std::vector<client::CSIMount> volumes;
     for (auto& [id, volume] : by_id) volumes.push_back(std::move(volume));
-    return std::make_shared<CsiHook>(control, std::move(volumes));
+    return std::make_shared<CsiHook>(control, csi, std::move(volumes));
 }
 
 }  // namespace drover::agent

@@ -2,7 +2,6 @@
 #include "agent/alloc/hooks/disk_transfer.h"
 
 #include "agent/common/failpoint.h"
-#include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/uuid.h"
@@ -18,10 +17,11 @@ constexpr const char* kReceivedDisk = "alloc/tmp/.received";  // a completed dow
 
 }  // namespace
 
-DiskTransfer::DiskTransfer(const RunnerContext& agent, const std::string& alloc_id, DiskParts parts)
-    : peers_(agent.peers),
-      alloc_root_(agent.alloc_root),
-      dir_(join_path(agent.alloc_root, alloc_id)),
+DiskTransfer::DiskTransfer(const http::Client& peers, const std::string& alloc_root,
+                           const std::string& alloc_id, DiskParts parts)
+    : peers_(peers),
+      alloc_root_(alloc_root),
+      dir_(join_path(alloc_root, alloc_id)),
       parts_(std::move(parts)) {}
 
 std::string DiskTransfer::run(const model::Handover& handover) {
@@ -88,7 +88,6 @@ Status DiskTransfer::install_received(const Directory& dir) {
 
 // Retries for as long as the other node responds with 409, which means that its tasks are still stopping.
 Result<std::unique_ptr<http::Exchange>> DiskTransfer::request_archive(const Predecessor& from) {
-    if (!peers_) return make_error(Code::FailedPrecondition, "this agent asks no others");
     const auto& source = from.disk();
     http::Request request;
     request.url = fmt::format("{}://{}/v1/client/allocation/{}/snapshot?hard_links=true",
@@ -96,7 +95,7 @@ Result<std::unique_ptr<http::Exchange>> DiskTransfer::request_archive(const Pred
     request.headers = {{model::kDiskTokenHeader, source.token()}};
     request.canceller = &canceller_;
     for (int64_t patience = mono_now() + kDiskSilenceNs;;) {
-        auto answer = peers_->begin(request, mono_now() + kDiskSilenceNs);
+        auto answer = peers_.begin(request, mono_now() + kDiskSilenceNs);
         if (answer && (*answer)->status() == 200) return answer;
         if (answer && (*answer)->status() != 409)
             return make_error(Code::Unknown, "{} answers {}: {}", source.http_address(), (*answer)->status(),

@@ -14,11 +14,10 @@
 
 namespace drover::agent {
 
-struct RunnerContext;
-
 class DiskTransfer {
  public:
-    DiskTransfer(const RunnerContext& agent, const std::string& alloc_id, DiskParts parts);
+    DiskTransfer(const http::Client& peers, const std::string& alloc_root, const std::string& alloc_id,
+                 DiskParts parts);
 
     // Returns the outcome as the text of a task event. May block for many minutes. There must be at least one
     // predecessor, and those on this node must have ended.
@@ -33,7 +32,7 @@ class DiskTransfer {
     Status install_received(const Directory& dir);
     Result<std::unique_ptr<http::Exchange>> request_archive(const Predecessor& from);
 
-    const std::shared_ptr<const http::Client> peers_;
+    const http::Client& peers_;
     const std::string alloc_root_, dir_;
     const DiskParts parts_;
     http::Canceller canceller_;

@@ -1,27 +1,52 @@
 // SPDX-License-Identifier: Apache-2.0
-// The allocation's network: made before any task, removed after the last. Who makes the namespace (the agent,
-// or a driver that insists) is asked of the drivers. What there is of it stands in the records of
-// agent/network.
+// Factories for the allocation hooks. Each returns null if the allocation does not need the hook. A hook may
+// keep references to its factory's arguments.
 #pragma once
-#include <functional>
-#include <memory>
-#include <string>
+#include <boost/asio/thread_pool.hpp>
 
-#include "agent/common/lifecycle_hook.h"
+#include "agent/alloc/hooks/hooks.h"
+#include "agent/host/driver.h"
+#include "http/client.h"
+#include "ports/cluster_port.h"
 
 namespace drover::agent {
 
-class AllocControl;
 class AllocNetworks;
-class Driver;
+class Tokens;
+struct Csi;
+struct NodeServices;
 
-std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control);
+struct HandoverDeps {
+    ports::ClusterPort& cluster;
+    const http::Client& peers;  // for requests to other agents
+    std::string node_secret, alloc_root;
+};
 
-// Detached, destroyed by the driver that made it (if one did), its record removed. Again is fine; what a
-// crash left is found by the record. Also for what is left of an allocation that nobody knows any more.
-// `done` on any thread. `networks` must outlive it.
-void remove_alloc_network(const AllocNetworks& networks,
-                          std::function<Result<std::shared_ptr<Driver>>(const std::string& name)> find_driver,
+struct NetworkDeps {
+    boost::asio::thread_pool& pool;
+    AllocNetworks& networks;
+    DriverLookup driver;
+    NodeSource node;
+    std::string region;
+};
+
+struct GroupServiceDeps {
+    NodeServices& services;
+    std::shared_ptr<Tokens> tokens;
+    NodeSource node;
+    std::string region;
+};
+
+std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control, const HandoverDeps& deps);
+std::shared_ptr<LifecycleHook> make_csi_hook(AllocControl& control, Csi& csi);
+std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control, const NetworkDeps& deps);
+std::shared_ptr<LifecycleHook> make_transparent_hook(AllocControl& control, AllocNetworks& networks,
+                                                     const NodeSource& node);
+std::shared_ptr<LifecycleHook> make_group_services_hook(AllocControl& control, const GroupServiceDeps& deps);
+
+// Tears down an allocation's network, even an incomplete or orphaned one, and calls `done` on any thread.
+// Idempotent. `networks` must outlive the operation.
+void remove_alloc_network(const AllocNetworks& networks, DriverLookup find_driver,
                           const std::string& alloc_id, std::function<void(Status)> done);
 
 }  // namespace drover::agent

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/hooks/handover_hook.h"
-
+// Before an allocation's first task starts, waits for its predecessors on other nodes (AllocRegistry orders
+// those on this one) and takes over their sticky disk. If the disk is unavailable, an event says why and the
+// tasks start with an empty one. After the allocation has ended, releases its own disk for garbage collection
+// once no replacement needs it.
 #include <thread>
 
 #include "agent/alloc/hooks/disk_transfer.h"
+#include "agent/alloc/hooks/factories.h"
 #include "agent/alloc/hooks/handover_watch.h"
 #include "agent/task/events.h"
-#include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/uuid.h"
@@ -33,7 +35,7 @@ model::Handover with_direct_predecessor(const model::Allocation& alloc) {
 
 class HandoverHook final : public LifecycleHook, public std::enable_shared_from_this<HandoverHook> {
  public:
-    explicit HandoverHook(AllocControl& control) : control_(control) {}
+    HandoverHook(AllocControl& control, const HandoverDeps& deps) : control_(control), deps_(deps) {}
     ~HandoverHook() override {
         if (transfer_) transfer_->cancel();
         if (thread_.joinable()) thread_.join();
@@ -65,7 +67,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     // Also checks for a task's tmp/, which is created just before its start, in case the state file is stale
     // or lost.
     bool has_begun() const {
-        const auto dir = Directory::open(join_path(control_.agent().alloc_root, control_.alloc()->id()));
+        const auto dir = Directory::open(join_path(deps_.alloc_root, control_.alloc()->id()));
         return control_.has_run() || std::ranges::any_of(task_names(), [&](const std::string& task) {
                    return dir && dir->exists(task + "/tmp");
                });
@@ -95,7 +97,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
                              short_id(predecessor.alloc_id()), predecessor.disk().http_address()));
             break;
         }
-        transfer_ = std::make_unique<DiskTransfer>(control_.agent(), control_.alloc()->id(),
+        transfer_ = std::make_unique<DiskTransfer>(deps_.peers, deps_.alloc_root, control_.alloc()->id(),
                                                    disk_parts(task_names()));
         auto taken = callback_on(control_.strand(), weak_from_this(),
                                  [](HandoverHook& self, const std::string& outcome) {
@@ -107,7 +109,6 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     }
 
     void await_successor(const std::string& successor) {
-        if (control_.agent().cluster == nullptr) return control_.release_disk();
         watch().next(successor, kKeptDiskPollNs, [this](const model::Allocation& alloc) {
             if (model::terminal(alloc) && !alloc.handover().keep_disk()) return control_.release_disk();
             await_successor(alloc.next_allocation());
@@ -115,7 +116,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     }
 
     HandoverWatch& watch() {
-        if (!watch_) watch_ = std::make_shared<HandoverWatch>(control_);
+        if (!watch_) watch_ = std::make_shared<HandoverWatch>(control_, deps_.cluster, deps_.node_secret);
         return *watch_;
     }
     void show(const std::string& text) { control_.show(events::task_setup(unix_now(), text)); }
@@ -125,6 +126,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     }
 
     AllocControl& control_;
+    const HandoverDeps& deps_;
     Done done_;  // completes the prestart in progress
     std::string awaited_;
     std::shared_ptr<HandoverWatch> watch_;
@@ -139,11 +141,11 @@ bool has_sticky_disk(const model::Allocation& alloc) {
     return group && (group->ephemeral_disk().sticky() || group->ephemeral_disk().migrate());
 }
 
-std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control, const HandoverDeps& deps) {
     const auto& alloc = *control.alloc();
     if (!model::find_group(alloc.job(), alloc.task_group())) return nullptr;
     if (!has_sticky_disk(alloc) && alloc.previous_allocation().empty()) return nullptr;
-    return std::make_shared<HandoverHook>(control);
+    return std::make_shared<HandoverHook>(control, deps);
 }
 
 }  // namespace drover::agent

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/alloc/hooks/handover_watch.h"
 
-#include "agent/task/runner_context.h"
 #include "proto/cluster/cluster.pb.h"
 
 namespace drover::agent {
@@ -11,8 +10,10 @@ constexpr auto kHandoverRetry = std::chrono::seconds(2);
 
 }  // namespace
 
-HandoverWatch::HandoverWatch(AllocControl& control)
+HandoverWatch::HandoverWatch(AllocControl& control, ports::ClusterPort& cluster, std::string node_secret)
     : control_(control),
+      cluster_(cluster),
+      node_secret_(std::move(node_secret)),
       way_back_(std::make_shared<WayBack>(control.strand())),
       retry_timer_(control.strand()) {}
 
@@ -28,7 +29,7 @@ void HandoverWatch::next(const std::string& other, int64_t wait_ns, const Seen& 
     request.add_alloc_ids(id);
     if (!other.empty()) request.add_alloc_ids(other);
     auto& query = *request.mutable_query();
-    query.set_auth_token(control_.agent().node()->secret_id());
+    query.set_auth_token(node_secret_);
     query.set_min_index(index_);
     query.set_max_wait_ns(wait_ns);
     const auto received = [=, weak = weak_from_this()](const Result<Response>& response) {
@@ -47,7 +48,7 @@ void HandoverWatch::next(const std::string& other, int64_t wait_ns, const Seen& 
     };
     cancel_ = std::make_shared<ports::CancelToken>();
     ports::call<Response>(
-        *control_.agent().cluster, "Alloc.GetMany", std::move(request),
+        cluster_, "Alloc.GetMany", std::move(request),
         [received, way = way_back_](Result<Response> response) {
             way->run([received, response = std::move(response)] { received(response); });
         },

@@ -17,7 +17,7 @@ class HandoverWatch : public std::enable_shared_from_this<HandoverWatch> {
  public:
     using Seen = std::function<void(const model::Allocation&)>;
 
-    explicit HandoverWatch(AllocControl& control);
+    HandoverWatch(AllocControl& control, ports::ClusterPort& cluster, std::string node_secret);
     ~HandoverWatch();
 
     // Calls `seen` once with the servers' view of the allocation. The first call does not block. Later ones
@@ -26,6 +26,8 @@ class HandoverWatch : public std::enable_shared_from_this<HandoverWatch> {
 
  private:
     AllocControl& control_;
+    ports::ClusterPort& cluster_;
+    const std::string node_secret_;
     const std::shared_ptr<WayBack> way_back_;
     std::shared_ptr<ports::CancelToken> cancel_;
     boost::asio::steady_timer retry_timer_;

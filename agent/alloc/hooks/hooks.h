@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is done around an allocation, as one table in order (hooks.cpp). Each row makes a LifeHook
-// (agent/common/lifecycle_hook.h), which hears of the allocation's life as follows:
+// The interface between an allocation's runner and its hooks, which agent/wiring.cpp lists in order. Their
+// LifecycleHook methods are called as follows:
 //
-//   prestart     before any task starts; again by a new agent, whatever runs; again when check() has failed
-//                and no task runs any more. Finds what is there, or makes it.
-//   check        before each start of a task
-//   recovered    a new agent has reattached to the tasks that still run
-//   running      all main tasks run, except those that are paused or have completed
-//   before_kill  they are to end, for good or to begin again: before the group's shutdown delay
-//   exited       none of them runs any more
-//   stop         every task is dead, and its own hooks have stopped. The servers hear of the end when all
-//                hooks have answered, so that ports and addresses are free by then; what answers with an
-//                error is asked again, also by a new agent.
+//   prestart     Before the first task starts, after an agent restart, and after a failed check() once all
+//                tasks have exited. Must be idempotent.
+//   check        Before each task start.
+//   recovered    When a restarted agent has reattached to the running tasks.
+//   running      When all main tasks are running, except paused and completed ones.
+//   before_kill  Before the main tasks are stopped or restarted, ahead of the group's shutdown delay.
+//   exited       When no main task is running any more.
+//   stop         When all tasks are dead and their hooks have stopped. Termination is reported after this,
+//                so that ports and addresses are free by then.
 #pragma once
+#include <functional>
 #include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 
@@ -35,7 +34,6 @@ struct ExecRequest;
 namespace drover::agent {
 
 struct AllocNetwork;
-struct RunnerContext;
 
 // The log component name, which matches Nomad's.
 constexpr std::string_view kAllocLog = "client.alloc_runner";
@@ -44,7 +42,6 @@ constexpr std::string_view kAllocLog = "client.alloc_runner";
 class AllocControl {
  public:
     virtual ~AllocControl() = default;
-    virtual RunnerContext& agent() = 0;
     virtual Strand strand() const = 0;
     // Returns the latest version from the servers, including the job. After use_network(), network_status is
     // the local one.
@@ -68,9 +65,10 @@ class AllocControl {
 
 struct AllocHook {
     const char* name;
-    std::shared_ptr<LifecycleHook> (*make)(AllocControl&);  // null when this allocation has nothing for it
+    // Returns null if the allocation does not need the hook.
+    std::function<std::shared_ptr<LifecycleHook>(AllocControl&)> make;
 };
 
-std::span<const AllocHook> alloc_hooks();  // in order
+bool has_sticky_disk(const model::Allocation& alloc);
 
 }  // namespace drover::agent

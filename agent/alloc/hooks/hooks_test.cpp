@@ -50,23 +50,18 @@ class Writer final : public LifecycleHook {
     }
 };
 
-constexpr AllocHook kNothing = {"nothing",
-                                [](AllocControl&) -> std::shared_ptr<LifecycleHook> { return nullptr; }};
-constexpr AllocHook kWriter = {
-    "writer", [](AllocControl&) -> std::shared_ptr<LifecycleHook> { return std::make_shared<Writer>(); }};
-constexpr AllocHook kTable[] = {kNothing, kWriter};
-
 class AllocHooksTest : public AgentTest {
  protected:
     void SetUp() override {
         AgentTest::SetUp();
         heard = &heard_;
         boot();
+        agent_->deps().hooks = {{"nothing", [](AllocControl&) { return nullptr; }},
+                                {"recorder", [](AllocControl&) { return std::make_shared<Writer>(); }}};
         runner_ = std::make_shared<AllocRunner>(
-            agent_->context(), std::make_shared<model::Allocation>(alloc_),
+            agent_->deps(), std::make_shared<model::Allocation>(alloc_),
             AllocRunner::Callbacks{[](auto) {}, [](const auto&) {},
-                                   [this](const auto&) { heard_.add("destroyed"); }},
-            kTable);
+                                   [this](const auto&) { heard_.add("destroyed"); }});
         on_runner([](AllocRunner& runner) {
             runner.server_contact();
             runner.begin_new({});
@@ -105,6 +100,15 @@ TEST_F(AllocHooksTest, AreAskedBeforeEachStartAndMakeAnewWhatIsGone) {
     EXPECT_TRUE(heard_.wait(
         "prestart running before-kill exited prestart running before-kill exited stop destroyed "))
         << heard_.said;
+}
+
+using HookOrderTest = AgentTest;
+
+// Validation needs the interpolated user, and must precede every hook with side effects.
+TEST_F(HookOrderTest, ValidatesATaskRightAfterBuildingItsEnvironment) {
+    boot();
+    EXPECT_STREQ(agent_->deps().tasks.hooks[0].name, "env");
+    EXPECT_STREQ(agent_->deps().tasks.hooks[1].name, "validate");
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/hooks/factories.h"
+// Creates an allocation's network before its first task starts, and removes it after the last one exits. The
+// agent creates the namespace, unless a task driver must do so itself.
 
 #include <set>
 #include <utility>
@@ -7,12 +8,11 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 
-#include "agent/alloc/hooks/hooks.h"
+#include "agent/alloc/hooks/factories.h"
 #include "agent/common/failpoint.h"
 #include "agent/common/strand.h"
 #include "agent/network/alloc_network.h"
 #include "agent/task/env.h"
-#include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/status.h"
@@ -66,11 +66,8 @@ Result<std::shared_ptr<const model::Allocation>> with_names(const model::Allocat
 
 class NetworkHook final : public LifecycleHook, public std::enable_shared_from_this<NetworkHook> {
  public:
-    explicit NetworkHook(AllocControl& control)
-        : control_(control),
-          agent_(control.agent()),
-          id_(control.alloc()->id()),
-          retry_timer_(control.strand()) {}
+    NetworkHook(AllocControl& control, const NetworkDeps& deps)
+        : control_(control), deps_(deps), id_(control.alloc()->id()), retry_timer_(control.strand()) {}
 
     void prestart(Done done) override;
     void check(Done done) override;
@@ -78,7 +75,7 @@ class NetworkHook final : public LifecycleHook, public std::enable_shared_from_t
 
  private:
     void make(Done done);
-    void remove(Done done) { remove_alloc_network(*agent_.networks, agent_.driver, id_, std::move(done)); }
+    void remove(Done done) { remove_alloc_network(deps_.networks, deps_.driver, id_, std::move(done)); }
     void ask_drivers(std::function<void(Result<std::string> maker)> then);
     void intend(std::shared_ptr<const model::Allocation> alloc, const std::string& maker, Done done);
     void create(const std::string& maker, const std::string& hostname, int ask, Done done);
@@ -89,7 +86,7 @@ class NetworkHook final : public LifecycleHook, public std::enable_shared_from_t
     }
 
     AllocControl& control_;
-    RunnerContext& agent_;
+    const NetworkDeps& deps_;
     const std::string id_;
     boost::asio::steady_timer retry_timer_;
 };
@@ -109,7 +106,7 @@ void NetworkHook::prestart(Done done) {
         }));
     });
     // Avoids the CNI threads, where each call for another allocation may block for 30 seconds.
-    run_on(agent_.pool, [networks = agent_.networks, id = id_, found]() mutable {
+    run_on(deps_.pool, [networks = &deps_.networks, id = id_, found]() mutable {
         auto network = networks->find(id);
         const bool known = networks->known(id);
         found(std::move(network), known);
@@ -117,7 +114,7 @@ void NetworkHook::prestart(Done done) {
 }
 
 void NetworkHook::check(Done done) {
-    run_on(agent_.pool, [networks = agent_.networks, id = id_, done = std::move(done)] {
+    run_on(deps_.pool, [networks = &deps_.networks, id = id_, done = std::move(done)] {
         if (networks->find(id)) return done({});
         done(make_error(Code::FailedPrecondition, "The allocation's network is gone"));
     });
@@ -134,7 +131,7 @@ void NetworkHook::make(Done done) {
     control_.show_wait("Setting up the allocation's network");
     ask_drivers([this, done](Result<std::string> maker) {
         if (!maker) return done(std::move(maker).error());
-        auto alloc = with_names(*control_.alloc(), *agent_.node(), agent_.region);
+        auto alloc = with_names(*control_.alloc(), *deps_.node(), deps_.region);
         if (!alloc) return done(std::move(alloc).error());
         intend(std::move(*alloc), *maker, done);
     });
@@ -173,7 +170,7 @@ void NetworkHook::ask_drivers(std::function<void(Result<std::string> maker)> the
             if (all->error) return then(*all->error);
             then(all->makers.empty() ? std::string() : *all->makers.begin());
         });
-        auto driver = agent_.driver(task.driver());
+        auto driver = deps_.driver(task.driver());
         if (driver)
             (*driver)->capabilities(answer);
         else
@@ -190,7 +187,7 @@ void NetworkHook::intend(std::shared_ptr<const model::Allocation> alloc, const s
             if (maker.empty()) return self.set_up(std::nullopt, done);
             self.create(maker, hostname, 1, done);
         });
-    agent_.networks->post([networks = agent_.networks, alloc = std::move(alloc), maker, stored]() mutable {
+    deps_.networks.post([networks = &deps_.networks, alloc = std::move(alloc), maker, stored]() mutable {
         stored(networks->intend(*alloc, maker));
     });
 }
@@ -198,7 +195,7 @@ void NetworkHook::intend(std::shared_ptr<const model::Allocation> alloc, const s
 // Retries if the plugin dies during the call. It may have created the network, so the retry requests the same
 // one.
 void NetworkHook::create(const std::string& maker, const std::string& hostname, int ask, Done done) {
-    auto driver = agent_.driver(maker);
+    auto driver = deps_.driver(maker);
     if (!driver) return done(std::move(driver).error());
     auto answer =
         on_strand([maker, hostname, ask, done](NetworkHook& self, Result<sdk::CreatedNetwork> created) {
@@ -222,24 +219,22 @@ void NetworkHook::set_up(std::optional<sdk::NetworkIsolation> made, Done done) {
         self.control_.use_network(*network);
         done({});
     });
-    agent_.networks->post([networks = agent_.networks, alloc = control_.alloc(), made, answer]() mutable {
+    deps_.networks.post([networks = &deps_.networks, alloc = control_.alloc(), made, answer]() mutable {
         answer(networks->set_up(*alloc, std::move(made)));
     });
 }
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control, const NetworkDeps& deps) {
     const auto& alloc = *control.alloc();
     const auto* group = model::find_group(alloc.job(), alloc.task_group());
-    if (control.agent().networks == nullptr || group == nullptr || isolated_mode(*group).empty())
-        return nullptr;
-    return std::make_shared<NetworkHook>(control);
+    if (group == nullptr || isolated_mode(*group).empty()) return nullptr;
+    return std::make_shared<NetworkHook>(control, deps);
 }
 
 // Order matters: CNI needs the namespace to exist, and the record must outlast both.
-void remove_alloc_network(const AllocNetworks& networks,
-                          std::function<Result<std::shared_ptr<Driver>>(const std::string&)> find_driver,
+void remove_alloc_network(const AllocNetworks& networks, DriverLookup find_driver,
                           const std::string& alloc_id, std::function<void(Status)> done) {
     networks.post([&networks, find_driver = std::move(find_driver), alloc_id, done = std::move(done)] {
         if (auto detached = networks.detach(alloc_id); !detached) return done(std::move(detached));

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/hooks/services_hook.h"
-
+// Registers the group's services before its first task starts, and deregisters them before its main tasks are
+// stopped. check_restart applies only once all main tasks have started.
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/alloc/hooks/hooks.h"
+#include "agent/alloc/hooks/factories.h"
 #include "agent/integrations/common/tokens.h"
 #include "agent/services/service_set.h"
 #include "agent/task/env.h"
 #include "agent/task/events.h"
-#include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "model/status.h"
 #include "ports/exec_session.h"
@@ -20,9 +19,10 @@ constexpr auto kRegistrationWaitMax = std::chrono::seconds(10);  // after this, 
 
 class GroupServicesHook final : public LifecycleHook, public std::enable_shared_from_this<GroupServicesHook> {
  public:
-    explicit GroupServicesHook(AllocControl& control) : control_(control), timer_(control.strand()) {
+    GroupServicesHook(AllocControl& control, const GroupServiceDeps& deps)
+        : control_(control), deps_(deps), timer_(control.strand()) {
         services_ = std::make_shared<ServiceSet>(
-            control.strand(), *control.agent().services,
+            control.strand(), deps.services,
             ServiceOwner{
                 .alloc_id = control.alloc()->id(),
                 .alloc_name = control.alloc()->name(),
@@ -33,7 +33,7 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
                         if (running_) control_.restart_failed(why);
                     },
                 .health_changed = [&control] { control.health_changed(); },
-                .redact = alloc_redactor(control.agent().tokens, control.alloc()->id())});
+                .redact = alloc_redactor(deps.tokens, control.alloc()->id())});
     }
 
     void prestart(Done done) override {
@@ -96,9 +96,9 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
 
     std::vector<ResolvedService> offers() {
         const auto alloc = control_.alloc();
-        const auto node = control_.agent().node();
+        const auto node = deps_.node();
         const auto& group = *model::find_group(alloc->job(), alloc->task_group());
-        const TaskEnv env = group_env(*alloc, group, *node, control_.agent().region);
+        const TaskEnv env = group_env(*alloc, group, *node, deps_.region);
         const Workload workload{
             .alloc = *alloc, .group = group, .node = *node, .fill = [&env](std::string_view text) {
                 return interpolate(text, env);
@@ -109,6 +109,7 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
     }
 
     AllocControl& control_;
+    const GroupServiceDeps& deps_;
     std::shared_ptr<ServiceSet> services_;
     bool running_ = false;
     std::vector<Done> starts_;  // task starts that are waiting for registration
@@ -118,11 +119,10 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
 }  // namespace
 
 // A group without services gets the hook too, since an in-place update may add some.
-std::shared_ptr<LifecycleHook> make_group_services_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_group_services_hook(AllocControl& control, const GroupServiceDeps& deps) {
     const auto& alloc = *control.alloc();
-    if (control.agent().services == nullptr || !model::find_group(alloc.job(), alloc.task_group()))
-        return nullptr;
-    return std::make_shared<GroupServicesHook>(control);
+    if (!model::find_group(alloc.job(), alloc.task_group())) return nullptr;
+    return std::make_shared<GroupServicesHook>(control, deps);
 }
 
 }  // namespace drover::agent

@@ -58,7 +58,7 @@ class ServicesHookTest : public AgentTest {
     void SetUp() override {
         AgentTest::SetUp();
         known_.catalogs["nomad"] = table_;
-        services_ = &known_;
+        overrides_.services = &known_;
         auto& port = *alloc_.mutable_allocated_resources()->mutable_shared()->add_ports();
         port.set_label("http");
         port.set_value(24001);

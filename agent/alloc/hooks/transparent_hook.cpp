@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/hooks/transparent_hook.h"
-
-#include "agent/alloc/hooks/hooks.h"
+// Implements transparent_proxy: redirects the allocation's connections to its sidecar before any task starts.
+#include "agent/alloc/hooks/factories.h"
 #include "agent/integrations/consul/attributes.h"
 #include "agent/network/alloc_network.h"
 #include "agent/network/redirect.h"
 #include "agent/services/mesh_service.h"
-#include "agent/task/runner_context.h"
 #include "base/strings.h"
 #include "model/connect.h"
 #include "model/status.h"
@@ -52,11 +50,11 @@ Result<Redirect> redirect_of(const model::Allocation& alloc, const model::Node& 
 
 class TransparentHook final : public LifecycleHook {
  public:
-    explicit TransparentHook(AllocControl& control) : control_(control) {}
+    TransparentHook(AllocControl& control, AllocNetworks& networks, const NodeSource& node)
+        : control_(control), networks_(networks), node_(node) {}
 
     void prestart(Done done) override {
-        auto* networks = control_.agent().networks;
-        networks->post([networks, alloc = control_.alloc(), node = control_.agent().node(), done] {
+        networks_.post([networks = &networks_, alloc = control_.alloc(), node = node_(), done] {
             const auto network = networks->find(alloc->id());
             if (!network)
                 return done(make_error(Code::FailedPrecondition, "The allocation's network is gone"));
@@ -69,17 +67,18 @@ class TransparentHook final : public LifecycleHook {
 
  private:
     AllocControl& control_;
+    AllocNetworks& networks_;
+    const NodeSource& node_;
 };
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_transparent_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_transparent_hook(AllocControl& control, AllocNetworks& networks,
+                                                     const NodeSource& node) {
     const auto& alloc = *control.alloc();
     const auto* group = model::find_group(alloc.job(), alloc.task_group());
-    if (control.agent().networks == nullptr || group == nullptr ||
-        model::transparent_service_of(*group) == nullptr)
-        return nullptr;
-    return std::make_shared<TransparentHook>(control);
+    if (group == nullptr || model::transparent_service_of(*group) == nullptr) return nullptr;
+    return std::make_shared<TransparentHook>(control, networks, node);
 }
 
 }  // namespace drover::agent

@@ -9,11 +9,11 @@
 #include "ports/task_sockets.h"
 
 namespace drover::agent {
-Status api_socket_hook(TaskContext& context) {
-    if (!context.sockets) return {};
+
+Status api_socket_hook(TaskContext& context, ports::TaskSockets& sockets) {
     const auto& task = context.task->name();
     auto listening = listen_in(context.dir.task(task) + "/secrets", "api.sock");
-    auto place = listening ? context.sockets->add(std::move(*listening), context.alloc->id() + "/" + task)
+    auto place = listening ? sockets.add(std::move(*listening), context.alloc->id() + "/" + task)
                            : Result<ports::TaskSockets::Registration>(std::move(listening).error());
     if (place) {
         context.api_socket = std::move(*place);

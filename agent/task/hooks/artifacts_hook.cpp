@@ -5,8 +5,7 @@
 #include "agent/allocdir/task_files.h"
 #include "agent/artifacts/artifacts.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
-#include "agent/task/runner_context.h"
+#include "agent/task/hooks/factories.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "proto/client/state.pb.h"
@@ -18,11 +17,7 @@ constexpr const char* kName = "artifacts";
 constexpr int64_t kShowNs = 10 * kSecond;
 
 std::string destination_of(const model::TaskArtifact& artifact, const TaskEnv& env) {
-    TaskEnv here = env;
-    here.env["NOMAD_TASK_DIR"] = "local";
-    here.env["NOMAD_SECRETS_DIR"] = "secrets";
-    here.env["NOMAD_ALLOC_DIR"] = "../alloc";
-    return interpolate(artifact.relative_dest(), here);
+    return interpolate(artifact.relative_dest(), with_relative_dirs(env));
 }
 
 bool in_secrets(const TaskContext& context, size_t number) {
@@ -78,7 +73,7 @@ int64_t turn_came_ns(const client::TaskRecord& record) {
 
 class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from_this<ArtifactsHook> {
  public:
-    explicit ArtifactsHook(TaskControl& control) : control_(control) {
+    ArtifactsHook(TaskControl& control, Artifacts& artifacts) : control_(control), artifacts_(artifacts) {
         for (const std::string& number : split(control_.remembered(kName), ','))
             if (const auto found = parse_uint(number)) placed_.insert(*found);
     }
@@ -96,10 +91,11 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
                              .artifacts = std::move(*artifacts),
                              .placed = placed_,
                              .since_ns = turn_came_ns(control_.record())};
-        wanted.on_placed = on_strand<size_t>([](ArtifactsHook& self, size_t number) { self.keep(number); });
-        wanted.on_progress = on_strand<const std::string&>(
-            [](ArtifactsHook& self, const std::string& text) { self.tell(text); });
-        fetch_ = control_.agent().artifacts->fetch(std::move(wanted), [done](Status status) {
+        wanted.on_placed =
+            callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::keep));
+        wanted.on_progress =
+            callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::tell));
+        fetch_ = artifacts_.fetch(std::move(wanted), [done](Status status) {
             if (status) return done({});
             // A download may succeed on retry, but an invalid artifact block will not.
             const Code code = status.error().code();
@@ -112,14 +108,6 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
     }
 
  private:
-    template <class Argument, class Act>
-    std::function<void(Argument)> on_strand(Act act) {
-        return [weak = weak_from_this(), strand = control_.strand(), act](Argument argument) {
-            run_on(strand, [weak, act, argument = std::decay_t<Argument>(argument)] {
-                if (const auto self = weak.lock()) act(*self, argument);
-            });
-        };
-    }
     void keep(size_t number) {
         placed_.insert(number);
         std::vector<std::string> numbers;
@@ -134,6 +122,7 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
     }
 
     TaskControl& control_;
+    Artifacts& artifacts_;
     std::set<size_t> placed_;
     std::shared_ptr<ArtifactFetch> fetch_;
     int64_t shown_ns_ = 0;
@@ -141,9 +130,9 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_artifacts_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_artifacts_hook(TaskControl& control, Artifacts& artifacts) {
     if (control.context()->task->artifacts_size() == 0) return nullptr;
-    return std::make_shared<ArtifactsHook>(control);
+    return std::make_shared<ArtifactsHook>(control, artifacts);
 }
 
 }  // namespace drover::agent

@@ -12,11 +12,10 @@
 #include "agent/integrations/consul/mesh_access.h"
 #include "agent/integrations/consul/relay.h"
 #include "agent/services/mesh_service.h"
+#include "agent/services/service_set.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
-#include "agent/task/hooks/services_hook.h"
-#include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/connect.h"
@@ -55,11 +54,12 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     }
 
  public:
-    ConnectHook(TaskControl& control, const model::Service& service)
+    ConnectHook(TaskControl& control, const ConnectDeps& deps, const model::Service& service)
         : control_(control),
+          deps_(deps),
           role_(model::connect_role(service)),
-          consul_(find_consul(control.agent().consuls, service.cluster())),
-          services_(services_of_task(control)) {}
+          consul_(find_consul(deps.consuls, service.cluster())),
+          services_(make_task_services(control, deps.services, deps.tokens)) {}
 
     void prestart(Done done) override {
         done_ = std::move(done);
@@ -68,8 +68,7 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
         if (!made) return finish(std::move(made).error());
         control_.show(events::task_setup(
             unix_now(), fmt::format("Waits for Consul to know the service {}", made->row.service_name())));
-        control_.agent()
-            .services->consuls.at(consul_->cluster())
+        deps_.services.consuls.at(consul_->cluster())
             ->when_registered(
                 made->row.id(), later([offer = *made](ConnectHook& self, Result<std::string> token) {
                     if (!token)
@@ -130,20 +129,20 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
         }
         services_->begin({made}, since);
         token_owner_ = ConsulLogins::owner_of(made);
-        replaced_ = control_.agent().tokens->on_replaced(token_owner_, ConsulLogins::kUse, control_.strand(),
-                                                         [weak = weak_from_this()] {
-                                                             if (const auto self = weak.lock())
-                                                                 self->restart_if_pending();
-                                                         });
+        replaced_ = deps_.tokens->on_replaced(token_owner_, ConsulLogins::kUse, control_.strand(),
+                                              [weak = weak_from_this()] {
+                                                  if (const auto self = weak.lock())
+                                                      self->restart_if_pending();
+                                              });
         return made;
     }
 
-    TaskStore service_store() const { return {control_.agent().tokens, token_owner_}; }
+    TaskStore service_store() const { return {deps_.tokens, token_owner_}; }
 
     // Restarts the task if its Consul token was replaced, since the task reads it only at startup.
     void restart_if_pending() {
         if (!offered_ || service_store().pending(ConsulLogins::kUse) == 0) return;
-        notify_task(control_, weak_from_this(),
+        notify_task(control_, service_store(), weak_from_this(),
                     {.pending = {},
                      .mode = "restart",
                      .signal = {},
@@ -154,13 +153,12 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     // The next start uses `token`. If that has been replaced already, the restart stays pending.
     void acknowledge_token(const std::string& token) const {
         const int64_t pending = service_store().pending(ConsulLogins::kUse);
-        const auto current = control_.agent().tokens->find(token_owner_, ConsulLogins::kUse);
+        const auto current = deps_.tokens->find(token_owner_, ConsulLogins::kUse);
         if (!current || current->secret() == token) service_store().acknowledge(ConsulLogins::kUse, pending);
     }
 
     std::string target() const {
-        return is_native() ? consul_http_target(*consul_)
-                           : consul_grpc_target(*consul_, *control_.agent().node());
+        return is_native() ? consul_http_target(*consul_) : consul_grpc_target(*consul_, *deps_.node());
     }
 
     // Returns Consul's address as the task sees it. An overlong socket path becomes relative to the task
@@ -208,7 +206,7 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
             for (const auto& [name, value] : access->env) self.set_variable(name, value);
             self.finish({});
         });
-        run_on(control_.agent().pool,
+        run_on(deps_.pool,
                [make, back, dir = context.dir.path(), task = context.task->name()]() mutable {
                    back([&]() -> Result<MeshAccess> {
                        DROVER_TRY(auto access, make());
@@ -254,6 +252,7 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     }
 
     TaskControl& control_;
+    const ConnectDeps& deps_;
     const std::string role_;
     const std::shared_ptr<const ConsulClient> consul_;
     const std::shared_ptr<ServiceSet> services_;
@@ -266,11 +265,11 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_connect_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_connect_hook(TaskControl& control, const ConnectDeps& deps) {
     const auto& context = *control.context();
     const auto* service = model::connect_service_of(*context.group, *context.task);
-    if (service == nullptr || control.agent().services == nullptr) return nullptr;
-    return std::make_shared<ConnectHook>(control, *service);
+    if (service == nullptr) return nullptr;
+    return std::make_shared<ConnectHook>(control, deps, *service);
 }
 
 }  // namespace drover::agent

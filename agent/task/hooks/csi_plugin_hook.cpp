@@ -5,8 +5,7 @@
 
 #include "agent/storage/csi/csi.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
-#include "agent/task/runner_context.h"
+#include "agent/task/hooks/factories.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "proto/agent/config.pb.h"
@@ -20,17 +19,17 @@ constexpr auto kProbeWhenWell = std::chrono::milliseconds(30'000);
 
 class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from_this<CsiPluginHook> {
  public:
-    CsiPluginHook(TaskControl& control, const TaskContext& context)
+    CsiPluginHook(TaskControl& control, Csi& csi, const TaskContext& context)
         : control_(control),
-          csi_(*control.agent().csi),
+          csi_(csi),
           block_(context.task->csi_plugin_config()),
           alloc_id_(context.alloc->id()),
           // Kept short: a plugin without file system isolation binds this path, which is limited to 107
           // bytes.
-          socket_dir_(fmt::format("{}/csi/sockets/{}.{}", control.agent().client.state_dir(),
+          socket_dir_(fmt::format("{}/csi/sockets/{}.{}", context.client->state_dir(),
                                   alloc_id_.substr(0, 13), context.task->name())),
           socket_(socket_dir_ + "/csi.sock"),
-          mounts_dir_(csi_plugin_dir(control.agent().client.state_dir(), block_.id())),
+          mounts_dir_(csi_plugin_dir(context.client->state_dir(), block_.id())),
           timer_(control.strand()) {}
 
     void prestart(Done done) override {
@@ -134,10 +133,10 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_csi_plugin_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_csi_plugin_hook(TaskControl& control, Csi& csi) {
     const auto& context = *control.context();
-    if (!context.task->has_csi_plugin_config() || !control.agent().csi) return nullptr;
-    return std::make_shared<CsiPluginHook>(control, context);
+    if (!context.task->has_csi_plugin_config()) return nullptr;
+    return std::make_shared<CsiPluginHook>(control, csi, context);
 }
 
 }  // namespace drover::agent

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fails a running task when one of its devices becomes unhealthy, so that it is rescheduled.
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
-#include "agent/task/runner_context.h"
+#include "agent/task/hooks/factories.h"
 #include "base/clock.h"
 
 namespace drover::agent {
@@ -10,8 +9,12 @@ namespace {
 
 class DeviceHealthHook final : public LifecycleHook, public std::enable_shared_from_this<DeviceHealthHook> {
  public:
-    DeviceHealthHook(TaskControl& control, model::AllocatedTaskResources given)
-        : control_(control), given_(std::move(given)), timer_(control.strand()) {}
+    DeviceHealthHook(TaskControl& control, const DeviceFault& device_fault,
+                     model::AllocatedTaskResources given)
+        : control_(control),
+          device_fault_(device_fault),
+          given_(std::move(given)),
+          timer_(control.strand()) {}
 
     // Polls every second, which also covers a task that is recovered before its device plugin has reported.
     void running() override {
@@ -27,12 +30,13 @@ class DeviceHealthHook final : public LifecycleHook, public std::enable_shared_f
  private:
     void look() {
         for (const auto& devices : given_.devices())
-            if (const auto trouble = control_.agent().device_trouble(devices); !trouble.empty())
+            if (const auto trouble = device_fault_(devices); !trouble.empty())
                 return control_.fail(events::device_failed(unix_now(), trouble));
         running();
     }
 
     TaskControl& control_;
+    const DeviceFault& device_fault_;
     const model::AllocatedTaskResources given_;
     boost::asio::steady_timer timer_;
     bool watching_ = false;
@@ -40,13 +44,13 @@ class DeviceHealthHook final : public LifecycleHook, public std::enable_shared_f
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_device_health_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_device_health_hook(TaskControl& control,
+                                                       const DeviceFault& device_fault) {
     const auto& context = *control.context();
     const auto& tasks = context.alloc->allocated_resources().tasks();
     const auto given = tasks.find(context.task->name());
-    if (given == tasks.end() || given->second.devices().empty() || !control.agent().device_trouble)
-        return nullptr;
-    return std::make_shared<DeviceHealthHook>(control, given->second);
+    if (given == tasks.end() || given->second.devices().empty()) return nullptr;
+    return std::make_shared<DeviceHealthHook>(control, device_fault, given->second);
 }
 
 }  // namespace drover::agent

@@ -37,7 +37,7 @@ void TaskContext::add_devices(const sdk::DeviceReservation& reserved) {
         nodes->insert(nodes->end(), reserved.devices.begin(), reserved.devices.end());
 }
 
-Status devices_hook(TaskContext& context) {
+Status devices_hook(TaskContext& context, const ReserveDevices& reserve) {
     const auto& tasks = context.alloc->allocated_resources().tasks();
     const auto found = tasks.find(context.task->name());
     if (found == tasks.end()) return {};
@@ -46,8 +46,7 @@ Status devices_hook(TaskContext& context) {
         const std::string what =
             fmt::format("failed to reserve device {}/{}/{} [{}]", given.vendor(), given.type(), given.name(),
                         join({given.device_ids().begin(), given.device_ids().end()}, ", "));
-        if (!context.reserve) return make_error(Code::FailedPrecondition, "{}: this agent has no devices", what);
-        auto reserved = context.reserve(given);
+        auto reserved = reserve(given);
         if (!reserved) return Status(std::move(reserved).error().context(what));
         // A task that sees the machine's files finds them there without a mount.
         const bool isolated = context.capabilities.fs_isolation != sdk::FsIsolation::None;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is done around a task, as one table in order (order.cpp). Most rows are functions that run before each
-// start, on the blocking pool: they fill in the TaskConfig or prepare the disk. Others make a LifeHook, which
-// may take its time before the start and hears of the task's further life. Both must be repeatable (the agent
-// may die between any two), and leave nothing outside the allocation's directories, the client's state
-// directory and the task's group (task_scope.h) that they do not find again.
+// What is done around a task, as one table in order (agent/wiring.cpp). Most rows are functions that run
+// before each start, on the blocking pool: they fill in the TaskConfig or prepare the disk. Others make a
+// LifecycleHook, which may take its time before the start and hears of the task's further life. Both must be
+// repeatable (the agent may die between any two), and leave nothing outside the allocation's directories, the
+// client's state directory and the task's group (task_scope.h) that they do not find again.
 #pragma once
 #include <functional>
 #include <memory>
@@ -27,8 +27,9 @@ namespace drover::client {
 class TaskRecord;
 }
 namespace drover::model {
+class AllocatedDeviceResource;
 class TaskEvent;
-}
+}  // namespace drover::model
 namespace drover::ports {
 class ExecSession;
 class TaskSockets;
@@ -36,8 +37,13 @@ class TaskSockets;
 
 namespace drover::agent {
 
-class LogdClient;
-struct RunnerContext;
+class LogCollector;
+
+// The log component name, which matches Nomad's.
+constexpr std::string_view kTaskLog = "client.alloc_runner.task_runner";
+
+// Blocks on the device plugin.
+using ReserveDevices = std::function<Result<sdk::DeviceReservation>(const model::AllocatedDeviceResource&)>;
 
 // All a hook sees. The messages are shared and const; `config` and `env` are the results.
 struct TaskContext {
@@ -53,9 +59,6 @@ struct TaskContext {
     const agentconfig::Client* client = nullptr;  // the agent's configuration
     uint32_t dynamic_user = 0;  // made for this task; 0: none
     std::optional<sdk::NetworkIsolation> network;  // none: the host's
-    LogdClient* logd = nullptr;  // null in tests: no logs are collected
-    ports::TaskSockets* sockets = nullptr;  // null in tests: the task has none for the API
-    std::function<Result<sdk::DeviceReservation>(const model::AllocatedDeviceResource&)> reserve;  // blocks
 
     std::string shared_cpus = {};  // those that no task has reserved; empty: all
 
@@ -78,39 +81,35 @@ struct TaskContext {
 
 enum class HookFailure { Setup, Validation, Download };
 
-// What a LifeHook sees of its task and asks of it; on the allocation's strand.
+// A LifecycleHook's interface to its task. Use it only on the allocation's strand.
 class TaskControl {
  public:
     virtual ~TaskControl() = default;
-    virtual RunnerContext& agent() = 0;
     virtual Strand strand() const = 0;
-    // Of the start under way or the last one; in prestart() `env` and `config` may be changed. After the
-    // start `config` is empty.
+    // Returns the context of the latest start. prestart() may change `env` and `config`; after the start,
+    // `config` is empty.
     virtual const std::shared_ptr<TaskContext>& context() const = 0;
     virtual const client::TaskRecord& record() const = 0;
     virtual void show(model::TaskEvent event) = 0;
-    virtual void health_changed() = 0;  // of its services: who judges the allocation looks again
-    // Nothing unless it runs. The restart policy may count it as a failure, and then ends the task one day.
+    virtual void health_changed() = 0;  // re-evaluates deployment health after a check result changed
+    // Restarts the task if it is running. With `counts`, the restart policy treats this as a failure.
     virtual void restart(const std::string& reason, bool counts) = 0;
     virtual void signal(const std::string& signal, std::function<void(Status)> done) = 0;
-    virtual void fail(model::TaskEvent why) = 0;  // it ends for good, as failed
+    virtual void fail(model::TaskEvent why) = 0;  // kills the task and marks it as failed
     virtual Result<std::unique_ptr<ports::ExecSession>> exec(const sdk::ExecRequest& request) = 0;
-    // What a hook wants to know again after the agent's death; "" when there is nothing. Kept as long as the
-    // task.
+    // Read and write a hook's string in the task record, which survives agent restarts. The default is "".
     virtual std::string remembered(const std::string& hook) const = 0;
     virtual void remember(const std::string& hook, const std::string& what) = 0;
 };
 
 struct Hook {
     const char* name;
-    HookFailure failure;    // which event a failure becomes
-    bool again_to_recover;  // also run (without side effects) to rebuild the config of a running task
-    Status (*run)(TaskContext&);
-    // Instead of `run`; null when this task has nothing for it.
-    std::shared_ptr<LifecycleHook> (*make)(TaskControl&) = nullptr;
+    std::function<Status(TaskContext&)> run = {};
+    // Set instead of `run`. Returns null if the task does not need the hook.
+    std::function<std::shared_ptr<LifecycleHook>(TaskControl&)> make = {};
+    HookFailure failure = HookFailure::Setup;  // which event a failure becomes
+    bool again_to_recover = false;  // also run (without side effects) to rebuild the config of a running task
 };
-
-std::span<const Hook> task_hooks();  // in order
 
 Status validate_hook(TaskContext& context);
 Status task_dir_hook(TaskContext& context);
@@ -119,22 +118,11 @@ Status env_hook(TaskContext& context);
 Status resources_hook(TaskContext& context);
 Status volumes_hook(TaskContext& context);
 Status made_volumes_hook(TaskContext& context);  // checks dynamic host volumes, and grants access to them
-Status devices_hook(TaskContext& context);
-Status logs_hook(TaskContext& context);
-Status api_socket_hook(TaskContext& context);
+Status devices_hook(TaskContext& context, const ReserveDevices& reserve);
+Status logs_hook(TaskContext& context, LogCollector& logs);
+Status api_socket_hook(TaskContext& context, ports::TaskSockets& sockets);
 Status network_hook(TaskContext& context);
 Status dispatch_payload_hook(TaskContext& context);
-std::shared_ptr<LifecycleHook> make_csi_plugin_hook(TaskControl& control);
-std::shared_ptr<LifecycleHook> make_device_health_hook(TaskControl& control);
-std::shared_ptr<LifecycleHook> make_identity_hook(TaskControl& control);
-std::shared_ptr<LifecycleHook> make_vault_hook(TaskControl& control);
-std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control);
-std::shared_ptr<LifecycleHook> make_connect_hook(TaskControl& control);
-std::shared_ptr<LifecycleHook> make_secrets_hook(TaskControl& control);
-std::shared_ptr<LifecycleHook> make_artifacts_hook(TaskControl& control);
-std::shared_ptr<LifecycleHook> make_services_hook(TaskControl& task);
-
-std::shared_ptr<LifecycleHook> make_templates_hook(TaskControl& control);
 
 // What logs_hook has made in and beside `fifo_dir`, once logd has let go of it.
 void remove_fifos(const std::string& fifo_dir, const std::string& task);

@@ -9,10 +9,10 @@
 #include "agent/allocdir/task_files.h"
 #include "agent/integrations/common/lease.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
-#include "agent/task/runner_context.h"
 #include "agent/task/sign_identity.h"
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "proto/client/state.pb.h"
@@ -23,13 +23,13 @@ namespace {
 
 // Agents before 0.2.0 stored only the time of the next renewal, in unix ns, under this name.
 constexpr const char* kIdentityHook = "identity";
-constexpr int64_t kAskAgainMinNs = kSecond, kAskAgainMaxNs = 15 * kSecond;
 
 class IdentityHook final : public LifecycleHook, public std::enable_shared_from_this<IdentityHook> {
  public:
-    explicit IdentityHook(TaskControl& control)
+    IdentityHook(TaskControl& control, const CredentialDeps& deps)
         : control_(control),
-          store_(task_store(control)),
+          deps_(deps),
+          store_(task_store(control, deps.tokens)),
           timer_(control.strand()),
           way_back_(std::make_shared<WayBack>(control.strand())) {
         const auto& task = *control.context()->task;
@@ -72,7 +72,7 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         std::string token = {};
         int64_t until = 0;   // monotonic ns; 0 if the token has no TTL
         int64_t ask_at = 0;  // monotonic ns; 0 if no renewal is scheduled
-        int64_t pause = kAskAgainMinNs;
+        Backoff backoff{kSecond, 15 * kSecond};
         bool asked = false;
 
         bool good() const { return !token.empty() && (until == 0 || mono_now() < until); }
@@ -129,16 +129,16 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
 
     void ask(size_t which) {
         if (std::exchange(held_[which].asked, true)) return;
-        prove_task(control_, held_[which].block.name(),
-                   [weak = weak_from_this(), way = way_back_, which](const Result<Proof>& proof) {
-                       way->run([weak, which, proof] {
-                           if (const auto self = weak.lock(); self && !self->ended_)
-                               self->answered(which, proof);
-                       });
-                   });
+        sign_task_identity(
+            deps_.cluster, *control_.context(), held_[which].block.name(),
+            [weak = weak_from_this(), way = way_back_, which](const Result<SignedIdentity>& proof) {
+                way->run([weak, which, proof] {
+                    if (const auto self = weak.lock(); self && !self->ended_) self->answered(which, proof);
+                });
+            });
     }
 
-    void answered(size_t which, const Result<Proof>& proof) {
+    void answered(size_t which, const Result<SignedIdentity>& proof) {
         auto& held = held_[which];
         held.asked = false;
         const auto now = mono_now();
@@ -148,14 +148,13 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
             if (done_ && !std::exchange(waits_told_, true))
                 control_.show(
                     events::hook_message(unix_now(), "Waits for the servers to sign: " + why.message()));
-            held.ask_at = now + held.pause;
-            held.pause = std::min(2 * held.pause, kAskAgainMaxNs);
+            held.ask_at = now + held.backoff.next(random_());
             return arm();
         }
-        held.pause = kAskAgainMinNs;
+        held.backoff.reset();
         client::Token token;
         token.set_secret(proof->token);
-        *token.mutable_lease() = make_lease(unix_now(), proof->life_ns, false);
+        *token.mutable_lease() = make_lease(unix_now(), proof->ttl_ns, false);
         store_.change([&](client::TaskSecrets& record) {
             (*record.mutable_identities())[held.block.name()] = token;
             if (control_.record().phase() == client::RUNNING)
@@ -180,13 +179,10 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
     // Writes the token files on the pool, then calls `then` on the strand unless the hook has stopped.
     void write(std::vector<Held> some, std::function<void(IdentityHook&, const Status&)> then) {
         const auto& context = *control_.context();
-        auto seen = context.env;
-        seen.env["NOMAD_TASK_DIR"] = "local";
-        seen.env["NOMAD_SECRETS_DIR"] = "secrets";
-        seen.env["NOMAD_ALLOC_DIR"] = "../alloc";
+        const auto env = with_relative_dirs(context.env);
         std::vector<std::pair<std::string, std::string>> files;
         for (auto& held : some)
-            if (held.block.file()) files.emplace_back(interpolate(held.path(), seen), std::move(held.token));
+            if (held.block.file()) files.emplace_back(interpolate(held.path(), env), std::move(held.token));
         auto end = [weak = weak_from_this(), strand = control_.strand(),
                     then = std::move(then)](const Status& status) {
             run_on(strand, [weak, then, status] {
@@ -194,7 +190,7 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
             });
         };
         if (files.empty()) return end({});
-        run_on(control_.agent().pool,
+        run_on(deps_.pool,
                [files = std::move(files), end, dir = context.dir.path(), task = context.task->name()] {
                    Status status;
                    for (const auto& [path, token] : files)
@@ -220,7 +216,7 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         const int64_t pending = store_.pending(key);
         if (pending == 0) return;
         const auto why = fmt::format("Identity \"{}\" was renewed", block.name());
-        notify_task(control_, weak_from_this(),
+        notify_task(control_, store_, weak_from_this(),
                     {.pending = {{key, pending}},
                      .mode = block.change_mode(),
                      .signal = block.change_signal(),
@@ -251,6 +247,7 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
     }
 
     TaskControl& control_;
+    const CredentialDeps& deps_;
     const TaskStore store_;
     std::vector<Held> held_;
     boost::asio::steady_timer timer_;
@@ -262,12 +259,12 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_identity_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_identity_hook(TaskControl& control, const CredentialDeps& deps) {
     const auto& task = *control.context()->task;
     const auto wanted = [](const model::WorkloadIdentity& block) { return block.env() || block.file(); };
     if (!wanted(task.identity()) && std::none_of(task.identities().begin(), task.identities().end(), wanted))
         return nullptr;
-    return std::make_shared<IdentityHook>(control);
+    return std::make_shared<IdentityHook>(control, deps);
 }
 
 }  // namespace drover::agent

@@ -9,7 +9,6 @@
 
 #include "agent/logs/logd_client.h"
 #include "agent/task/hooks/hook.h"
-#include "agent/task/task_runner.h"
 #include "base/files.h"
 #include "base/log.h"
 
@@ -59,7 +58,7 @@ Status link_fifo(const TaskContext& context, const char* which, const std::strin
 }  // namespace
 
 bool TaskContext::logs_disabled() const {
-    return logd == nullptr || task->log_config().disabled() || capabilities.disable_log_collection;
+    return task->log_config().disabled() || capabilities.disable_log_collection;
 }
 
 std::string TaskContext::stream_id(const char* which) const {
@@ -75,11 +74,11 @@ std::string TaskContext::output_path(const char* which) const {
     return capabilities.self_contained ? fifo(which) : join_path(fifo_dir, shared_name(task->name(), which));
 }
 
-Status logs_hook(TaskContext& context) {
+Status logs_hook(TaskContext& context, LogCollector& logs) {
     if (context.logs_disabled()) return {};
     const auto out = make_stream(context, "stdout");
     DROVER_CHECK(make_dirs(out.fifo.substr(0, out.fifo.rfind('/')), 0700));  // trusted path: client state
-    DROVER_CHECK(context.logd->add({out, make_stream(context, "stderr")}));
+    DROVER_CHECK(logs.add({out, make_stream(context, "stderr")}));
     if (context.capabilities.self_contained) return {};
     DROVER_CHECK(make_dirs(context.fifo_dir, 0700));  // trusted path: client state
     for (const char* which : {"stdout", "stderr"}) {

@@ -14,7 +14,7 @@ namespace drover::agent {
 class LifecycleHook;
 class TaskControl;
 
-TaskStore task_store(TaskControl& control);
+TaskStore task_store(TaskControl& control, const std::shared_ptr<Tokens>& tokens);
 
 struct TaskChange {
     std::map<std::string, int64_t> pending;  // the TaskStore changes to acknowledge, with their times
@@ -26,6 +26,7 @@ struct TaskChange {
 
 // Restarts or signals the task. A restart stays pending until the hook's next prestart acknowledges it. Any
 // change stays pending while the task or its driver is down, so `hook` must repeat the call in running().
-void notify_task(TaskControl& control, std::weak_ptr<LifecycleHook> hook, const TaskChange& change);
+void notify_task(TaskControl& control, const TaskStore& store, std::weak_ptr<LifecycleHook> hook,
+                 const TaskChange& change);
 
 }  // namespace drover::agent

@@ -6,10 +6,9 @@
 
 #include "agent/common/plugin_calls.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
 #include "agent/task/hooks/task_sources.h"
-#include "agent/task/runner_context.h"
 #include "agent/templates/dependency_watcher.h"
 #include "base/clock.h"
 #include "base/strings.h"
@@ -85,23 +84,10 @@ Result<oneshot::StringMap> plugin_environment(const model::Secret& block, const 
     return out;
 }
 
-// The threads of all tasks' plugins. They answer on the io_context, so they are its own and end before it.
-class SecretCalls final : public boost::asio::execution_context::service {
- public:
-    static inline boost::asio::execution_context::id id;
-
-    explicit SecretCalls(boost::asio::execution_context& context) : service(context) {}
-    PluginCalls& calls() { return *calls_; }
-
- private:
-    void shutdown() override { calls_.reset(); }
-
-    std::unique_ptr<PluginCalls> calls_ = std::make_unique<PluginCalls>();
-};
-
 class SecretsHook final : public LifecycleHook, public std::enable_shared_from_this<SecretsHook> {
  public:
-    explicit SecretsHook(TaskControl& control) : control_(control), timer_(control.strand()) {}
+    SecretsHook(TaskControl& control, const TaskSources& sources, PluginCalls& plugin_calls)
+        : control_(control), sources_(sources), plugin_calls_(plugin_calls), timer_(control.strand()) {}
     ~SecretsHook() override { *over_ = true; }
 
     void prestart(Done done) override {
@@ -114,7 +100,7 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
             if (!is_of_plugin(block)) missing_[question_of(block, context)].insert(block.name());
         if (missing_.empty()) return ask_plugins_from(0);
         follower_ = follow_for_task(
-            control_, SourceUse::SecretBlocks,
+            control_, sources_, SourceUse::SecretBlocks,
             [weak = weak_from_this()](const Dependency& question, Result<DependencyData> answer) {
                 if (const auto self = weak.lock()) self->answered(question, std::move(answer));
             });
@@ -141,7 +127,7 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
     // Loads the values stored before an agent restart, in case a provider is unreachable now.
     void restore() {
         const auto& context = *control_.context();
-        const auto record = task_store(control_).read();
+        const auto record = task_store(control_, sources_.tokens).read();
         for (const auto& block : context.task->secrets()) {
             const auto prefix = fmt::format("secret.{}.", block.name());
             for (const auto& entry : record.environment().secrets()) {
@@ -195,21 +181,20 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
         while (number < blocks.size() && !is_of_plugin(blocks[number])) ++number;
         if (number >= blocks.size()) return fill();
         const auto& block = blocks[number];
-        auto* calls = &boost::asio::use_service<SecretCalls>(control_.agent().io).calls();
         TaskEnv env = context.env;
         add_secrets(env, *context.task, values());
         auto environment = plugin_environment(block, *context.alloc, env);
         if (!environment) return fetched(number, std::move(environment));
         const oneshot::Call call{
-            .folder = control_.agent().client.common_plugin_dir() + oneshot::kSecretsFolder,
+            .folder = context.client->common_plugin_dir() + oneshot::kSecretsFolder,
             .plugin = block.provider(),
             .environment = std::move(*environment),
-            .given_up = [calls, over = over_] { return *over || calls->ending(); }};
+            .given_up = [calls = &plugin_calls_, over = over_] { return *over || calls->ending(); }};
         auto answer = callback_on(control_.strand(), weak_from_this(),
                                   [number, over = over_](SecretsHook& self, Result<oneshot::StringMap> got) {
                                       if (!*over) self.fetched(number, std::move(got));
                                   });
-        calls->run([call, path = interpolate(block.path(), env), answer]() mutable {
+        plugin_calls_.run([call, path = interpolate(block.path(), env), answer]() mutable {
             if (!call.given_up()) answer(oneshot::fetch_secret(call, path));
         });
     }
@@ -220,7 +205,7 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
         if (got) {
             std::vector<std::string> secrets;
             for (const auto& [key, value] : *got) secrets.push_back(value);
-            task_store(control_).redact("plugin/" + name, secrets);
+            task_store(control_, sources_.tokens).redact("plugin/" + name, secrets);
             of_plugins_[name] = std::move(*got);
             return ask_plugins_from(number + 1);
         }
@@ -259,6 +244,8 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
     }
 
     TaskControl& control_;
+    const TaskSources& sources_;
+    PluginCalls& plugin_calls_;
     boost::asio::steady_timer timer_;
     std::shared_ptr<DependencyWatcher> follower_;
     std::map<Dependency, std::set<std::string>> missing_;  // with the names of the blocks that need each
@@ -272,9 +259,10 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_secrets_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_secrets_hook(TaskControl& control, const TaskSources& sources,
+                                                 const std::shared_ptr<PluginCalls>& plugin_calls) {
     if (control.context()->task->secrets().empty()) return nullptr;
-    return std::make_shared<SecretsHook>(control);
+    return std::make_shared<SecretsHook>(control, sources, *plugin_calls);
 }
 
 }  // namespace drover::agent

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Registers and checks the task's services while it runs, and deregisters them before it is killed.
-#include "agent/task/hooks/services_hook.h"
-
 #include "agent/integrations/common/tokens.h"
+#include "agent/services/service_set.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
-#include "agent/task/runner_context.h"
+#include "agent/task/hooks/factories.h"
 #include "base/clock.h"
 #include "ports/exec_session.h"
 #include "proto/client/state.pb.h"
@@ -15,7 +13,8 @@ namespace {
 
 class ServicesHook final : public LifecycleHook {
  public:
-    explicit ServicesHook(TaskControl& task) : task_(task), services_(services_of_task(task)) {}
+    ServicesHook(TaskControl& task, std::shared_ptr<ServiceSet> services)
+        : task_(task), services_(std::move(services)) {}
 
     void prestart(Done done) override {
         since_ = ServiceSet::Since::Now;
@@ -49,22 +48,24 @@ class ServicesHook final : public LifecycleHook {
 
 }  // namespace
 
-std::shared_ptr<ServiceSet> services_of_task(TaskControl& task) {
+std::shared_ptr<ServiceSet> make_task_services(TaskControl& task, NodeServices& services,
+                                               const std::shared_ptr<Tokens>& tokens) {
     const auto& alloc = *task.context()->alloc;
     return std::make_shared<ServiceSet>(
-        task.strand(), *task.agent().services,
+        task.strand(), services,
         ServiceOwner{.alloc_id = alloc.id(),
                      .alloc_name = alloc.name(),
                      .exec = [&task](const std::string&,
                                      const sdk::ExecRequest& request) { return task.exec(request); },
                      .restart = [&task](const std::string& why) { task.restart(why, true); },
                      .health_changed = [&task] { task.health_changed(); },
-                     .redact = alloc_redactor(task.agent().tokens, alloc.id())});
+                     .redact = alloc_redactor(tokens, alloc.id())});
 }
 
-std::shared_ptr<LifecycleHook> make_services_hook(TaskControl& task) {
-    if (task.agent().services == nullptr || task.context()->task->services().empty()) return nullptr;
-    return std::make_shared<ServicesHook>(task);
+std::shared_ptr<LifecycleHook> make_services_hook(TaskControl& task, NodeServices& services,
+                                                  const std::shared_ptr<Tokens>& tokens) {
+    if (task.context()->task->services().empty()) return nullptr;
+    return std::make_shared<ServicesHook>(task, make_task_services(task, services, tokens));
 }
 
 }  // namespace drover::agent

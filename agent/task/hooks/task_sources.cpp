@@ -4,9 +4,8 @@
 #include "agent/integrations/common/tokens.h"
 #include "agent/integrations/consul/client.h"
 #include "agent/integrations/vault/client.h"
-#include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
-#include "agent/task/runner_context.h"
 #include "agent/templates/secret_values.h"
 #include "agent/templates/vault_source.h"
 #include "base/clock.h"
@@ -16,14 +15,13 @@
 namespace drover::agent {
 namespace {
 
-std::shared_ptr<VaultSource> vault_of(TaskControl& control, SourceUse use) {
+std::shared_ptr<VaultSource> vault_of(TaskControl& control, const TaskSources& sources, SourceUse use) {
     const auto& context = *control.context();
-    const auto& agent = control.agent();
-    const auto vault = agent.vaults.find(context.task->vault().cluster());
-    if (!context.task->has_vault() || vault == agent.vaults.end()) return nullptr;
+    const auto vault = sources.vaults.find(context.task->vault().cluster());
+    if (!context.task->has_vault() || vault == sources.vaults.end()) return nullptr;
     const int64_t usual = context.client->template_().vault_default_lease_duration();
     return VaultSource::create(control.strand(), {.vault = vault->second,
-                                                  .tokens = agent.tokens,
+                                                  .tokens = sources.tokens,
                                                   .owner = {context.alloc->id(), context.task->name()},
                                                   .poll_interval_ns = usual > 0 ? usual : 5 * kMinute,
                                                   .read_once = use == SourceUse::SecretBlocks});
@@ -31,12 +29,11 @@ std::shared_ptr<VaultSource> vault_of(TaskControl& control, SourceUse use) {
 
 }  // namespace
 
-std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, SourceUse use,
-                                                   DependencyWatcher::OnResult told,
+std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, const TaskSources& sources,
+                                                   SourceUse use, DependencyWatcher::OnResult told,
                                                    DependencyWatcher::FileVersion version) {
     const auto& context = *control.context();
     const auto& alloc = *context.alloc;
-    const auto& agent = control.agent();
     TaskIdentity identity{.node_id = context.node->id(),
                           .node_secret = context.node->secret_id(),
                           .alloc_id = alloc.id(),
@@ -44,22 +41,22 @@ std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, SourceU
                           .job_namespace = alloc.namespace_().empty() ? "default" : alloc.namespace_(),
                           .own_variables = model::own_variables(alloc.job().id(), alloc.job().parent_id(),
                                                                 alloc.task_group(), context.task->name())};
-    auto consul_token = [tokens = agent.tokens, owner = Tokens::Owner(alloc.id(), context.task->name())] {
-        const auto token = tokens ? tokens->find(owner, "consul") : std::nullopt;
+    auto consul_token = [tokens = sources.tokens, owner = Tokens::Owner(alloc.id(), context.task->name())] {
+        const auto token = tokens->find(owner, "consul");
         return token ? token->secret() : std::string();
     };
-    auto record_secrets = [store = task_store(control), told = std::move(told)](
+    auto record_secrets = [store = task_store(control, sources.tokens), told = std::move(told)](
                               const templates::Dependency& question,
                               Result<templates::DependencyData> answer) {
         if (answer) store.redact(secret_source(question), secret_values(question, *answer));
         told(question, std::move(answer));
     };
     return std::make_shared<DependencyWatcher>(
-        control.strand(), agent.pool,
-        DependencyWatcher::Sources{.cluster = agent.cluster,
-                                   .consul = find_consul(agent.consuls, context.consul_cluster()),
+        control.strand(), sources.pool,
+        DependencyWatcher::Sources{.cluster = &sources.cluster,
+                                   .consul = find_consul(sources.consuls, context.consul_cluster()),
                                    .consul_token = std::move(consul_token),
-                                   .vault = vault_of(control, use),
+                                   .vault = vault_of(control, sources, use),
                                    .consul_max_stale_ns = context.client->template_().max_stale()},
         std::move(identity), std::move(version), std::move(record_secrets));
 }

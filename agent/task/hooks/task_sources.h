@@ -8,13 +8,14 @@
 namespace drover::agent {
 
 class TaskControl;
+struct TaskSources;
 
 enum class SourceUse { Templates, SecretBlocks };
 
 // Creates a watcher for the task's dependencies, and registers the secrets that it reads for redaction.
 // `version` detects changes in files that templates read.
-std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, SourceUse use,
-                                                   DependencyWatcher::OnResult told,
+std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, const TaskSources& sources,
+                                                   SourceUse use, DependencyWatcher::OnResult told,
                                                    DependencyWatcher::FileVersion version = nullptr);
 
 }  // namespace drover::agent

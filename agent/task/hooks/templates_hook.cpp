@@ -5,11 +5,11 @@
 #include <boost/asio/thread_pool.hpp>
 #include <random>
 
+#include "agent/host/driver.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
 #include "agent/task/hooks/task_sources.h"
-#include "agent/task/runner_context.h"
 #include "agent/templates/script.h"
 #include "agent/templates/update.h"
 #include "base/clock.h"
@@ -100,10 +100,7 @@ bool restarts_in_turns(const model::TaskGroup& group) {
 // Copies the data that rendering needs, since the pool reads it concurrently with the strand.
 TemplateTask task_of(const TaskContext& context) {
     const auto env = std::make_shared<const TaskEnv>(context.env);
-    const auto on_host = std::make_shared<TaskEnv>(context.env);
-    on_host->env["NOMAD_TASK_DIR"] = "local";
-    on_host->env["NOMAD_SECRETS_DIR"] = "secrets";
-    on_host->env["NOMAD_ALLOC_DIR"] = "../alloc";
+    const auto on_host = std::make_shared<const TaskEnv>(with_relative_dirs(context.env));
     const auto& client = context.client->template_();
     TemplateTask task{
         .alloc_dir = context.dir.path(),
@@ -132,11 +129,13 @@ TemplateTask task_of(const TaskContext& context) {
 
 class TemplatesHook final : public LifecycleHook, public std::enable_shared_from_this<TemplatesHook> {
  public:
-    explicit TemplatesHook(TaskControl& control)
+    TemplatesHook(TaskControl& control, const TaskSources& sources, const std::string& boot_id)
         : control_(control),
+          sources_(sources),
+          boot_id_(boot_id),
           context_(control.context()),
           blocks_(context_->task->templates()),
-          store_(task_store(control)),
+          store_(task_store(control, sources.tokens)),
           timer_(control.strand()),
           turn_timer_(control.strand()),
           way_back_(std::make_shared<WayBack>(control.strand())) {}
@@ -202,12 +201,13 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     void open() {
         ended_ = false;
         watcher_.emplace(all_rules(), retries_of(context_->client->template_()));
-        inherited_ = open_template_digests(store_, control_.agent().boot_id);
+        inherited_ = open_template_digests(store_, boot_id_);
         if (!context_->task->has_vault()) return;
-        token_listener_ = control_.agent().tokens->on_replaced(
-            store_.owner(), Tokens::kVault, control_.strand(), [weak = weak_from_this()] {
-                if (const auto self = weak.lock()) self->step(watch_event::VaultTokenReplaced{});
-            });
+        token_listener_ = sources_.tokens->on_replaced(store_.owner(), Tokens::kVault, control_.strand(),
+                                                       [weak = weak_from_this()] {
+                                                           if (const auto self = weak.lock())
+                                                               self->step(watch_event::VaultTokenReplaced{});
+                                                       });
     }
 
     // Returns the time of each template's undelivered change.
@@ -230,7 +230,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     // Runs `work` on the pool, then passes its result to `then` on the strand, unless the hook has stopped.
     template <class Work, class Then>
     void on_pool(Work work, Then then) {
-        run_on(control_.agent().pool,
+        run_on(sources_.pool,
                [weak = weak_from_this(), strand = control_.strand(), generation = generation_, work, then] {
                    run_on(strand, [weak, generation, then, result = work()]() mutable {
                        if (const auto self = weak.lock(); self && self->generation_ == generation)
@@ -260,7 +260,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
                 if (const auto self = weak.lock()) self->answered(question, std::move(answer));
             };
             auto version = [task = task_](const std::string& name) { return file_version(name, *task); };
-            follower_ = follow_for_task(control_, SourceUse::Templates, std::move(told), std::move(version));
+            follower_ = follow_for_task(control_, sources_, SourceUse::Templates, std::move(told),
+                                        std::move(version));
         }
         follower_->follow(action.question);
     }
@@ -315,8 +316,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     void perform(const watch_action::Restart&) {
         if (control_.record().restart_requested()) return;
         note_restart();
-        if (control_.agent().cluster == nullptr || !restarts_in_turns(*context_->group))
-            return control_.restart(kRestartReason, false);
+        if (!restarts_in_turns(*context_->group)) return control_.restart(kRestartReason, false);
         if (turn_ == Turn::None) ask_turn();
     }
     // Polls the servers for permission to restart, until they grant it or the task restarts for another
@@ -334,8 +334,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
                     if (self && !self->ended_ && self->turn_ == Turn::Asked) self->turn_answered(answer);
                 });
             };
-        ports::call<cluster::TakeTurnResponse>(*control_.agent().cluster, "Restarts.TakeTurn",
-                                               std::move(request), std::move(done));
+        ports::call<cluster::TakeTurnResponse>(sources_.cluster, "Restarts.TakeTurn", std::move(request),
+                                               std::move(done));
     }
     void turn_answered(const Result<cluster::TakeTurnResponse>& answer) {
         if (answer && answer->held_by().empty()) return control_.restart(kRestartReason, false);
@@ -359,7 +359,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         for (const auto& [which, time] : pending())
             if (blocks_[which].change_mode() == "signal" && blocks_[which].change_signal() == action.signal)
                 change.pending[template_change_key(which)] = time;
-        notify_task(control_, weak_from_this(), change);
+        notify_task(control_, store_, weak_from_this(), change);
     }
     void perform(const watch_action::RunScript& action) {
         const auto& script = blocks_[static_cast<int>(action.which)].change_script();
@@ -418,6 +418,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     }
 
     TaskControl& control_;
+    const TaskSources& sources_;
+    const std::string& boot_id_;
     std::shared_ptr<TaskContext> context_;
     const google::protobuf::RepeatedPtrField<model::Template> blocks_;
     const TaskStore store_;
@@ -445,9 +447,10 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_templates_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_templates_hook(TaskControl& control, const TaskSources& sources,
+                                                   const std::string& boot_id) {
     if (control.context()->task->templates().empty()) return nullptr;
-    return std::make_shared<TemplatesHook>(control);
+    return std::make_shared<TemplatesHook>(control, sources, boot_id);
 }
 
 }  // namespace drover::agent

@@ -8,9 +8,8 @@
 #include "agent/integrations/common/token_renewer.h"
 #include "agent/integrations/consul/client.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
-#include "agent/task/runner_context.h"
 #include "agent/task/sign_identity.h"
 #include "base/clock.h"
 
@@ -30,8 +29,8 @@ struct TokenUse {
 
 class TokenHook final : public LifecycleHook, public std::enable_shared_from_this<TokenHook> {
  public:
-    TokenHook(TaskControl& control, TokenUse use)
-        : control_(control), store_(task_store(control)), use_(std::move(use)) {}
+    TokenHook(TaskControl& control, const CredentialDeps& deps, TokenUse use)
+        : control_(control), deps_(deps), store_(task_store(control, deps.tokens)), use_(std::move(use)) {}
     ~TokenHook() override {
         if (life_) life_->cancel();
     }
@@ -42,7 +41,7 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
     void running() override {
-        const auto token = control_.agent().tokens->find(store_.owner(), use_.name);
+        const auto token = deps_.tokens->find(store_.owner(), use_.name);
         if (!life_) {  // the agent was restarted
             if (token && store_.read().environment().env().empty()) set_environment(*token);
             // Without its record a Vault token cannot be renewed, so the task needs the new one.
@@ -61,7 +60,7 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
                 record.mutable_tokens()->at(use_.name).set_unattended(!use_.plan.may_expire);
             for (auto& [key, secret] : *record.mutable_held()) secret.set_unattended(true);
         });
-        control_.agent().tokens->renew_unattended(store_.owner());
+        deps_.tokens->renew_unattended(store_.owner());
         done({});
     }
 
@@ -70,12 +69,10 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
         if (life_) return *life_;
         auto plan = use_.plan;
         plan.use = use_.name;
-        plan.tokens = control_.agent().tokens;
+        plan.tokens = deps_.tokens;
         plan.prove = [this](TokenRenewer::Identity answer) {
-            prove_task(control_, use_.identity, [answer = std::move(answer)](Result<Proof> proof) {
-                answer(proof ? Result<std::string>(std::move(proof->token))
-                             : Result<std::string>(proof.error()));
-            });
+            sign_task_identity(deps_.cluster, *control_.context(), use_.identity,
+                               token_only(std::move(answer)));
         };
         const auto weak = weak_from_this();
         life_ = std::make_shared<TokenRenewer>(
@@ -112,11 +109,10 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
                 if (const auto next = std::exchange(self.queued_, std::nullopt)) return self.given(*next);
                 self.written(token, status);
             });
-        run_on(control_.agent().pool,
-               [wrote, file = use_.file, secret = token.secret(), dir = control_.context()->dir.path(),
-                task = control_.context()->task->name()] {
-                   wrote(file.empty() ? Status() : write_secret(dir, task, "secrets/" + file, secret));
-               });
+        run_on(deps_.pool, [wrote, file = use_.file, secret = token.secret(),
+                            dir = control_.context()->dir.path(), task = control_.context()->task->name()] {
+            wrote(file.empty() ? Status() : write_secret(dir, task, "secrets/" + file, secret));
+        });
     }
     void written(const client::Token& token, const Status& status) {
         const int64_t pending = store_.pending(use_.name);
@@ -131,7 +127,7 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
                 fmt::format("{}: cannot write the new token: {}", use_.shown, status.error().message())));
         const auto why = fmt::format("{0}: new {0} token acquired", use_.shown);
         if (pending == 0) return;
-        notify_task(control_, weak_from_this(),
+        notify_task(control_, store_, weak_from_this(),
                     {.pending = {{use_.name, pending}},
                      .mode = use_.change_mode,
                      .signal = use_.change_signal,
@@ -149,6 +145,7 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
     }
 
     TaskControl& control_;
+    const CredentialDeps& deps_;
     const TaskStore store_;
     const TokenUse use_;
     std::shared_ptr<TokenRenewer> life_;
@@ -171,9 +168,9 @@ std::string TaskContext::consul_cluster() const {
     return named.empty() ? "default" : named;
 }
 
-std::shared_ptr<LifecycleHook> make_vault_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_vault_hook(TaskControl& control, const CredentialDeps& deps) {
     const auto& context = *control.context();
-    if (!context.task->has_vault() || !control.agent().tokens) return nullptr;
+    if (!context.task->has_vault()) return nullptr;
     const auto& block = context.task->vault();
     const auto cluster = block.cluster().empty() ? "default" : block.cluster();
     auto plan = plan_of(context, "vault/" + cluster);
@@ -191,17 +188,17 @@ std::shared_ptr<LifecycleHook> make_vault_hook(TaskControl& control) {
                  .change_mode = block.change_mode(),
                  .change_signal = block.change_signal()};
     if (env && !plan.login.space.empty()) use.env["VAULT_NAMESPACE"] = plan.login.space;
-    return std::make_shared<TokenHook>(control, std::move(use));
+    return std::make_shared<TokenHook>(control, deps, std::move(use));
 }
 
 // A task gets a token if it has a Consul identity. If the agent is configured for Consul logins, so does any
 // task with a consul block or templates.
-std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control, const CredentialDeps& deps,
+                                                const ConsulClient::All& consuls) {
     const auto& context = *control.context();
     const auto& task = *context.task;
-    if (!control.agent().tokens || control.agent().consuls.empty()) return nullptr;
     const auto cluster = context.consul_cluster();
-    const auto consul = find_consul(control.agent().consuls, cluster);
+    const auto consul = find_consul(consuls, cluster);
     if (!consul) return nullptr;
     const auto identity = "consul_" + cluster;
     const bool own =
@@ -209,15 +206,16 @@ std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control) {
     const bool itself =
         own || task.has_consul() || context.group->has_consul();  // otherwise only templates use the token
     if (!own && !(consul->has_logins() && (itself || !task.templates().empty()))) return nullptr;
-    return std::make_shared<TokenHook>(control, TokenUse{.name = "consul",
-                                                         .shown = "Consul",
-                                                         .identity = identity,
-                                                         .plan = plan_of(context, consul->issuer()),
-                                                         .file = itself ? "consul_token" : "",
-                                                         .env = {},
-                                                         .variable = itself ? "CONSUL_HTTP_TOKEN" : "",
-                                                         .change_mode = itself ? "restart" : "noop",
-                                                         .change_signal = {}});
+    return std::make_shared<TokenHook>(control, deps,
+                                       TokenUse{.name = "consul",
+                                                .shown = "Consul",
+                                                .identity = identity,
+                                                .plan = plan_of(context, consul->issuer()),
+                                                .file = itself ? "consul_token" : "",
+                                                .env = {},
+                                                .variable = itself ? "CONSUL_HTTP_TOKEN" : "",
+                                                .change_mode = itself ? "restart" : "noop",
+                                                .change_signal = {}});
 }
 
 }  // namespace drover::agent

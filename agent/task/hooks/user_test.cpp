@@ -26,10 +26,9 @@ class TaskUser : public testing::Test {
         context_.group = &group;
         context_.task = &task;
         context_.node = std::make_shared<model::Node>();
-        for (const auto& hook : task_hooks()) {
-            Status done = hook.run(context_);
+        for (const auto hook : {env_hook, validate_hook}) {
+            Status done = hook(context_);
             if (!done) return done.error().message();
-            if (hook.run == validate_hook) break;
         }
         return "";
     }
@@ -52,8 +51,6 @@ class TaskUser : public testing::Test {
                          .client = nullptr,
                          .dynamic_user = 0,
                          .network = std::nullopt,
-                         .logd = nullptr,
-                         .reserve = nullptr,
                          .owner = {},
                          .env = {},
                          .config = {},

@@ -75,7 +75,7 @@ Status made_volumes_hook(TaskContext& context) {
     const auto& given = context.alloc->volumes();
     for (const auto& mount : context.task->volume_mounts())
         if (const auto found = given.find(mount.volume());
-            found != given.end() && found->second.csi_plugin().empty() && context.client != nullptr)
+            found != given.end() && found->second.csi_plugin().empty())
             DROVER_CHECK(prepare_host_volume(context, found->second.id(), found->second.path()));
     return {};
 }

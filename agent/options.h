@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// The options with which the daemon starts and stops the client agent.
+#pragma once
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/fd.h"
+
+namespace drover::agentconfig {
+class AgentConfig;
+}
+namespace drover::http {
+class Client;
+}
+namespace drover::model {
+class MapValue;
+class Node;
+}  // namespace drover::model
+namespace drover::ports {
+class TaskSockets;
+}
+
+namespace drover::agent {
+
+class ConsulClient;
+class VaultClient;
+
+// One `plugin "label" { args = [...] config { ... } }` block of the agent's configuration.
+struct PluginBlock {
+    std::string label;  // the driver's name or the file's
+    std::vector<std::string> args;
+    std::shared_ptr<const model::MapValue> config;  // null: no config block
+    // Source locations for errors, by path in the block ("" is the block itself): "agent.hcl:29,5-23".
+    std::map<std::string, std::string> config_places = {};
+};
+
+struct ClientOptions {
+    std::shared_ptr<const agentconfig::AgentConfig> config;  // complete: with defaults
+    std::string data_dir;  // absolute; the configured one, or one made by -dev
+    bool dev = false;  // nothing survives stop(): tasks, plugins and logd are stopped, directories removed
+    // The lock on the client's state directory, if -dev created data_dir. Its contents may then be deleted.
+    std::shared_ptr<UniqueFd> lock;
+
+    // The node as fingerprinted and configured: Name, Datacenter, NodeClass, NodePool, Meta, Attributes,
+    // Resources, NodeResources, ReservedResources, HTTPAddr, CgroupParent, NodeMaxAllocs... The agent fills
+    // ID, SecretID, Drivers, the drivers' attributes, Status.
+    std::shared_ptr<const model::Node> node;
+    std::string intro_token;  // from the flag or the environment; may be empty
+
+    std::string bundled_plugin_dir;  // P/lib/drover/plugins; its executables are always loaded
+    std::string libexec_dir;         // P/libexec/drover: drover-shim, drover-logd
+    std::vector<PluginBlock> plugins;
+    std::vector<std::string> config_paths;  // configuration files and directories, to hide from tasks
+    // By cluster name. Without "default", services of the Consul provider go to the built-in catalog.
+    std::map<std::string, std::shared_ptr<const ConsulClient>> consuls;
+    std::map<std::string, std::shared_ptr<const VaultClient>> vaults;  // by cluster name
+    std::shared_ptr<ports::TaskSockets> sockets;                       // serves the Task API
+    std::shared_ptr<const http::Client> peers;                         // for requests to other agents
+};
+
+// Orderly leaves tasks and plugins running, as kill -9 would. Dev stops them and removes all state. Node
+// stops them but keeps their state, so that they start again with the agent, as after a reboot.
+enum class StopKind { Orderly, Dev, Node };
+
+}  // namespace drover::agent

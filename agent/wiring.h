@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+// Builds the hook lists and hands each hook and runner the components that it uses. The agent and the test
+// agent share this wiring; no hook or runner includes it.
+#pragma once
+#include "agent/alloc/alloc_runner.h"
+#include "agent/alloc/hooks/factories.h"
+#include "agent/task/hooks/factories.h"
+
+namespace drover::agent {
+
+// All members are required. The referenced objects must outlive the runners.
+struct AgentComponents {
+    boost::asio::io_context& io;
+    boost::asio::thread_pool &pool, &end_pool, &removal_pool;
+    Store& store;
+    UserPool& users;
+    LogCollector& logs;
+    AllocNetworks& networks;
+    Artifacts& artifacts;
+    ports::ClusterPort& cluster;
+    ports::TaskSockets& sockets;
+    NodeServices& services;
+    Csi& csi;
+    ConsulClient::All consuls;
+    VaultClient::All vaults;
+    std::shared_ptr<Tokens> tokens;
+    const http::Client& peers;
+    DriverLookup driver;
+    NodeSource node;
+    ReserveDevices reserve;
+    DeviceFault device_fault;
+    const agentconfig::Client& client;
+    std::string region, boot_id;
+};
+
+// The result must be destroyed before `agent.io`.
+std::unique_ptr<AllocRunner::Deps> wire_runners(const AgentComponents& agent);
+
+}  // namespace drover::agent
