@@ -322,7 +322,7 @@ void ClientAgent::Impl::make_link() {
     callbacks.silent = [this](int64_t ns) { registry_->servers_silent(ns); };
     volumes_ = std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_, client_);
     volumes_->restore(boot_id_);
-    callbacks.volumes_wait = [this] { volumes_->look(); };
+    callbacks.volumes_wait = [this] { volumes_->sync(); };
     if (auto* remote = dynamic_cast<RemoteCluster*>(&cluster_))
         callbacks.servers = track_servers(client_.state_dir(), *remote);
     credentials_ = std::make_unique<NodeCredentials>(io_, cluster_, identity_, client_.state_dir(),
@@ -449,7 +449,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     if (kind != StopKind::Orderly && logd_) {
         if (auto status = logd_->shutdown(); !status) log::warn(kComponent, status.error().message());
     }
-    if (metrics_) metrics_->forget_logd();
+    if (metrics_) metrics_->detach_logd();
     logd_.reset();  // its thread asks the registry, so it goes first
     if (kind == StopKind::Orderly) return;
     store_.reset();

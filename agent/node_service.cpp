@@ -289,7 +289,7 @@ Result<std::unique_ptr<ports::ExecSession>> NodeService::forward_port(const port
     const auto network = sources_.networks->find(request.alloc_id);
     DROVER_TRY(const auto target,
                find_port_target(*reached.second, network ? network->isolation.path : "", request.port));
-    if (request.check_only) return relay_nothing(*sources_.io);
+    if (request.check_only) return empty_session(*sources_.io);
     return relay_port(target, *sources_.io);
 }
 

@@ -18,7 +18,7 @@ constexpr int64_t kCleanupRetryNs = 5 * kSecond;
 AllocActions AllocMachine::step(const AllocInput& input, std::vector<TaskView> tasks, int64_t now_ns) {
     tasks_ = std::move(tasks);
     now_ns_ = now_ns;
-    told_ = false;
+    sent_ = false;
     actions_.clear();
     std::visit([this](const auto& event) { on(event); }, input);
     return std::move(actions_);
@@ -31,7 +31,7 @@ Wanted AllocMachine::wanted() const {
         case End::Stopped:
             return Wanted::Stop;
         case End::NeverRan:
-        case End::TimeOver:
+        case End::TimedOut:
         case End::Destroyed:
             break;
     }
@@ -39,8 +39,8 @@ Wanted AllocMachine::wanted() const {
 }
 
 ClientStatus AllocMachine::status(const std::vector<TaskView>& tasks) const {
-    if (tasks.empty()) return {"failed", fmt::format("failed to setup alloc: {}", spec_.unusable)};
-    if (end_ == End::TimeOver && all_dead(tasks)) return {"complete", "allocation exceeded max_run_duration"};
+    if (tasks.empty()) return {"failed", fmt::format("failed to setup alloc: {}", spec_.error)};
+    if (end_ == End::TimedOut && all_dead(tasks)) return {"complete", "allocation exceeded max_run_duration"};
     return client_status(tasks);
 }
 
@@ -62,12 +62,12 @@ void AllocMachine::on(const alloc_event::Begin& begin) {
 
 void AllocMachine::on(const alloc_event::Restarted&) {
     watched_since_ns_ = now_ns_;
-    contacted_ = contacted_ || spec_.before_servers;
+    contacted_ = contacted_ || spec_.starts_offline;
     if (all_dead(tasks_) && record_.restart().tasks().empty()) return end();
-    const bool as_left = std::all_of(tasks_.begin(), tasks_.end(), [](const TaskView& task) {
+    const bool intact = std::all_of(tasks_.begin(), tasks_.end(), [](const TaskView& task) {
         return task.dead || (task.steady && !task.rebooted);
     });
-    if (as_left) return prepare_hooks();
+    if (intact) return prepare_hooks();
     build_dirs();  // they may be incomplete, or lost from a tmpfs in a reboot
 }
 
@@ -87,7 +87,7 @@ void AllocMachine::on(const alloc_event::DirsBuilt& built) {
 }
 
 void AllocMachine::prepare_hooks() {
-    if (!record_.setup_error().empty() || unwanted()) return go_live();
+    if (!record_.setup_error().empty() || stopped_before_start()) return go_live();
     phase_ = Phase::Setup;
     actions_.emplace_back(alloc_action::PrepareHooks{});
 }
@@ -96,89 +96,90 @@ void AllocMachine::on(const alloc_event::HooksReady& ready) {
     if (phase_ == Phase::Setup) {
         // A hook error does not fail an allocation that has already run: after a reboot, dockerd may not be
         // up yet. Each task start retries the hooks, under the task's restart policy.
-        if (!ready.error.empty() && !has_run() && !unwanted()) record_.set_setup_error(ready.error);
+        if (!ready.error.empty() && !has_run() && !stopped_before_start())
+            record_.set_setup_error(ready.error);
         if (!has_run()) watched_since_ns_ = now_ns_;  // healthy_deadline excludes the wait for a predecessor
         return go_live();
     }
     if (hooks_ != Hooks::Renewing) return;
     hooks_ = Hooks::Ready;
-    actions_.emplace_back(alloc_action::AnswerStarts{
+    actions_.emplace_back(alloc_action::ResumeStarts{
         ready.error.empty() ? std::string() : fmt::format("{}: {}", lost_, ready.error)});
-    look();
+    evaluate();
 }
 
 void AllocMachine::go_live() {
     phase_ = Phase::Live;
     for (const auto& task : tasks_) {
-        tell(task.name, task_event::Restarted{});
-        if (contacted_) tell(task.name, task_event::ServerContact{});
+        send(task.name, task_event::Restarted{});
+        if (contacted_) send(task.name, task_event::ServerContact{});
     }
-    show_unusable_schedules();
-    look();
+    report_invalid_schedules();
+    evaluate();
 }
 
 // ---- running tasks
 
 void AllocMachine::on(const alloc_event::TasksChanged& changed) {
     checks_ = changed.checks;
-    look();
+    evaluate();
 }
 
 void AllocMachine::on(const alloc_event::TimerFired&) {
     timer_at_ns_ = 0;
-    look();
+    evaluate();
 }
 
-void AllocMachine::look() {
-    if (told_) return;
+void AllocMachine::evaluate() {
+    if (sent_) return;
     wake_at_ns_ = 0;
-    const bool again = again_at_ns_ != 0 && due(again_at_ns_);
-    if (again) again_at_ns_ = 0;
+    const bool retry = retry_at_ns_ != 0 && due(retry_at_ns_);
+    if (retry) retry_at_ns_ = 0;
     if (phase_ == Phase::Live) {
-        look_at_tasks();
-    } else if (phase_ == Phase::Stuck || phase_ == Phase::Over) {
+        evaluate_tasks();
+    } else if (phase_ == Phase::Stuck || phase_ == Phase::Ended) {
         report();
-        if (again) actions_.emplace_back(alloc_action::StopHooks{});
+        if (retry) actions_.emplace_back(alloc_action::StopHooks{});
     }
-    if (phase_ == Phase::Over && end_ == End::Destroyed) {
+    if (phase_ == Phase::Ended && end_ == End::Destroyed) {
         phase_ = Phase::Removing;
         actions_.emplace_back(alloc_action::Remove{});
-    } else if (phase_ == Phase::Removing && again) {
+    } else if (phase_ == Phase::Removing && retry) {
         actions_.emplace_back(alloc_action::Remove{});
     }
-    if (told_ || wake_at_ns_ == 0 || wake_at_ns_ == timer_at_ns_) return;
+    if (sent_ || wake_at_ns_ == 0 || wake_at_ns_ == timer_at_ns_) return;
     timer_at_ns_ = wake_at_ns_;
     actions_.emplace_back(alloc_action::ArmTimer{wake_at_ns_ - now_ns_});
 }
 
-void AllocMachine::look_at_tasks() {
+void AllocMachine::evaluate_tasks() {
     if (!record_.setup_error().empty()) {
         const auto why = fmt::format("failed to setup alloc: {}", record_.setup_error());
         for (const auto& task : tasks_)
-            if (!task.begun) tell(task.name, task_event::Abort{events::setup_failure(now_ns_, why)});
+            if (!task.begun) send(task.name, task_event::Abort{events::setup_failure(now_ns_, why)});
     }
-    if (told_) return;
-    follow_schedules();
-    if (told_) return;
-    end_in_time();
-    tell_turns();
+    if (sent_) return;
+    apply_schedules();
+    if (sent_) return;
+    apply_stop_deadlines();
+    update_stage();
     renew_hooks();
-    restart_in_turn();
-    if (told_) return;
+    advance_restart();
+    if (sent_) return;
     coordinate_tasks();
-    if (told_) return;
+    if (sent_) return;
     check_health();
-    if (told_) return;
+    if (sent_) return;
     if (all_dead(tasks_)) return end();
     report();
 }
 
 // Stops the tasks once a requested stop has waited for the group's shutdown_delay, or as soon as
 // max_run_duration expires.
-void AllocMachine::end_in_time() {
+void AllocMachine::apply_stop_deadlines() {
     if (spec_.stop && end_ == End::None && !has_run()) end_ = End::NeverRan;
     if (spec_.stop && end_ == End::None) {
-        tell_hooks(Turn::BeforeKill);
+        notify_hooks(Stage::BeforeKill);
         const int64_t delay = all_dead(tasks_) ? 0 : spec_.shutdown_delay_ns;
         const bool skip = spec_.no_shutdown_delay;
         const bool waits = record_.stop_wanted_at_ns() != 0;
@@ -190,11 +191,11 @@ void AllocMachine::end_in_time() {
             const auto event = skip ? events::skipping_shutdown_delay(now_ns_, delay)
                                     : events::waiting_shutdown_delay(now_ns_, delay);
             for (const auto& task : tasks_)
-                if (task.begun && !task.dead) tell(task.name, task_event::Note{event});
+                if (task.begun && !task.dead) send(task.name, task_event::Note{event});
         }
         if (delay == 0 || skip || due(record_.stop_wanted_at_ns() + delay)) end_ = End::Stopped;
     }
-    if (spec_.max_run_duration_ns == 0 || end_ >= End::TimeOver || all_dead(tasks_)) return;
+    if (spec_.max_run_duration_ns == 0 || end_ >= End::TimedOut || all_dead(tasks_)) return;
     if (record_.first_started_at_ns() == 0) {
         int64_t first = 0;
         for (const auto& task : tasks_)
@@ -204,15 +205,15 @@ void AllocMachine::end_in_time() {
         record_.set_first_started_at_ns(first);
         persist();
     }
-    if (due(record_.first_started_at_ns() + spec_.max_run_duration_ns)) end_ = End::TimeOver;
+    if (due(record_.first_started_at_ns() + spec_.max_run_duration_ns)) end_ = End::TimedOut;
 }
 
 void AllocMachine::coordinate_tasks() {
     auto seen = tasks_;
     for (auto& task : seen) task.restarting = restarting(task);
     const auto decision = coordinate(seen, wanted());
-    for (const auto& name : decision.start) tell(name, task_event::GateOpened{});
-    if (!decision.kill.empty()) tell_hooks(Turn::BeforeKill);
+    for (const auto& name : decision.start) send(name, task_event::GateOpened{});
+    if (!decision.kill.empty()) notify_hooks(Stage::BeforeKill);
     for (const auto& order : decision.kill) {
         task_event::Kill kill;
         if (order.why == KillOrder::Why::SiblingFailed)
@@ -220,7 +221,7 @@ void AllocMachine::coordinate_tasks() {
         if (order.why == KillOrder::Why::LeaderDead) kill.reasons.push_back(events::leader_dead(now_ns_));
         if (order.why == KillOrder::Why::MainDead) kill.reasons.push_back(events::main_dead(now_ns_));
         kill.no_shutdown_delay = spec_.no_shutdown_delay;
-        tell(order.task, kill);
+        send(order.task, kill);
     }
 }
 
@@ -239,7 +240,7 @@ void AllocMachine::check_health() {
     persist();
     if (*verdict.healthy) return;
     for (const auto& task : tasks_)
-        tell(task.name, task_event::Note{events::alloc_unhealthy(now_ns_, verdict.why)});
+        send(task.name, task_event::Note{events::alloc_unhealthy(now_ns_, verdict.why)});
 }
 
 // ---- external events
@@ -252,25 +253,25 @@ void AllocMachine::on(const alloc_event::Updated& updated) {
         watched_since_ns_ = now_ns_;
     }
     persist();
-    if (phase_ == Phase::Setup && unwanted()) actions_.emplace_back(alloc_action::CancelHooks{});
-    if (phase_ != Phase::Live) return look();
-    actions_.emplace_back(alloc_action::TellHooks{Turn::Updated});
+    if (phase_ == Phase::Setup && stopped_before_start()) actions_.emplace_back(alloc_action::CancelHooks{});
+    if (phase_ != Phase::Live) return evaluate();
+    actions_.emplace_back(alloc_action::NotifyHooks{Stage::Updated});
     if (spec_.no_shutdown_delay)  // cuts short the delays that are already running
         for (const auto& task : tasks_)
-            if (task.killing) tell(task.name, task_event::Kill{{}, true});
-    look();
+            if (task.killing) send(task.name, task_event::Kill{{}, true});
+    evaluate();
 }
 
 void AllocMachine::on(const alloc_event::ServerContact&) {
     contacted_ = true;
     if (phase_ != Phase::Live) return;
-    for (const auto& task : tasks_) tell(task.name, task_event::ServerContact{});
+    for (const auto& task : tasks_) send(task.name, task_event::ServerContact{});
 }
 
 void AllocMachine::on(const alloc_event::Acknowledged& acknowledged) {
     // "failed" is also reported when the first task fails, so an acknowledgement may predate termination.
-    const bool end_told = phase_ == Phase::Stuck || phase_ == Phase::Over;
-    const bool final = end_told && acknowledged.client_status == status(tasks_).status;
+    const bool end_reported = phase_ == Phase::Stuck || phase_ == Phase::Ended;
+    const bool final = end_reported && acknowledged.client_status == status(tasks_).status;
     if (record_.acknowledged() == final) return;
     record_.set_acknowledged(final);
     persist();
@@ -279,8 +280,8 @@ void AllocMachine::on(const alloc_event::Acknowledged& acknowledged) {
 
 void AllocMachine::on(const alloc_event::Destroy&) {
     end_ = End::Destroyed;
-    if (phase_ == Phase::Setup && unwanted()) actions_.emplace_back(alloc_action::CancelHooks{});
-    look();
+    if (phase_ == Phase::Setup && stopped_before_start()) actions_.emplace_back(alloc_action::CancelHooks{});
+    evaluate();
 }
 
 // ---- termination
@@ -295,29 +296,29 @@ void AllocMachine::end() {
 void AllocMachine::on(const alloc_event::HooksStopped& stopped) {
     if (phase_ != Phase::Ending && phase_ != Phase::Stuck) return;
     if (stopped.error.empty()) {
-        phase_ = Phase::Over;
+        phase_ = Phase::Ended;
     } else {
         phase_ = Phase::Stuck;
-        again_at_ns_ = now_ns_ + backoff_delay(kCleanupRetryNs, kCleanupRetryNsMax, stop_retries_++);
+        retry_at_ns_ = now_ns_ + backoff_delay(kCleanupRetryNs, kCleanupRetryNsMax, stop_retries_++);
     }
-    look();
+    evaluate();
 }
 
 void AllocMachine::on(const alloc_event::Removed& removed) {
     if (phase_ != Phase::Removing) return;
     if (!removed.error.empty()) {
-        again_at_ns_ = now_ns_ + kCleanupRetryNs;
-        return look();
+        retry_at_ns_ = now_ns_ + kCleanupRetryNs;
+        return evaluate();
     }
     phase_ = Phase::Gone;
-    actions_.emplace_back(alloc_action::LetGo{});
+    actions_.emplace_back(alloc_action::Release{});
 }
 
 // ---- helpers
 
-void AllocMachine::tell(const std::string& task, TaskInput input) {
-    actions_.emplace_back(alloc_action::Tell{task, std::move(input)});
-    told_ = true;
+void AllocMachine::send(const std::string& task, TaskInput input) {
+    actions_.emplace_back(alloc_action::SendToTask{task, std::move(input)});
+    sent_ = true;
 }
 
 void AllocMachine::report() {
@@ -341,7 +342,7 @@ bool AllocMachine::has_run() const {
                        [](const TaskView& task) { return task.begun || task.started_at_ns != 0; });
 }
 
-bool AllocMachine::unwanted() const {
+bool AllocMachine::stopped_before_start() const {
     return (spec_.stop || end_ == End::Destroyed) && !has_run();
 }
 

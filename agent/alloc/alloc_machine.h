@@ -35,19 +35,19 @@ namespace drover::agent {
 
 // The fields of an allocation that the state machine reads. Replaced on each update.
 struct AllocSpec {
-    std::string unusable;  // why the allocation cannot run, or empty
-    bool stop = false;     // the servers have stopped the allocation
+    std::string error;  // why the allocation cannot run, or empty
+    bool stop = false;  // the servers have stopped the allocation
     bool no_shutdown_delay = false;
     int64_t shutdown_delay_ns = 0;    // the group's shutdown_delay
     int64_t max_run_duration_ns = 0;  // 0 means no limit
     // Starts after a reboot without waiting for the servers: a system job may provide the route to them.
-    bool before_servers = false;
+    bool starts_offline = false;
     std::string deployment_id;
     model::AllocDeploymentStatus deployment_status;  // as last received from the servers
     std::optional<HealthRules> health;               // unset if health is not tracked
     // Schedules by task name. An entry is an error if this node lacks the time zone, or if the job was
     // registered by a version that did not validate schedules.
-    std::map<std::string, Result<model::RunSchedule>> hours;
+    std::map<std::string, Result<model::RunSchedule>> schedules;
 };
 
 // ---- events
@@ -113,15 +113,15 @@ struct Persist {  // -> Stored; reaches the disk before any later task record
 struct BuildDirs {};     // -> DirsBuilt
 struct PrepareHooks {};  // -> HooksReady
 struct CancelHooks {};   // interrupts PrepareHooks
-struct TellHooks {
-    enum class Turn { Running, Updated, BeforeKill, Exited };
-    Turn turn;
+struct NotifyHooks {
+    enum class Stage { Running, Updated, BeforeKill, Exited };
+    Stage stage;
 };
 struct StopHooks {};   // -> HooksStopped
-struct AnswerStarts {  // unblocks the task starts that are waiting after HooksLost
+struct ResumeStarts {  // unblocks the task starts that are waiting after HooksLost
     std::string error;
 };
-struct Tell {  // -> TasksChanged
+struct SendToTask {  // -> TasksChanged
     std::string task;
     TaskInput input;
 };
@@ -131,19 +131,19 @@ struct ArmTimer {
     int64_t delay_ns = 0;
 };                 // replaces the timer -> TimerFired
 struct Remove {};  // deletes the allocation's files, then its record -> Removed
-struct LetGo {};   // the runner can be dropped
+struct Release {};  // the runner can be dropped
 }  // namespace alloc_action
 
 using AllocAction =
     std::variant<alloc_action::Persist, alloc_action::BuildDirs, alloc_action::PrepareHooks,
-                 alloc_action::CancelHooks, alloc_action::TellHooks, alloc_action::StopHooks,
-                 alloc_action::AnswerStarts, alloc_action::Tell, alloc_action::Report, alloc_action::Settled,
-                 alloc_action::ArmTimer, alloc_action::Remove, alloc_action::LetGo>;
+                 alloc_action::CancelHooks, alloc_action::NotifyHooks, alloc_action::StopHooks,
+                 alloc_action::ResumeStarts, alloc_action::SendToTask, alloc_action::Report,
+                 alloc_action::Settled, alloc_action::ArmTimer, alloc_action::Remove, alloc_action::Release>;
 using AllocActions = std::vector<AllocAction>;
 
 class AllocMachine {
  public:
-    enum class Phase { Waiting, Storing, Building, Setup, Live, Ending, Stuck, Over, Removing, Gone };
+    enum class Phase { Waiting, Storing, Building, Setup, Live, Ending, Stuck, Ended, Removing, Gone };
 
     explicit AllocMachine(AllocSpec spec, client::AllocRecord record = {})
         : spec_(std::move(spec)), record_(std::move(record)) {}
@@ -162,9 +162,9 @@ class AllocMachine {
 
  private:
     // The reason for termination, in ascending order of precedence.
-    enum class End { None, Stopped, NeverRan, TimeOver, Destroyed };
+    enum class End { None, Stopped, NeverRan, TimedOut, Destroyed };
     enum class Hooks { Ready, Lost, Renewing };
-    using Turn = alloc_action::TellHooks::Turn;
+    using Stage = alloc_action::NotifyHooks::Stage;
 
     void on(const alloc_event::Begin&);
     void on(const alloc_event::Restarted&);
@@ -188,28 +188,28 @@ class AllocMachine {
     void go_live();
     void end();
 
-    void look();  // derives the next actions from the current state
-    void look_at_tasks();
-    void end_in_time();
+    void evaluate();  // derives the next actions from the current state
+    void evaluate_tasks();
+    void apply_stop_deadlines();
     void coordinate_tasks();
     void check_health();
     // Defined in alloc_machine_restart.cpp.
-    void restart(const alloc_event::Restart& asked);
-    void restart_in_turn();
+    void restart(const alloc_event::Restart& request);
+    void advance_restart();
     bool restarting(const TaskView& task) const;
     void renew_hooks();
-    void tell_turns();
-    void tell_hooks(Turn turn);
+    void update_stage();
+    void notify_hooks(Stage stage);
     // Defined in alloc_machine_pause.cpp.
-    void show_unusable_schedules();
-    void follow_schedules();
+    void report_invalid_schedules();
+    void apply_schedules();
     task_event::Pause by_schedule(const std::string& task);
 
-    void tell(const std::string& task, TaskInput input);
+    void send(const std::string& task, TaskInput input);
     void report();
     void persist();
-    bool due(int64_t at_ns);  // if `at_ns` is in the future, schedules a wake-up and returns false
-    bool unwanted() const;    // whether the allocation was stopped before any task began
+    bool due(int64_t at_ns);            // if `at_ns` is in the future, schedules a wake-up and returns false
+    bool stopped_before_start() const;  // whether the allocation was stopped before any task began
 
     AllocSpec spec_;
     client::AllocRecord record_;
@@ -218,13 +218,13 @@ class AllocMachine {
     Phase phase_ = Phase::Waiting;
     End end_ = End::None;
     Hooks hooks_ = Hooks::Ready;
-    std::string lost_;          // the message of the last HooksLost
-    Turn turn_ = Turn::Exited;  // the last stage sent to the hooks, ignoring Updated
-    bool serving_ = false;      // services may be registered, so the hooks need a BeforeKill
+    std::string lost_;             // the message of the last HooksLost
+    Stage stage_ = Stage::Exited;  // the last stage sent to the hooks, ignoring Updated
+    bool serving_ = false;         // services may be registered, so the hooks need a BeforeKill
     bool contacted_ = false;
     ChecksView checks_;
     int64_t watched_since_ns_ = 0;  // when health tracking began
-    int64_t again_at_ns_ = 0;       // next retry in STUCK or REMOVING; 0 during an attempt
+    int64_t retry_at_ns_ = 0;       // next retry in STUCK or REMOVING; 0 during an attempt
     int64_t stop_retries_ = 0;
     int64_t timer_at_ns_ = 0;
 
@@ -232,7 +232,7 @@ class AllocMachine {
     std::vector<TaskView> tasks_;
     int64_t now_ns_ = 0;
     int64_t wake_at_ns_ = 0;
-    bool told_ = false;  // a task was sent an event, so tasks_ is stale until the next step
+    bool sent_ = false;  // a task was sent an event, so tasks_ is stale until the next step
     AllocActions actions_;
 };
 

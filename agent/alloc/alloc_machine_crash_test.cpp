@@ -42,7 +42,7 @@ struct World {
     std::map<std::string, int> starts;      // by task name
     bool network = false;
     bool gone = false;
-    std::string wrong;
+    std::string violations;
 };
 
 // Simulates one agent process.
@@ -103,7 +103,7 @@ class Agent {
     const model::TaskGroup& group() const { return world_.alloc.job().task_groups(0); }
     TaskMachine::Tick tick() { return {++now_, static_cast<uint64_t>(now_)}; }
     void later(std::function<void()> job) { jobs_.push_back(std::move(job)); }
-    void answer(AllocInput event) {
+    void post(AllocInput event) {
         later([this, event = std::move(event)] { input(event); });
     }
     std::vector<TaskView> views() const {
@@ -120,38 +120,38 @@ class Agent {
     void perform(const alloc_action::Persist& a) {
         later([this, record = a.record] {
             world_.record = record;
-            answer(alloc_event::Stored{});
+            post(alloc_event::Stored{});
         });
     }
-    void perform(const alloc_action::BuildDirs&) { answer(alloc_event::DirsBuilt{}); }
+    void perform(const alloc_action::BuildDirs&) { post(alloc_event::DirsBuilt{}); }
     void perform(const alloc_action::PrepareHooks&) {
         later([this] {
             world_.network = true;
-            answer(alloc_event::HooksReady{});
+            post(alloc_event::HooksReady{});
         });
     }
     void perform(const alloc_action::StopHooks&) {
         later([this] {
-            if (!world_.instances.empty()) world_.wrong += "the network went before its tasks; ";
+            if (!world_.instances.empty()) world_.violations += "the network went before its tasks; ";
             world_.network = false;
-            answer(alloc_event::HooksStopped{});
+            post(alloc_event::HooksStopped{});
         });
     }
-    void perform(const alloc_action::Tell& a) { input(tasks_.at(a.task), a.input); }
+    void perform(const alloc_action::SendToTask& a) { input(tasks_.at(a.task), a.input); }
     void perform(const alloc_action::Report&) {
         world_.status = machine_.status(views()).status;
         if (world_.status == "complete" && world_.network)
-            world_.wrong += "its address was not free at the end; ";
-        answer(alloc_event::Acknowledged{world_.status});
+            world_.violations += "its address was not free at the end; ";
+        post(alloc_event::Acknowledged{world_.status});
     }
     void perform(const alloc_action::Remove&) {
         later([this] {
             world_.record.reset();
             world_.records.clear();
-            answer(alloc_event::Removed{});
+            post(alloc_event::Removed{});
         });
     }
-    void perform(const alloc_action::LetGo&) { world_.gone = true; }
+    void perform(const alloc_action::Release&) { world_.gone = true; }
     template <class Other>
     void perform(const Other&) {}
 
@@ -159,9 +159,9 @@ class Agent {
     void input(Task& task, const TaskInput& event) {
         for (auto& action : task.machine.step(event, tick())) task.queue.push_back(std::move(action));
         pump(task);
-        answer(alloc_event::TasksChanged{});
+        post(alloc_event::TasksChanged{});
     }
-    void answer(Task& task, TaskInput event) {
+    void post(Task& task, TaskInput event) {
         later([this, &task, event = std::move(event)] { input(task, event); });
     }
     void pump(Task& task) {
@@ -179,34 +179,34 @@ class Agent {
             pump(task);
         });
     }
-    void perform(Task& task, const task_action::RunSetup&) { answer(task, task_event::SetupDone{}); }
+    void perform(Task& task, const task_action::RunSetup&) { post(task, task_event::SetupDone{}); }
     void perform(Task& task, const task_action::StartTask& a) {
         later([this, &task, id = a.task_id] {
-            if (!world_.network) world_.wrong += "a task started without its network; ";
+            if (!world_.network) world_.violations += "a task started without its network; ";
             ++world_.starts[task.task.name()];
             world_.instances[id] = task.task.name() != "after";  // "after" exits at once
-            answer(task, task_event::Started{});
+            post(task, task_event::Started{});
         });
     }
     void perform(Task& task, const task_action::RecoverTask& a) {
         if (world_.instances.contains(a.task_id))
-            answer(task, task_event::Recovered{});
+            post(task, task_event::Recovered{});
         else
-            answer(task, task_event::RecoverFailed{"unknown"});
+            post(task, task_event::RecoverFailed{"unknown"});
     }
     void perform(Task& task, const task_action::WaitTask& a) {
-        if (!world_.instances.at(a.task_id)) answer(task, task_event::Exited{});
+        if (!world_.instances.at(a.task_id)) post(task, task_event::Exited{});
     }
     void perform(Task& task, const task_action::StopTask& a) {
         later([this, &task, id = a.task_id] {
             world_.instances[id] = false;
-            answer(task, task_event::Exited{});
+            post(task, task_event::Exited{});
         });
     }
     void perform(Task& task, const task_action::Destroy& a) {
         later([this, &task, id = a.task_id] {
             world_.instances.erase(id);
-            answer(task, task_event::Destroyed{});
+            post(task, task_event::Destroyed{});
         });
     }
     template <class Other>
@@ -221,7 +221,7 @@ class Agent {
 
 // Kills the agent after `steps` steps and lets a new one finish. Returns false if the first one finished
 // earlier.
-bool live(World& world, int steps) {
+bool run_with_crash(World& world, int steps) {
     {
         Agent agent(world);
         for (int i = 0; i < steps; ++i)
@@ -231,7 +231,7 @@ bool live(World& world, int steps) {
     Agent next(world);
     for (int i = 0; i < 10'000; ++i)
         if (!next.step()) return true;
-    world.wrong += "it never came to an end; ";
+    world.violations += "it never came to an end; ";
     return true;
 }
 
@@ -239,9 +239,9 @@ TEST(AllocMachineCrash, TheAgentMayBeKilledBetweenAnyTwoSteps) {
     int steps = 0;
     for (bool killed = true; killed; ++steps) {
         World world;
-        killed = live(world, steps);
+        killed = run_with_crash(world, steps);
         SCOPED_TRACE(fmt::format("killed after step {}", steps));
-        EXPECT_EQ(world.wrong, "");
+        EXPECT_EQ(world.violations, "");
         EXPECT_EQ(world.status, "complete");
         EXPECT_EQ(world.starts, (std::map<std::string, int>{{"after", 1}, {"side", 1}, {"web", 1}}));
         EXPECT_TRUE(world.instances.empty());
@@ -249,7 +249,7 @@ TEST(AllocMachineCrash, TheAgentMayBeKilledBetweenAnyTwoSteps) {
         EXPECT_FALSE(world.record);
         if (HasFailure()) return;
     }
-    EXPECT_GT(steps, 50) << "it had a life";
+    EXPECT_GT(steps, 50) << "the lifecycle is too short to be complete";
 }
 
 }  // namespace

@@ -10,42 +10,42 @@
 
 namespace drover::agent {
 
-void AllocMachine::on(const alloc_event::Pause& asked) {
+void AllocMachine::on(const alloc_event::Pause& request) {
     if (phase_ != Phase::Live) return;
-    if (!asked.paused)
-        tell(asked.task, by_schedule(asked.task));
-    else if (*asked.paused)
-        tell(asked.task, task_event::Pause{std::string(model::kPauseByOperator), "Paused by an operator"});
+    if (!request.paused)
+        send(request.task, by_schedule(request.task));
+    else if (*request.paused)
+        send(request.task, task_event::Pause{std::string(model::kPauseByOperator), "Paused by an operator"});
     else
-        tell(asked.task,
-             task_event::Pause{std::string(model::kPauseOverruled), "An operator lets it run at all hours"});
+        send(request.task, task_event::Pause{std::string(model::kPauseOverruled),
+                                             "An operator has overridden its schedule"});
 }
 
-void AllocMachine::show_unusable_schedules() {
-    for (const auto& [task, hours] : spec_.hours)
-        if (!hours)
-            tell(task, task_event::Note{events::hook_failed(
-                           now_ns_, "The task runs at all hours; schedule: " + hours.error().message())});
+void AllocMachine::report_invalid_schedules() {
+    for (const auto& [task, schedule] : spec_.schedules)
+        if (!schedule)
+            send(task, task_event::Note{events::hook_failed(
+                           now_ns_, "Ignoring the task's invalid schedule: " + schedule.error().message())});
 }
 
-void AllocMachine::follow_schedules() {
+void AllocMachine::apply_schedules() {
     if (spec_.stop || wanted() != Wanted::Run) return;
     for (const auto& task : tasks_) {
         if (task.dead || task.killing || task.by_operator) continue;
         if (auto now = by_schedule(task.name); model::is_pause(now.state) != task.paused)
-            tell(task.name, std::move(now));
+            send(task.name, std::move(now));
     }
 }
 
 task_event::Pause AllocMachine::by_schedule(const std::string& task) {
-    const auto found = spec_.hours.find(task);
-    if (found == spec_.hours.end() || !found->second) return {"", "Not paused"};
-    const auto& hours = *found->second;
-    const auto span = hours.at(now_ns_);
+    const auto found = spec_.schedules.find(task);
+    if (found == spec_.schedules.end() || !found->second) return {"", "Not paused"};
+    const auto& schedule = *found->second;
+    const auto span = schedule.at(now_ns_);
     // Rechecks every minute, because timers do not notice clock changes or system suspend.
     const int64_t minute = (now_ns_ / kMinute + 1) * kMinute;
     due(span.until == 0 ? minute : std::min(span.until, minute));
-    const auto until = span.until == 0 ? "for good" : "until " + hours.text(span.until);
+    const auto until = span.until == 0 ? "indefinitely" : "until " + schedule.text(span.until);
     if (span.open) return {"", "Its schedule lets it run " + until};
     return {std::string(model::kPauseBySchedule), "Paused by its schedule " + until};
 }

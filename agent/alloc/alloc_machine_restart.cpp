@@ -8,33 +8,33 @@
 
 namespace drover::agent {
 
-void AllocMachine::on(const alloc_event::Restart& asked) {
+void AllocMachine::on(const alloc_event::Restart& request) {
     if (phase_ != Phase::Live) return;
-    restart(asked);
-    look();
+    restart(request);
+    evaluate();
 }
 
-void AllocMachine::restart(const alloc_event::Restart& asked) {
-    const auto& tasks = asked.tasks;
+void AllocMachine::restart(const alloc_event::Restart& request) {
+    const auto& tasks = request.tasks;
     if (tasks.empty()) return;
     const bool all = std::all_of(tasks_.begin(), tasks_.end(), [&tasks](const TaskView& task) {
         return task.role != TaskRole::Main || !task.running ||
                std::find(tasks.begin(), tasks.end(), task.name) != tasks.end();
     });
-    if (all) tell_hooks(Turn::BeforeKill);
+    if (all) notify_hooks(Stage::BeforeKill);
     if (tasks.size() == 1)
-        return tell(tasks[0], task_event::Restart{asked.reason, asked.dead_too, asked.counts});
+        return send(tasks[0], task_event::Restart{request.reason, request.dead_too, request.counts});
     if (!record_.restart().tasks().empty()) return;
     auto& order = *record_.mutable_restart();
-    order.set_reason(asked.reason);
-    order.set_dead_too(asked.dead_too);
-    order.set_counts(asked.counts);
+    order.set_reason(request.reason);
+    order.set_dead_too(request.dead_too);
+    order.set_counts(request.counts);
     order.mutable_tasks()->Assign(tasks.begin(), tasks.end());
     persist();
 }
 
 // Restarts the listed tasks in shutdown order: each batch waits until the previous one has exited.
-void AllocMachine::restart_in_turn() {
+void AllocMachine::advance_restart() {
     const client::RestartOrder order = record_.restart();
     std::set<std::string> left(order.tasks().begin(), order.tasks().end());
     if (left.empty()) return;
@@ -42,14 +42,14 @@ void AllocMachine::restart_in_turn() {
     auto seen = tasks_;
     for (auto& task : seen) {
         if (task.dead && left.erase(task.name) != 0 && order.dead_too())
-            tell(task.name, task_event::Restart{order.reason(), true});
+            send(task.name, task_event::Restart{order.reason(), true});
         const bool listed = left.contains(task.name);
         task.killing = !listed && task.restarting;
         task.dead = !listed && !task.killing;
     }
     for (const auto& name : next_to_end(seen)) {
         left.erase(name);
-        tell(name, task_event::Restart{order.reason(), true, order.counts()});
+        send(name, task_event::Restart{order.reason(), true, order.counts()});
     }
     if (left.size() == static_cast<size_t>(order.tasks_size())) return;
     record_.mutable_restart()->mutable_tasks()->Assign(left.begin(), left.end());
@@ -67,7 +67,7 @@ void AllocMachine::on(const alloc_event::HooksLost& lost) {
     if (phase_ != Phase::Live || hooks_ != Hooks::Ready) return;
     hooks_ = Hooks::Lost;
     lost_ = lost.what;
-    look();
+    evaluate();
 }
 
 // Recreates lost resources, such as a network that disappeared with dockerd. Restarts the running tasks, and
@@ -76,7 +76,7 @@ void AllocMachine::renew_hooks() {
     if (hooks_ != Hooks::Lost) return;
     if (wanted() != Wanted::Run) {  // the tasks are stopping, so nothing is recreated
         hooks_ = Hooks::Ready;
-        actions_.emplace_back(alloc_action::AnswerStarts{lost_});
+        actions_.emplace_back(alloc_action::ResumeStarts{lost_});
         return;
     }
     bool held = false;
@@ -92,7 +92,7 @@ void AllocMachine::renew_hooks() {
 }
 
 // Notifies the hooks when all main tasks are running (except paused and completed ones), and when none is.
-void AllocMachine::tell_turns() {
+void AllocMachine::update_stage() {
     bool up = false;
     bool stays = false;  // a main task is running and not being paused
     bool all = !spec_.stop && wanted() == Wanted::Run;
@@ -104,17 +104,17 @@ void AllocMachine::tell_turns() {
         all = all && task.steady && task.attached && !task.killing && !restarting(task);
     }
     const bool serves = (serving_ || has_run()) && serving(tasks_);
-    if (!serves && turn_ == Turn::Exited) tell_hooks(Turn::BeforeKill);
+    if (!serves && stage_ == Stage::Exited) notify_hooks(Stage::BeforeKill);
     serving_ = serves;
-    if (stays && all) tell_hooks(Turn::Running);
-    if (up && !stays) tell_hooks(Turn::BeforeKill);
-    if (!up) tell_hooks(Turn::Exited);
+    if (stays && all) notify_hooks(Stage::Running);
+    if (up && !stays) notify_hooks(Stage::BeforeKill);
+    if (!up) notify_hooks(Stage::Exited);
 }
 
-void AllocMachine::tell_hooks(Turn turn) {
-    if (turn == turn_ || (turn == Turn::BeforeKill && turn_ == Turn::Exited && !serving_)) return;
-    turn_ = turn;
-    actions_.emplace_back(alloc_action::TellHooks{turn});
+void AllocMachine::notify_hooks(Stage stage) {
+    if (stage == stage_ || (stage == Stage::BeforeKill && stage_ == Stage::Exited && !serving_)) return;
+    stage_ = stage;
+    actions_.emplace_back(alloc_action::NotifyHooks{stage});
 }
 
 }  // namespace drover::agent

@@ -197,7 +197,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
                         : fmt::format("Waiting for allocation {}, which this one replaces, to end",
                                       short_id(replaced));
         run_on(entry.runner->strand(),
-               [runner = entry.runner, text = std::move(text)] { runner->show_wait(text); });
+               [runner = entry.runner, text = std::move(text)] { runner->report_wait(text); });
     } else {
         begin(entry.runner, entry.orphans);
     }

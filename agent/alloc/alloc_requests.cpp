@@ -66,7 +66,7 @@ void AllocRunner::restart_failed(const std::string& why) {
     input(alloc_event::Restart{.tasks = names, .reason = why, .counts = true});
 }
 
-void AllocRunner::show(const model::TaskEvent& event) {
+void AllocRunner::emit_event(const model::TaskEvent& event) {
     for (const auto& [name, runner] : tasks_) note(name, event);
     // The machine reports nothing while the hooks prepare the first start.
     if (machine_.phase() == AllocMachine::Phase::Setup && !has_run()) perform(alloc_action::Report{});

@@ -57,7 +57,7 @@ void AllocRunner::begin_loaded(const Store::StoredAlloc& stored, const Orphans& 
 }
 
 void AllocRunner::make_tasks(const StoredTasks& stored, const Orphans& orphans, const std::string& boot_id) {
-    std::vector<HookRunner::Row> rows;
+    std::vector<HookRunner::Entry> rows;
     for (const auto& hook : deps_.hooks)
         rows.push_back({hook.name, [this, &hook] { return hook.make(*this); }});
     hooks_ = std::make_shared<HookRunner>(strand_, std::move(rows));
@@ -67,7 +67,7 @@ void AllocRunner::make_tasks(const StoredTasks& stored, const Orphans& orphans, 
         const auto& name = task.name();
         auto& runner = tasks_[name];
         runner = std::make_shared<TaskRunner>(
-            deps_.tasks, strand_, alloc_, name, [this] { look_soon(); },
+            deps_.tasks, strand_, alloc_, name, [this] { evaluate_soon(); },
             [this](Done done) { check_hooks(std::move(done)); });
         const auto record = stored.find(name);
         const auto orphan = orphans.find(name);
@@ -104,10 +104,10 @@ void AllocRunner::input(const AllocInput& event) {
     }
 }
 
-void AllocRunner::look_soon() {
-    if (std::exchange(looking_, true)) return;
+void AllocRunner::evaluate_soon() {
+    if (std::exchange(evaluation_posted_, true)) return;
     on_strand([](AllocRunner& self) {
-        self.looking_ = false;
+        self.evaluation_posted_ = false;
         self.input(alloc_event::TasksChanged{self.deps_.services.results.healthy(self.id_)});
     })();
 }
@@ -126,9 +126,9 @@ void AllocRunner::perform(const alloc_action::BuildDirs&) {
     run_on(deps_.pool, [dir = dir_, built]() mutable { built(dir.build()); });
 }
 
-void AllocRunner::perform(const alloc_action::Tell& action) {
+void AllocRunner::perform(const alloc_action::SendToTask& action) {
     tasks_.at(action.task)->input(action.input);
-    look_soon();
+    evaluate_soon();
 }
 
 void AllocRunner::perform(const alloc_action::ArmTimer& action) {
@@ -151,16 +151,16 @@ void AllocRunner::perform(const alloc_action::CancelHooks&) {
     hooks_->cancel();
 }
 
-void AllocRunner::perform(const alloc_action::TellHooks& action) {
-    using Turn = alloc_action::TellHooks::Turn;
-    switch (action.turn) {
-        case Turn::Running:
+void AllocRunner::perform(const alloc_action::NotifyHooks& action) {
+    using Stage = alloc_action::NotifyHooks::Stage;
+    switch (action.stage) {
+        case Stage::Running:
             return hooks_->running();
-        case Turn::Updated:
+        case Stage::Updated:
             return hooks_->updated();
-        case Turn::BeforeKill:
+        case Stage::BeforeKill:
             return hooks_->before_kill();
-        case Turn::Exited:
+        case Stage::Exited:
             return hooks_->exited();
     }
 }
@@ -188,7 +188,7 @@ void AllocRunner::stop_own_hooks() {
     }));
 }
 
-void AllocRunner::perform(const alloc_action::AnswerStarts& action) {
+void AllocRunner::perform(const alloc_action::ResumeStarts& action) {
     const Status status =
         action.error.empty() ? Status() : make_error(Code::FailedPrecondition, "{}", action.error);
     for (const auto& done : std::exchange(starts_, {})) done(status);
@@ -251,7 +251,7 @@ std::unique_ptr<model::Allocation> AllocRunner::new_update(const ClientStatus& s
     return update;
 }
 
-void AllocRunner::show_wait(const std::string& why) {
+void AllocRunner::report_wait(const std::string& why) {
     const auto* group = model::find_group(alloc_->job(), alloc_->task_group());
     if (group == nullptr || !alloc_->task_states().empty()) return;  // the servers know more of them
     if (std::ranges::any_of(tasks_, [](const auto& task) { return task.second->machine().begun(); })) return;
@@ -299,7 +299,7 @@ void AllocRunner::update(std::shared_ptr<const model::Allocation> alloc) {
         alloc_ = std::move(kept);
     }
     for (auto& [name, task] : tasks_) task->update(alloc_);
-    if (is_back) show(events::reconnected(unix_now()));
+    if (is_back) emit_event(events::reconnected(unix_now()));
     input(alloc_event::Updated{make_alloc_spec(*alloc_)});
     // Servers that went back to a saved state do not know what happened since.
     if (terminal() && !model::client_terminal(*alloc_)) {
@@ -314,7 +314,7 @@ void AllocRunner::servers_silent(int64_t for_ns) {
     const int64_t patience = group ? group->disconnect().stop_on_client_after() : 0;
     if (patience == 0 || for_ns < patience || terminal() || detached_) return;
     for (auto& [name, task] : tasks_) task->input(task_event::Kill{{events::cut_off(unix_now(), patience)}});
-    look_soon();
+    evaluate_soon();
 }
 
 void AllocRunner::detach() {
@@ -363,7 +363,7 @@ void AllocRunner::perform(const alloc_action::Remove&) {
            });
 }
 
-void AllocRunner::perform(const alloc_action::LetGo&) {
+void AllocRunner::perform(const alloc_action::Release&) {
     const auto keep = shared_from_this();
     detach();
     callbacks_.destroyed(id_);

@@ -93,34 +93,35 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     // For its hooks.
     const std::shared_ptr<const model::Allocation>& alloc() const override { return alloc_; }
     void use_network(const AllocNetwork& network) override;
-    void show_wait(const std::string& why) override;  // also before it begins; nothing once a task has begun
-    void show(const model::TaskEvent& event) override;
-    bool taken_over() const override { return earlier_services_ != nullptr; }
+    void report_wait(
+        const std::string& why) override;  // also before it begins; nothing once a task has begun
+    void emit_event(const model::TaskEvent& event) override;
+    bool is_recovering() const override { return earlier_services_ != nullptr; }
     bool has_run() const override { return machine_.has_run(); }
     bool serving() const override { return machine_.serving(views()); }
     void release_disk() override { keeps_disk_ = false; }
     void restart_failed(const std::string& why) override;
-    void health_changed() override { look_soon(); }
+    void health_changed() override { evaluate_soon(); }
 
  private:
     using Done = std::function<void(Status)>;
     using StoredTasks = decltype(Store::StoredAlloc::tasks);
     void make_tasks(const StoredTasks& stored, const Orphans& orphans, const std::string& boot_id);
     void input(const AllocInput& event);
-    void look_soon();
+    void evaluate_soon();
     void perform(const alloc_action::Persist& action);
     void perform(const alloc_action::BuildDirs& action);
     void perform(const alloc_action::PrepareHooks& action);
     void perform(const alloc_action::CancelHooks& action);
-    void perform(const alloc_action::TellHooks& action);
+    void perform(const alloc_action::NotifyHooks& action);
     void perform(const alloc_action::StopHooks& action);
-    void perform(const alloc_action::AnswerStarts& action);
-    void perform(const alloc_action::Tell& action);
+    void perform(const alloc_action::ResumeStarts& action);
+    void perform(const alloc_action::SendToTask& action);
     void perform(const alloc_action::Report& action);
     void perform(const alloc_action::Settled& action);
     void perform(const alloc_action::ArmTimer& action);
     void perform(const alloc_action::Remove& action);
-    void perform(const alloc_action::LetGo& action);
+    void perform(const alloc_action::Release& action);
 
     void check_hooks(Done done);
     void stop_own_hooks();
@@ -155,7 +156,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     boost::asio::steady_timer timer_;
     std::atomic<bool> keeps_disk_;
     std::atomic<bool> over_ = false;
-    bool looking_ = false;  // the machine will be told that the tasks have changed
+    bool evaluation_posted_ = false;  // the machine will be told that the tasks have changed
     bool detached_ = false;
 };
 

@@ -53,19 +53,19 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc) {
     AllocSpec spec;
     spec.stop = model::server_terminal(alloc);
     spec.no_shutdown_delay = alloc.desired_transition().no_shutdown_delay();
-    spec.before_servers = alloc.job().type() == model::kJobTypeSystem;
+    spec.starts_offline = alloc.job().type() == model::kJobTypeSystem;
     spec.deployment_id = alloc.deployment_id();
     spec.deployment_status = alloc.deployment_status();
     const auto* group = model::find_group(alloc.job(), alloc.task_group());
     if (group == nullptr || group->tasks_size() == 0) {
-        spec.unusable = fmt::format("job has no task group {:?}", alloc.task_group());
+        spec.error = fmt::format("job has no task group {:?}", alloc.task_group());
         return spec;
     }
     spec.shutdown_delay_ns = group->shutdown_delay();
     spec.max_run_duration_ns = group->max_run_duration();
     spec.health = health_rules(alloc, *group);
     for (const auto& task : group->tasks())
-        if (task.has_schedule()) spec.hours.emplace(task.name(), model::RunSchedule::of(task));
+        if (task.has_schedule()) spec.schedules.emplace(task.name(), model::RunSchedule::of(task));
     return spec;
 }
 

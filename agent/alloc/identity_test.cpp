@@ -8,17 +8,17 @@ namespace drover::agent {
 namespace {
 
 // A fake server that issues the tokens "NAME-1", "NAME-2" and so on.
-class Signers : public ports::ClusterPort {
+class FakeSigner : public ports::ClusterPort {
  public:
     void call(const google::protobuf::MethodDescriptor& /*method*/, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> /*cancel*/) override {
-        const auto& asked = static_cast<const cluster::SignIdentityRequest&>(*request);
-        EXPECT_EQ(asked.task(), "server");
+        const auto& typed = static_cast<const cluster::SignIdentityRequest&>(*request);
+        EXPECT_EQ(typed.task(), "server");
         if (error != Code::Ok) return done(make_error(error, "nobody signs"));
-        auto answer = std::make_unique<cluster::SignIdentityResponse>();
-        answer->set_token(fmt::format("{}-{}", asked.identity(), ++signed_));
-        answer->set_life_ns(life_ns);
-        done(std::move(answer));
+        auto response = std::make_unique<cluster::SignIdentityResponse>();
+        response->set_token(fmt::format("{}-{}", typed.identity(), ++signed_));
+        response->set_life_ns(life_ns);
+        done(std::move(response));
     }
     std::atomic<Code> error = Code::Ok;
     std::atomic<int64_t> life_ns = 0;
@@ -30,8 +30,8 @@ class Signers : public ports::ClusterPort {
 
 class Identities : public AgentTest {
  protected:
-    Identities() { overrides_.cluster = &signers_; }
-    void ask_for(const std::string& name, const std::string& mode = "") {
+    Identities() { overrides_.cluster = &signer_; }
+    void add_identity(const std::string& name, const std::string& mode = "") {
         auto& task = *alloc_.mutable_job()->mutable_task_groups(0)->mutable_tasks(0);
         auto& identity = name == "default" ? *task.mutable_identity() : *task.add_identities();
         identity.set_name(name);
@@ -53,35 +53,35 @@ class Identities : public AgentTest {
                    task->second.state() == "running";
         });
     }
-    Signers signers_;
+    FakeSigner signer_;
 };
 
-TEST_F(Identities, AStartWaitsForTheServersAndARestartTakesWhatIsStillGood) {
-    ask_for("default");
-    ask_for("my-bank");
-    signers_.error = Code::Unavailable;
+TEST_F(Identities, AStartWaitsForTheServersAndARestartReusesValidTokens) {
+    add_identity("default");
+    add_identity("my-bank");
+    signer_.error = Code::Unavailable;
     boot();
     give();
-    ASSERT_TRUE(shows("Waits for the servers to sign: identity \""));
-    signers_.error = Code::Ok;
+    ASSERT_TRUE(shows("Waiting for the servers to sign: identity \""));
+    signer_.error = Code::Ok;
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
     const auto first = environment();
     EXPECT_EQ(first.at("NOMAD_TOKEN"), file("nomad_token"));
     EXPECT_EQ(first.at("NOMAD_TOKEN_my_bank"), file("nomad_my-bank.jwt"));
-    EXPECT_EQ(signers_.count(), 2);
+    EXPECT_EQ(signer_.count(), 2);
 
-    signers_.error = Code::Unavailable;
+    signer_.error = Code::Unavailable;
     const auto runner = agent_->registry->find(alloc_.id());
     boost::asio::post(runner->strand(), [runner] { EXPECT_TRUE(runner->restart("", false)); });
     ASSERT_TRUE(restarted(1));
     EXPECT_EQ(environment().at("NOMAD_TOKEN"), first.at("NOMAD_TOKEN"));
 }
 
-TEST_F(Identities, ARenewedOneRestartsItsTaskIfTheBlockSaysSoAlsoWithAnotherAgent) {
-    ask_for("bank", "restart");
-    signers_.life_ns = 500 * kMillisecond;
+TEST_F(Identities, RenewalAppliesChangeModeAcrossAnAgentRestart) {
+    add_identity("bank", "restart");
+    signer_.life_ns = 500 * kMillisecond;
     alloc_.mutable_job()->mutable_task_groups(0)->mutable_tasks(0)->mutable_identities(0)->set_ttl(
-        signers_.life_ns);
+        signer_.life_ns);
     boot();
     give();
     ASSERT_TRUE(restarted(1));
@@ -91,10 +91,10 @@ TEST_F(Identities, ARenewedOneRestartsItsTaskIfTheBlockSaysSoAlsoWithAnotherAgen
     ASSERT_TRUE(restarted(before + 1));
 }
 
-TEST_F(Identities, OneThatTheServersDoNotKnowFailsTheStart) {
-    ask_for("bank");
+TEST_F(Identities, AnUnknownIdentityFailsTheStart) {
+    add_identity("bank");
     alloc_.mutable_job()->mutable_task_groups(0)->mutable_restart_policy()->set_mode("fail");
-    signers_.error = Code::NotFound;
+    signer_.error = Code::NotFound;
     boot();
     give();
     EXPECT_TRUE(shows("identity \"bank\": nobody signs", "Setup Failure"));

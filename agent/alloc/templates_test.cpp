@@ -20,13 +20,13 @@ class FakeCluster : public ports::ClusterPort {
               Done done, std::shared_ptr<ports::CancelToken> cancel) override {
         const std::lock_guard lock(mutex_);
         if (method.full_name() == "drover.cluster.Variable.OfTask") {
-            const auto& asked = static_cast<const cluster::TaskVariablesRequest&>(*request);
-            EXPECT_EQ(asked.task(), "server");
-            variables_.wait(asked.query().min_index(), std::move(done), std::move(cancel));
+            const auto& typed = static_cast<const cluster::TaskVariablesRequest&>(*request);
+            EXPECT_EQ(typed.task(), "server");
+            variables_.wait(typed.query().min_index(), std::move(done), std::move(cancel));
         } else if (method.full_name() == "drover.cluster.Restarts.TakeTurn") {
-            auto answer = std::make_unique<cluster::TakeTurnResponse>();
-            answer->set_held_by(before_);
-            done(std::move(answer));
+            auto reply = std::make_unique<cluster::TakeTurnResponse>();
+            reply->set_held_by(blocker_);
+            done(std::move(reply));
         } else {
             EXPECT_EQ(method.full_name(), "drover.cluster.Service.Instances");
             const auto& query = static_cast<const cluster::ServiceInstancesRequest&>(*request).query();
@@ -44,9 +44,9 @@ class FakeCluster : public ports::ClusterPort {
         services_.changed();
     }
     // Sets the allocation that blocks a rolling restart; "" unblocks it.
-    void set_before(const std::string& alloc) {
+    void set_blocker(const std::string& alloc) {
         const std::lock_guard lock(mutex_);
-        before_ = alloc;
+        blocker_ = alloc;
     }
     // Sets the variable, or deletes it if `value` is unset.
     void set_password(const std::optional<std::string>& value) {
@@ -79,13 +79,13 @@ class FakeCluster : public ports::ClusterPort {
         }
         void changed() {
             response.mutable_meta()->set_index(response.meta().index() + 1);
-            answer();
+            respond();
         }
         void wait(uint64_t index, Done done, std::shared_ptr<ports::CancelToken> cancel) {
             waiting.push_back({index, std::move(done), std::move(cancel)});
-            answer();
+            respond();
         }
-        void answer() {
+        void respond() {
             std::vector<Waiting> later;
             for (auto& one : waiting) {
                 if (one.index >= response.meta().index())
@@ -100,7 +100,7 @@ class FakeCluster : public ports::ClusterPort {
     };
 
     std::mutex mutex_;
-    std::string before_;
+    std::string blocker_;
     Table<cluster::ServiceInstancesResponse> services_;
     Table<cluster::TaskVariablesResponse> variables_;
 };
@@ -165,7 +165,7 @@ TEST_F(Templates, AreWrittenBeforeTheTaskStarts) {
     EXPECT_EQ(env.at("GREETING"), "bye");
 }
 
-TEST_F(Templates, SeveralThatChangeAreOneRestart) {
+TEST_F(Templates, SimultaneousChangesCauseOneRestart) {
     add("local/a", kServers);
     add("local/b", "b " + std::string(kServers));
     start();
@@ -179,27 +179,27 @@ TEST_F(Templates, SeveralThatChangeAreOneRestart) {
     EXPECT_EQ(text("local/b"), "b 10.0.0.1:80 10.0.0.1:81 ");
 }
 
-TEST_F(Templates, ARestartWaitsForItsTurnAlsoInTheNextAgent) {
+TEST_F(Templates, ARollingRestartSurvivesAnAgentRestart) {
     auto& update = *alloc_.mutable_job()->mutable_task_groups(0)->mutable_update();
     update.set_max_parallel(1);
     update.set_min_healthy_time(kSecond);
     add("local/a", kServers);
     start();
-    cluster_.set_before("0a1b2c3d-x");
+    cluster_.set_blocker("0a1b2c3d-x");
     cluster_.set_ports({80, 81});
     ASSERT_TRUE(shows("Restarts when allocation 0a1b2c3d of its group is healthy"));
     EXPECT_EQ(restarts(), 0u);
     boot();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
     EXPECT_EQ(restarts(), 0u);
-    cluster_.set_before("");
+    cluster_.set_blocker("");
     ASSERT_TRUE(agent_->wait(alloc_.id(), [&](const auto& alloc) {
         const auto& task = alloc.task_states().at("server");
         return task.restarts() == 1 && task.state() == "running";
     }));
 }
 
-TEST_F(Templates, AreTheSameForTheNextAgent) {
+TEST_F(Templates, AreStillWatchedAfterAnAgentRestart) {
     add("local/a", kServers);
     start();
     boot();
@@ -266,7 +266,7 @@ TEST_F(Templates, RedactionLeavesFixedTextsAlone) {
     EXPECT_TRUE(shows("Task started by client", "Started"));
 }
 
-TEST_F(Templates, NoEventTellsASecret) {
+TEST_F(Templates, EventsDoNotLeakSecrets) {
     cluster_.set_password("hunter2");
     add("local/a", "{{ with nomadVar \"nomad/jobs/web\" }}{{ parseInt .password.Value }}{{ end }}");
     give();
@@ -275,7 +275,7 @@ TEST_F(Templates, NoEventTellsASecret) {
     EXPECT_EQ(agent_->last(alloc_.id()).DebugString().find("hunter2"), std::string::npos);
 }
 
-TEST_F(Templates, AMistakeFailsTheTaskForGood) {
+TEST_F(Templates, ARenderErrorFailsTheTaskPermanently) {
     add("local/a", "{{ parseInt \"x\" }}");
     give();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "failed"));
@@ -294,7 +294,7 @@ TEST_F(Templates, ATaskWaitsForAFile) {
     EXPECT_EQ(text("local/a"), "here");
 }
 
-TEST_F(Templates, AKillEndsTheWaiting) {
+TEST_F(Templates, AKillInterruptsTheWaitForADependency) {
     add("local/a", "{{ file (print (env \"NOMAD_ALLOC_DIR\") \"/never\") }}");
     give();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "pending"));

@@ -28,25 +28,25 @@ bool has_one_name(const Directory::Entry& entry) {
 
 }  // namespace
 
-Status inherit_files(const std::string& alloc_dir, const Heir& heir) {
-    if (heir.owner.uid == 0) return {};
+Status inherit_files(const std::string& alloc_dir, const InheritingTask& target) {
+    if (target.owner.uid == 0) return {};
     DROVER_TRY(const auto alloc, Directory::open(alloc_dir));
-    const auto local = alloc.subdir(heir.task + "/local");
+    const auto local = alloc.subdir(target.task + "/local");
     if (!local) return {};
     const uid_t previous = local->self().owner.uid;
     const bool unrecorded =
-        previous == 0 || (alloc.exists(heir.task + "/secrets") && !task_file_owner(alloc_dir, heir.task));
-    if (previous == heir.owner.uid && !unrecorded) return {};
+        previous == 0 || (alloc.exists(target.task + "/secrets") && !task_file_owner(alloc_dir, target.task));
+    if (previous == target.owner.uid && !unrecorded) return {};
 
     const auto is_inherited = [&](const Directory::Entry& entry) {
-        if (entry.owner.uid == 0) return unrecorded && heir.takes_root_files && has_one_name(entry);
+        if (entry.owner.uid == 0) return unrecorded && target.takes_root_files && has_one_name(entry);
         return entry.owner.uid == previous || (unrecorded && has_one_name(entry));
     };
     for (const char* own : {"/local", "/secrets", "/tmp"})
-        DROVER_CHECK(change_owners(alloc.subdir(heir.task + own), heir.owner, is_inherited));
+        DROVER_CHECK(change_owners(alloc.subdir(target.task + own), target.owner, is_inherited));
 
-    const bool previous_left = !heir.is_sibling(previous);
-    return change_owners(alloc.subdir("alloc"), heir.owner, [&](const Directory::Entry& entry) {
+    const bool previous_left = !target.is_sibling(previous);
+    return change_owners(alloc.subdir("alloc"), target.owner, [&](const Directory::Entry& entry) {
         const auto path = entry.path.substr(alloc_dir.size()) + "/";
         if (path == "/alloc/data/" || path == "/alloc/tmp/" || path.starts_with("/alloc/logs/")) return false;
         return entry.owner.uid == 0 ? is_inherited(entry) : entry.owner.uid == previous && previous_left;

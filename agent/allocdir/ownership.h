@@ -9,7 +9,7 @@
 
 namespace drover::agent {
 
-struct Heir {
+struct InheritingTask {
     std::string task;
     Owner owner;
     // Earlier versions wrote this task's files as root, and let it bypass their permissions.
@@ -19,6 +19,6 @@ struct Heir {
 };
 
 // Call before AllocDir::build_task(), which records the new owner so that later calls do nothing. Blocking.
-Status inherit_files(const std::string& alloc_dir, const Heir& heir);
+Status inherit_files(const std::string& alloc_dir, const InheritingTask& target);
 
 }  // namespace drover::agent

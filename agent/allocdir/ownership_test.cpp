@@ -55,7 +55,7 @@ TEST_F(InheritFiles, OtherDriversLeaveRootsFiles) {
     EXPECT_EQ(owner_of("web/local/a"), kRoot);
 }
 
-TEST_F(InheritFiles, LinksGiveNothingAway) {
+TEST_F(InheritFiles, LinkTargetsKeepTheirOwner) {
     ASSERT_TRUE(dir_.build_task("web", kNew, Reach::OfImage));
     for (const char* path : {"soft", "hard"}) put(path, kRoot);
     ASSERT_TRUE(alloc().symlink("../../soft", "web/local/file"));

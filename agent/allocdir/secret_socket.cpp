@@ -12,7 +12,7 @@ namespace drover::agent {
 
 // Binds through /proc/self/fd, because the full path may not fit in sun_path.
 Result<UniqueFd> listen_in(const std::string& secrets, const char* name) {
-    constexpr int kWaitingMax = 64;
+    constexpr int kBacklog = 64;
     DROVER_TRY(const auto dir, Directory::open(secrets));
     DROVER_CHECK(dir.remove(name));
     UniqueFd listening(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
@@ -32,7 +32,7 @@ Result<UniqueFd> listen_in(const std::string& secrets, const char* name) {
             return make_error(Code::Aborted, "{} was replaced while it was being created", file.path);
         DROVER_CHECK(file.set_permissions({mode, dir.self().owner}));
     }
-    if (::listen(listening.get(), kWaitingMax) != 0) return Error::from_errno(name);
+    if (::listen(listening.get(), kBacklog) != 0) return Error::from_errno(name);
     return listening;
 }
 

@@ -34,7 +34,7 @@ class TaskFiles : public testing::Test {
     const fs::path top_;
 };
 
-TEST_F(TaskFiles, OnlyAnotherTextIsWritten) {
+TEST_F(TaskFiles, WritesOnlyChangedContent) {
     EXPECT_EQ(write("local/a/b/conf", "one", {.mode = 0640}), "written");
     EXPECT_EQ(write("local/a/b/conf", "one"), "as it was");
     EXPECT_EQ(write("/local//a/./b/conf", "two"), "written");
@@ -45,7 +45,7 @@ TEST_F(TaskFiles, OnlyAnotherTextIsWritten) {
     EXPECT_EQ(std::distance(fs::directory_iterator(top_ / "root/local/a/b"), {}), 1);
 }
 
-TEST_F(TaskFiles, LinksLeadNowhere) {
+TEST_F(TaskFiles, SymlinksCannotEscape) {
     fs::create_symlink(top_, top_ / "root/local/out");
     fs::create_symlink(top_ / "outside", top_ / "root/local/file");
     EXPECT_NE(write("local/out/outside", "mine"), "written");
@@ -82,7 +82,7 @@ TEST_F(TaskFiles, PrivateIsOutOfReach) {
     EXPECT_EQ(read("local/up/private/x"), "permission denied");
 }
 
-TEST_F(TaskFiles, PipesAndFoldersDoNotHoldAnybodyUp) {
+TEST_F(TaskFiles, FifosAndDirectoriesDoNotBlock) {
     ASSERT_EQ(::mkfifo((top_ / "root/local/pipe").c_str(), 0600), 0);
     EXPECT_EQ(read("local/pipe"), "invalid argument");
     EXPECT_EQ(write("local/pipe", "x"), "written");

@@ -18,13 +18,13 @@ inline std::vector<std::string> list_option(const agentconfig::Client& client, c
 }
 
 inline void complete_directories(agentconfig::Client& client, const std::string& data_dir) {
-    for (const auto& [dir, usual] :
+    for (const auto& [dir, fallback] :
          {std::pair(client.mutable_state_dir(), "/client"), std::pair(client.mutable_alloc_dir(), "/alloc"),
           std::pair(client.mutable_alloc_mounts_dir(), "/alloc_mounts"),
           std::pair(client.mutable_host_volumes_dir(), "/host_volumes"),
           std::pair(client.mutable_common_plugin_dir(), oneshot::kCommonPluginDir),
           std::pair(client.mutable_host_volume_plugin_dir(), oneshot::kHostVolumePluginDir)})
-        if (dir->empty()) *dir = data_dir + usual;
+        if (dir->empty()) *dir = data_dir + fallback;
 }
 
 // Returns the directory in which drivers record their tasks.

@@ -16,10 +16,10 @@
 namespace drover::agent {
 
 extern const bool failpoint_armed;
-void failpoint_hit(const char* name, const char* hook, const char* turn);
+void failpoint_hit(const char* name, const char* hook, const char* stage);
 
-inline void failpoint(const char* name, const char* hook = "", const char* turn = "") {
-    if (failpoint_armed) failpoint_hit(name, hook, turn);
+inline void failpoint(const char* name, const char* hook = "", const char* stage = "") {
+    if (failpoint_armed) failpoint_hit(name, hook, stage);
 }
 
 }  // namespace drover::agent

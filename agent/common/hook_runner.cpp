@@ -7,68 +7,68 @@
 
 namespace drover::agent {
 
-HookRunner::HookRunner(Strand strand, std::vector<Row> rows, Steps steps)
+HookRunner::HookRunner(Strand strand, std::vector<Entry> entries, Steps steps)
     : strand_(std::move(strand)),
-      rows_(std::move(rows)),
+      entries_(std::move(entries)),
       steps_(std::move(steps)),
-      hooks_(rows_.size()),
-      asked_(rows_.size()) {}
+      hooks_(entries_.size()),
+      attempted_(entries_.size()) {}
 
 void HookRunner::prestart(Done done) {
     done_ = std::move(done);
     cancelled_ = false;
     ++run_;
-    go_on(0);
+    run_from(0);
 }
 
 void HookRunner::cancel() {
     if (!done_ || std::exchange(cancelled_, true)) return;
-    if (hooks_[row_]) hooks_[row_]->cancel();
+    if (hooks_[index_]) hooks_[index_]->cancel();
 }
 
-void HookRunner::go_on(size_t row) {
-    row_ = row;
-    if (row == rows_.size()) return end(row, {});
-    if (cancelled_) return end(row, make_error(Code::Aborted, "it is to end"));
-    const Answer answer = [weak = weak_from_this(), strand = strand_, row, run = run_](size_t next,
-                                                                                       Status status) {
-        run_on(strand, [weak, row, run, next, status = std::move(status)] {
+void HookRunner::run_from(size_t index) {
+    index_ = index;
+    if (index == entries_.size()) return finish(index, {});
+    if (cancelled_) return finish(index, make_error(Code::Aborted, "cancelled by a stop request"));
+    const Resume resume = [weak = weak_from_this(), strand = strand_, index, run = run_](size_t next,
+                                                                                         Status status) {
+        run_on(strand, [weak, index, run, next, status = std::move(status)] {
             const auto self = weak.lock();
-            if (!self || self->run_ != run || self->row_ != row || !self->done_) return;
-            if (status) return self->go_on(next);
-            self->end(next, status);
+            if (!self || self->run_ != run || self->index_ != index || !self->done_) return;
+            if (status) return self->run_from(next);
+            self->finish(next, status);
         });
     };
-    if (!rows_[row].make) return steps_(row, answer);
-    LifecycleHook* hook = made(row);
-    if (hook == nullptr) return go_on(row + 1);
-    const char* name = rows_[row].name;
+    if (!entries_[index].make) return steps_(index, resume);
+    LifecycleHook* hook = get_or_make(index);
+    if (hook == nullptr) return run_from(index + 1);
+    const char* name = entries_[index].name;
     failpoint("hook", name, "before prestart");
-    hook->prestart([answer, row, name](Status status) {
+    hook->prestart([resume, index, name](Status status) {
         failpoint("hook", name, "after prestart");
-        const size_t next = status ? row + 1 : row;
-        answer(next, std::move(status));
+        const size_t next = status ? index + 1 : index;
+        resume(next, std::move(status));
     });
 }
 
-void HookRunner::end(size_t row, Status status) {
-    std::exchange(done_, nullptr)(row, std::move(status));
+void HookRunner::finish(size_t index, Status status) {
+    std::exchange(done_, nullptr)(index, std::move(status));
 }
 
-LifecycleHook* HookRunner::made(size_t row) {
-    if (rows_[row].make && !asked_[row]) {
-        asked_[row] = true;
-        hooks_[row] = rows_[row].make();
+LifecycleHook* HookRunner::get_or_make(size_t index) {
+    if (entries_[index].make && !attempted_[index]) {
+        attempted_[index] = true;
+        hooks_[index] = entries_[index].make();
     }
-    return hooks_[row].get();
+    return hooks_[index].get();
 }
 
 void HookRunner::make() {
-    for (size_t row = 0; row < rows_.size(); ++row) made(row);
+    for (size_t index = 0; index < entries_.size(); ++index) get_or_make(index);
 }
 
-void HookRunner::ask_again() {
-    for (size_t row = 0; row < rows_.size(); ++row) asked_[row] = hooks_[row] != nullptr;
+void HookRunner::refresh() {
+    for (size_t index = 0; index < entries_.size(); ++index) attempted_[index] = hooks_[index] != nullptr;
     make();
 }
 
@@ -79,71 +79,72 @@ bool HookRunner::any() const {
 }
 
 void HookRunner::running() {
-    tell(&LifecycleHook::running, "running");
+    notify(&LifecycleHook::running, "running");
 }
 
 void HookRunner::updated() {
-    tell(&LifecycleHook::updated, "updated");
+    notify(&LifecycleHook::updated, "updated");
 }
 
 void HookRunner::before_kill() {
-    tell(&LifecycleHook::before_kill, "before_kill");
+    notify(&LifecycleHook::before_kill, "before_kill");
 }
 
 void HookRunner::exited() {
-    tell(&LifecycleHook::exited, "exited");
+    notify(&LifecycleHook::exited, "exited");
 }
 
 void HookRunner::recovered() {
-    tell(&LifecycleHook::recovered, "recovered");
+    notify(&LifecycleHook::recovered, "recovered");
 }
 
-void HookRunner::tell(void (LifecycleHook::*turn)(), const char* name) {
-    for (size_t row = 0; row < hooks_.size(); ++row) {
-        if (!hooks_[row]) continue;
-        failpoint("hook", rows_[row].name, name);
-        (hooks_[row].get()->*turn)();
+void HookRunner::notify(void (LifecycleHook::*method)(), const char* name) {
+    for (size_t index = 0; index < hooks_.size(); ++index) {
+        if (!hooks_[index]) continue;
+        failpoint("hook", entries_[index].name, name);
+        (hooks_[index].get()->*method)();
     }
 }
 
 void HookRunner::stop(Done done) {
-    ask(&LifecycleHook::stop, "stop", std::move(done));
+    call_all(&LifecycleHook::stop, "stop", std::move(done));
 }
 
 void HookRunner::check(Done done) {
-    ask(&LifecycleHook::check, "check", [this, run = run_, done = std::move(done)](size_t row, Status there) {
-        if (!there && run != run_) return check(done);
-        done(row, std::move(there));
-    });
+    call_all(&LifecycleHook::check, "check",
+             [this, run = run_, done = std::move(done)](size_t index, Status status) {
+                 if (!status && run != run_) return check(done);
+                 done(index, std::move(status));
+             });
 }
 
-void HookRunner::ask(void (LifecycleHook::*question)(LifecycleHook::Done), const char* name, Done done) {
+void HookRunner::call_all(void (LifecycleHook::*method)(LifecycleHook::Done), const char* name, Done done) {
     struct All {
         size_t open = 1;  // one extra count, in case there are no hooks
-        size_t row = 0;
+        size_t index = 0;
         Status status;
     };
     const auto all = std::make_shared<All>();
-    const Answer answer = [weak = weak_from_this(), strand = strand_, all, done = std::move(done)](
-                              size_t row, Status status) {
-        run_on(strand, [weak, all, done, row, status = std::move(status)] {
+    const Resume resume = [weak = weak_from_this(), strand = strand_, all, done = std::move(done)](
+                              size_t index, Status status) {
+        run_on(strand, [weak, all, done, index, status = std::move(status)] {
             if (!status && all->status) {
-                all->row = row;
+                all->index = index;
                 all->status = status;
             }
             const auto self = weak.lock();
-            if (--all->open == 0 && self) done(all->row, std::move(all->status));
+            if (--all->open == 0 && self) done(all->index, std::move(all->status));
         });
     };
-    for (size_t row = 0; row < hooks_.size(); ++row) {
-        if (!hooks_[row]) continue;
+    for (size_t index = 0; index < hooks_.size(); ++index) {
+        if (!hooks_[index]) continue;
         ++all->open;
-        failpoint("hook", rows_[row].name, name);
+        failpoint("hook", entries_[index].name, name);
         // The callback keeps the hook alive until it finishes, even if this runner is destroyed.
-        (hooks_[row].get()->*question)(
-            [answer, row, hook = hooks_[row]](Status status) { answer(row, std::move(status)); });
+        (hooks_[index].get()->*method)(
+            [resume, index, hook = hooks_[index]](Status status) { resume(index, std::move(status)); });
     }
-    answer(0, {});
+    resume(0, {});
 }
 
 }  // namespace drover::agent

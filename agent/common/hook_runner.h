@@ -13,26 +13,26 @@ namespace drover::agent {
 
 class HookRunner : public std::enable_shared_from_this<HookRunner> {
  public:
-    struct Row {
+    struct Entry {
         const char* name;
         // Creates the hook, or returns null if it is not needed. If unset, `steps` handles this entry.
         std::function<std::shared_ptr<LifecycleHook>()> make;
     };
     // Steps runs the entry at `index`, which has no factory, and optionally the following ones. It then calls
     // `resume` from any thread, with the index of the next entry or of the one that failed.
-    using Answer = std::function<void(size_t row, Status)>;
-    using Steps = std::function<void(size_t row, Answer answer)>;
+    using Resume = std::function<void(size_t index, Status)>;
+    using Steps = std::function<void(size_t index, Resume resume)>;
 
-    HookRunner(Strand strand, std::vector<Row> rows, Steps steps = nullptr);
+    HookRunner(Strand strand, std::vector<Entry> entries, Steps steps = nullptr);
 
     // Receives the index of the failed entry, if any. Called once on the strand, possibly synchronously, and
     // never after this object is destroyed.
-    using Done = std::function<void(size_t row, Status)>;
+    using Done = std::function<void(size_t index, Status)>;
     void prestart(Done done);
     void cancel();  // interrupts the prestart in progress, if any
 
     void make();       // creates the hooks that prestart() has not reached
-    void ask_again();  // also retries factories that returned null, since the job may have changed
+    void refresh();    // also retries factories that returned null, since the job may have changed
     bool any() const;  // whether any hook exists
 
     // These notify the existing hooks in order.
@@ -47,19 +47,19 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
     void check(Done done);
 
  private:
-    void go_on(size_t row);
-    void end(size_t row, Status status);
-    void tell(void (LifecycleHook::*turn)(), const char* name);
-    void ask(void (LifecycleHook::*question)(LifecycleHook::Done), const char* name, Done done);
-    LifecycleHook* made(size_t row);
+    void run_from(size_t index);
+    void finish(size_t index, Status status);
+    void notify(void (LifecycleHook::*method)(), const char* name);
+    void call_all(void (LifecycleHook::*method)(LifecycleHook::Done), const char* name, Done done);
+    LifecycleHook* get_or_make(size_t index);
 
     Strand strand_;
-    std::vector<Row> rows_;
+    std::vector<Entry> entries_;
     Steps steps_;
     std::vector<std::shared_ptr<LifecycleHook>> hooks_;  // indexed like entries_
-    std::vector<bool> asked_;                            // whether each entry's factory has been called
+    std::vector<bool> attempted_;                        // whether each entry's factory has been called
     Done done_;                                          // completes the prestart in progress
-    size_t row_ = 0;                                     // the entry that prestart is running
+    size_t index_ = 0;                                   // the entry that prestart is running
     uint64_t run_ = 0;  // counts prestart() calls, to discard stale callbacks
     bool cancelled_ = false;
 };

@@ -16,28 +16,28 @@ class PluginCalls {
  public:
     // Drops queued calls and waits for running ones, which should poll stopping().
     ~PluginCalls() {
-        ending_ = true;
+        stopping_ = true;
         pool_.reset();
     }
 
     // Thread-safe.
     void run(std::function<void()> call) {
-        std::call_once(made_, [this] { pool_ = std::make_unique<boost::asio::thread_pool>(kThreads); });
+        std::call_once(started_, [this] { pool_ = std::make_unique<boost::asio::thread_pool>(kThreads); });
         run_on(*pool_, std::move(call));
     }
-    bool ending() const { return ending_; }
+    bool stopping() const { return stopping_; }
     // Sleeps between retries. Returns early if the pool is stopping.
-    void pause(std::chrono::seconds some) const {
-        const auto until = std::chrono::steady_clock::now() + some;
-        while (!ending_ && std::chrono::steady_clock::now() < until)
+    void pause(std::chrono::seconds duration) const {
+        const auto until = std::chrono::steady_clock::now() + duration;
+        while (!stopping_ && std::chrono::steady_clock::now() < until)
             std::this_thread::sleep_for(std::chrono::milliseconds(100));
     }
 
  private:
     static constexpr size_t kThreads = 8;
 
-    std::atomic<bool> ending_ = false;
-    std::once_flag made_;
+    std::atomic<bool> stopping_ = false;
+    std::once_flag started_;
     std::unique_ptr<boost::asio::thread_pool> pool_;
 };
 

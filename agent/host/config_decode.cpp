@@ -60,16 +60,16 @@ void make_set(hcl::Value::Sequence* values) {
 }  // namespace
 
 // Appends a key or index to the path in error messages, for the lifetime of this object.
-struct ConfigDecoder::Inside {
-    Inside(ConfigDecoder& d, const std::string& key) : decoder(d), length(d.path_.size()) {
+struct ConfigDecoder::PathScope {
+    PathScope(ConfigDecoder& d, const std::string& key) : decoder(d), length(d.path_.size()) {
         decoder.path_ += (length == 0 ? "" : ".") + key;
     }
-    Inside(ConfigDecoder& d, size_t index) : decoder(d), length(d.path_.size()) {
+    PathScope(ConfigDecoder& d, size_t index) : decoder(d), length(d.path_.size()) {
         decoder.path_ += fmt::format("[{}]", index);
     }
-    ~Inside() { decoder.path_.resize(length); }
-    Inside(const Inside&) = delete;
-    Inside& operator=(const Inside&) = delete;
+    ~PathScope() { decoder.path_.resize(length); }
+    PathScope(const PathScope&) = delete;
+    PathScope& operator=(const PathScope&) = delete;
     ConfigDecoder& decoder;
     const size_t length;
 };
@@ -79,7 +79,7 @@ hcl::Value ConfigDecoder::body(const Node& node, const model::MapValue& fields) 
     collect_names(node, &known);
     for (const auto& [key, value] : sorted(fields)) {
         if (key == kComment || known.contains(key)) continue;
-        const Inside inside(*this, key);
+        const PathScope scope(*this, key);
         error("Invalid label", fmt::format("{} is neither an argument nor a block here.{}", hcl::quote(key),
                                            hcl::suggestion(key, {known.begin(), known.end()})));
     }
@@ -108,12 +108,12 @@ hcl::Value ConfigDecoder::value(const Node& node, const model::MapValue& fields)
             return attribute(node, fields);
         case Kind::Block:
         case Kind::BlockAttrs:
-            return single(node, fields);
+            return single_block(node, fields);
         case Kind::BlockList:
         case Kind::BlockSet:
-            return several(node, fields);
+            return block_list(node, fields);
         case Kind::BlockMap:
-            return labelled(node, fields);
+            return block_map(node, fields);
     }
     return hcl::Value::null();
 }
@@ -126,7 +126,7 @@ hcl::Value ConfigDecoder::attribute(const Node& node, const model::MapValue& fie
     return hcl::Value::null(node.type);
 }
 
-hcl::Value ConfigDecoder::single(const Node& node, const model::MapValue& fields) {
+hcl::Value ConfigDecoder::single_block(const Node& node, const model::MapValue& fields) {
     const auto found = blocks(node, fields);
     if (found.empty()) {
         if (node.required)
@@ -137,10 +137,10 @@ hcl::Value ConfigDecoder::single(const Node& node, const model::MapValue& fields
         error_at(found[1].path, fmt::format("Duplicate {} block", node.name), "Only one can be given.");
         return hcl::Value::null();
     }
-    return inside(node, found[0]);
+    return block_body(node, found[0]);
 }
 
-hcl::Value ConfigDecoder::several(const Node& node, const model::MapValue& fields) {
+hcl::Value ConfigDecoder::block_list(const Node& node, const model::MapValue& fields) {
     const auto found = blocks(node, fields);
     if (found.size() < node.min_items) {
         error_at(found.empty() ? path_ : found.back().path, fmt::format("Insufficient {} blocks", node.name),
@@ -151,12 +151,12 @@ hcl::Value ConfigDecoder::several(const Node& node, const model::MapValue& field
                  fmt::format("No more than {} \"{}\" blocks are allowed", node.max_items, node.name));
     }
     hcl::Value::Sequence out;
-    for (const auto& block : found) out.push_back(inside(node, block));
+    for (const auto& block : found) out.push_back(block_body(node, block));
     if (node.kind == Kind::BlockSet) make_set(&out);
     return hcl::Value::tuple(std::move(out));
 }
 
-hcl::Value ConfigDecoder::labelled(const Node& node, const model::MapValue& fields) {
+hcl::Value ConfigDecoder::block_map(const Node& node, const model::MapValue& fields) {
     struct Tree {
         std::map<std::string, Tree> below;
         std::optional<hcl::Value> value;
@@ -175,13 +175,13 @@ hcl::Value ConfigDecoder::labelled(const Node& node, const model::MapValue& fiel
             error_at(block.path, fmt::format("Duplicate {} block", node.name),
                      fmt::format("There is another {} \"{}\".", node.name, block.labels.back()));
         else
-            at->value = inside(node, block);
+            at->value = block_body(node, block);
     }
     return root.finish(node.labels.size());
 }
 
 // Decodes a block's body.
-hcl::Value ConfigDecoder::inside(const Node& node, const Block& block) {
+hcl::Value ConfigDecoder::block_body(const Node& node, const Block& block) {
     const std::string outside = std::exchange(path_, block.path);
     hcl::Value out;
     if (node.kind != Kind::BlockAttrs) {
@@ -201,7 +201,7 @@ std::vector<ConfigDecoder::Block> ConfigDecoder::blocks(const Node& node, const 
     std::vector<std::string> labels;
     const auto found = fields.fields().find(node.name);
     if (found == fields.fields().end()) return out;
-    const Inside inside(*this, node.name);
+    const PathScope scope(*this, node.name);
     add_blocks(node, found->second, labels, &out);
     return out;
 }
@@ -211,7 +211,7 @@ void ConfigDecoder::add_blocks(const Node& node, const model::Value& from, std::
     if (from.has_null_value() || from.kind_case() == model::Value::KIND_NOT_SET) return;
     if (from.has_list_value()) {
         for (int i = 0; i < from.list_value().values_size(); ++i) {
-            const Inside element(*this, static_cast<size_t>(i));
+            const PathScope element(*this, static_cast<size_t>(i));
             const auto& value = from.list_value().values(i);
             if (value.has_list_value())  // nested lists are not valid blocks
                 error(kNoBlocks, no_blocks(node));
@@ -229,7 +229,7 @@ void ConfigDecoder::add_blocks(const Node& node, const model::Value& from, std::
     }
     for (const auto& [label, value] : fields) {
         if (label == kComment) continue;
-        const Inside inside(*this, label);
+        const PathScope scope(*this, label);
         labels.push_back(label);
         add_blocks(node, *value, labels, out);
         labels.pop_back();
@@ -238,10 +238,10 @@ void ConfigDecoder::add_blocks(const Node& node, const model::Value& from, std::
 
 hcl::Value ConfigDecoder::converted(const std::string& name, const model::Value& from,
                                     const hcl::Type& type) {
-    const Inside attribute(*this, name);
-    const size_t before = findings_.size();
+    const PathScope attribute(*this, name);
+    const size_t before = errors_.size();
     const hcl::Value value = evaluated(from);
-    if (findings_.size() != before || !value.is_wholly_known()) return hcl::Value::null();
+    if (errors_.size() != before || !value.is_wholly_known()) return hcl::Value::null();
     if (value.depth() > kTaskConfigDepthMax) {
         error("Nested too deeply", fmt::format("At most {} levels are read.", kTaskConfigDepthMax));
         return hcl::Value::null();
@@ -269,7 +269,7 @@ hcl::Value ConfigDecoder::evaluated(const model::Value& from) {
         case model::Value::kListValue: {
             hcl::Value::Sequence out;
             for (const auto& element : from.list_value().values()) {
-                const Inside at(*this, out.size());
+                const PathScope at(*this, out.size());
                 out.push_back(evaluated(element));
             }
             return hcl::Value::tuple(std::move(out));
@@ -277,7 +277,7 @@ hcl::Value ConfigDecoder::evaluated(const model::Value& from) {
         case model::Value::kMapValue: {
             hcl::Value::Mapping out;
             for (const auto& [key, element] : sorted(from.map_value())) {
-                const Inside at(*this, key);
+                const PathScope at(*this, key);
                 const auto name = hcl::convert(text(key), hcl::Type::string());
                 if (!name || !name->has_value())
                     error("Invalid object key expression", "A key must be text.");
@@ -303,14 +303,14 @@ hcl::Value ConfigDecoder::text(const std::string& written) {
 
 hcl::Value ConfigDecoder::number(const std::optional<hcl::Number>& read, const std::string& written) {
     if (read) return hcl::Value(*read);
-    error("Invalid number", fmt::format("{} is no number that can be used here.", hcl::quote(written)));
+    error("Invalid number", fmt::format("{} is not a valid number.", hcl::quote(written)));
     return hcl::Value::null();
 }
 
 // Records an error at the source location of `path` or its nearest ancestor, or at the path itself if none is
 // known.
 void ConfigDecoder::error_at(const std::string& path, std::string_view summary, std::string_view detail) {
-    if (findings_.size() >= hcl::kDiagnosticsMax) return;
+    if (errors_.size() >= hcl::kDiagnosticsMax) return;
     std::string place = path.empty() ? "config" : "config." + path;
     for (std::string part = path; places_ != nullptr;) {
         if (const auto known = places_->find(part); known != places_->end()) {
@@ -321,12 +321,12 @@ void ConfigDecoder::error_at(const std::string& path, std::string_view summary, 
         const size_t cut = part.find_last_of(".[");
         part.resize(cut == std::string::npos ? 0 : cut);
     }
-    findings_.push_back(fmt::format("{}: {}; {}", place, summary, detail));
+    errors_.push_back(fmt::format("{}: {}; {}", place, summary, detail));
 }
 
 Status ConfigDecoder::status() const {
-    if (findings_.empty()) return {};
-    return Error(Code::InvalidArgument, join(findings_, "\n"));
+    if (errors_.empty()) return {};
+    return Error(Code::InvalidArgument, join(errors_, "\n"));
 }
 
 }  // namespace drover::agent

@@ -59,7 +59,7 @@ class ConfigDecoder {
     Status status() const;
 
  private:
-    struct Inside;
+    struct PathScope;
     struct Block {
         std::vector<std::string> labels;
         const model::MapValue* fields;
@@ -68,10 +68,10 @@ class ConfigDecoder {
 
     hcl::Value value(const ConfigNode& node, const model::MapValue& fields);
     hcl::Value attribute(const ConfigNode& node, const model::MapValue& fields);
-    hcl::Value single(const ConfigNode& node, const model::MapValue& fields);
-    hcl::Value several(const ConfigNode& node, const model::MapValue& fields);
-    hcl::Value labelled(const ConfigNode& node, const model::MapValue& fields);
-    hcl::Value inside(const ConfigNode& node, const Block& block);
+    hcl::Value single_block(const ConfigNode& node, const model::MapValue& fields);
+    hcl::Value block_list(const ConfigNode& node, const model::MapValue& fields);
+    hcl::Value block_map(const ConfigNode& node, const model::MapValue& fields);
+    hcl::Value block_body(const ConfigNode& node, const Block& block);
     std::vector<Block> blocks(const ConfigNode& node, const model::MapValue& fields);
     void add_blocks(const ConfigNode& node, const model::Value& from, std::vector<std::string>& labels,
                     std::vector<Block>* out);
@@ -86,7 +86,7 @@ class ConfigDecoder {
     ConfigTemplates& templates_;
     const Places* places_;
     std::string path_;  // path of the value being decoded
-    std::vector<std::string> findings_;
+    std::vector<std::string> errors_;
 };
 
 }  // namespace drover::agent

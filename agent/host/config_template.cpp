@@ -52,7 +52,7 @@ std::map<std::string, hcl::Value> nested(const std::map<std::string, std::string
 }
 
 // Returns whether the name is reserved for the agent's variables.
-bool is_ours(const hcl::Traversal& name) {
+bool is_reserved(const hcl::Traversal& name) {
     if (starts_with(name.root(), "NOMAD_")) return true;
     return name.steps.size() > 1 &&
            (name.root() == "env" ||
@@ -73,7 +73,7 @@ bool has_positional(std::string_view text) {
 }
 
 // Returns the offset after the brace that closes the one at `open`, or npos. Ignores quoted braces.
-size_t behind_brace(std::string_view text, size_t open) {
+size_t after_closing_brace(std::string_view text, size_t open) {
     bool quoted = false;
     size_t depth = 0;
     for (size_t at = open; at < text.size(); ++at) {
@@ -120,10 +120,10 @@ hcl::Value ConfigTemplates::evaluate(const std::string& text, hcl::Diagnostics& 
         hcl::Value value = evaluate_all(text, context_, problems);
         if (!problems.has_errors()) return value;
     }
-    return piece_by_piece(text, diagnostics);
+    return evaluate_each(text, diagnostics);
 }
 
-hcl::Value ConfigTemplates::piece_by_piece(const std::string& text, hcl::Diagnostics& diagnostics) {
+hcl::Value ConfigTemplates::evaluate_each(const std::string& text, hcl::Diagnostics& diagnostics) {
     std::string out;
     size_t done = 0;
     for (size_t open = text.find('{'); open != std::string::npos;
@@ -136,14 +136,14 @@ hcl::Value ConfigTemplates::piece_by_piece(const std::string& text, hcl::Diagnos
             continue;
         }
         if (text[mark] == '%') continue;
-        const size_t end = behind_brace(text, open);
+        const size_t end = after_closing_brace(text, open);
         if (!context_.budget().spend(std::min(end, text.size()) - open)) {
             diagnostics.error("Evaluation takes too long", "There are too many open braces in this text.",
                               {});
             return hcl::Value::unknown();
         }
         if (end == std::string::npos) continue;
-        const auto value = piece(text.substr(mark, end - mark), diagnostics);
+        const auto value = evaluate_one(text.substr(mark, end - mark), diagnostics);
         if (!value) continue;  // a nested interpolation may still resolve
         out.append(text, done, mark - done).append(*value);
         done = end;
@@ -151,7 +151,8 @@ hcl::Value ConfigTemplates::piece_by_piece(const std::string& text, hcl::Diagnos
     return hcl::Value(out.append(text, done));
 }
 
-std::optional<std::string> ConfigTemplates::piece(const std::string& text, hcl::Diagnostics& diagnostics) {
+std::optional<std::string> ConfigTemplates::evaluate_one(const std::string& text,
+                                                         hcl::Diagnostics& diagnostics) {
     const std::string name(trim(std::string_view(text).substr(2, text.size() - 3)));
     if (const auto found = by_name_.find(name); found != by_name_.end()) return found->second;
     if (has_positional(text)) return std::nullopt;
@@ -161,7 +162,7 @@ std::optional<std::string> ConfigTemplates::piece(const std::string& text, hcl::
     const auto value = hcl::convert(expression->evaluate(context_, problems), hcl::Type::string());
     if (!problems.has_errors() && value && value->has_value()) return value->as_string();
     const auto names = expression->variables();
-    if (!context_.budget().exhausted() && std::none_of(names.begin(), names.end(), is_ours))
+    if (!context_.budget().exhausted() && std::none_of(names.begin(), names.end(), is_reserved))
         return std::nullopt;
     diagnostics.append(std::move(problems));
     return "";

@@ -29,9 +29,9 @@ class ConfigTemplates {
     hcl::Value evaluate(const std::string& text, hcl::Diagnostics& diagnostics);
 
  private:
-    hcl::Value piece_by_piece(const std::string& text, hcl::Diagnostics& diagnostics);
+    hcl::Value evaluate_each(const std::string& text, hcl::Diagnostics& diagnostics);
     // Evaluates one "${ }". Returns nothing if it should pass through unchanged.
-    std::optional<std::string> piece(const std::string& text, hcl::Diagnostics& diagnostics);
+    std::optional<std::string> evaluate_one(const std::string& text, hcl::Diagnostics& diagnostics);
 
     bool unknown_ = false;
     Variables variables_;  // reset after the first call

@@ -10,7 +10,7 @@
 namespace drover::agent {
 namespace {
 
-TEST(PluginProcess, LooksWhetherItHasReallyEnded) {
+TEST(PluginProcess, IgnoresASpuriousWakeUp) {
     std::array<int, 2> ends{};
     ASSERT_EQ(::pipe2(ends.data(), O_CLOEXEC | O_NONBLOCK), 0);
     const UniqueFd in(ends[0]), out(ends[1]);

@@ -25,29 +25,30 @@ Integrations::Integrations(boost::asio::io_context& io, const ClientOptions& opt
     : io_(io), tokens_(std::make_shared<Tokens>(io, state_dir, issuers_of(options))) {
     log::set_filter(std::bind_front(&Redactor::redact_log_line, tokens_->secrets().redactor()));
     for (const auto& [name, consul] : options.consuls)
-        questions_.push_back(
+        probes_.push_back(
             {.client = consul,
              .path = "/v1/agent/self",
-             .read = [cluster = name](const std::string& said) { return consul_attributes(said, cluster); },
+             .read = [cluster = name](const std::string& body) { return consul_attributes(body, cluster); },
              .consequence = "this node gets no job with services in Consul"});
     for (const auto& [name, vault] : options.vaults)
-        questions_.push_back(
+        probes_.push_back(
             {.client = vault,
              .path = "/v1/sys/seal-status",
-             .read = [cluster = name](const std::string& said) { return vault_attributes(cluster, said); },
+             .read = [cluster = name](const std::string& body) { return vault_attributes(cluster, body); },
              .consequence = "this node gets no job that needs Vault"});
 }
 
 void Integrations::watch(const std::function<void()>& changed) {
     const std::lock_guard lock(mutex_);
-    for (const auto& question : questions_)
-        watches_.push_back(IntegrationFingerprinter::start(io_, question, changed));
+    for (const auto& probe : probes_)
+        fingerprinters_.push_back(IntegrationFingerprinter::start(io_, probe, changed));
 }
 
 void Integrations::apply(model::Node& node) const {
     const std::lock_guard lock(mutex_);
-    for (const auto& watch : watches_)
-        for (const auto& [key, value] : watch->attributes()) (*node.mutable_attributes())[key] = value;
+    for (const auto& fingerprinter : fingerprinters_)
+        for (const auto& [key, value] : fingerprinter->attributes())
+            (*node.mutable_attributes())[key] = value;
 }
 
 }  // namespace drover::agent

@@ -29,10 +29,10 @@ class Integrations {
 
  private:
     boost::asio::io_context& io_;
-    std::vector<IntegrationFingerprinter::Probe> questions_;
+    std::vector<IntegrationFingerprinter::Probe> probes_;
     const std::shared_ptr<Tokens> tokens_;
     mutable std::mutex mutex_;
-    std::vector<std::shared_ptr<IntegrationFingerprinter>> watches_;
+    std::vector<std::shared_ptr<IntegrationFingerprinter>> fingerprinters_;
 };
 
 }  // namespace drover::agent

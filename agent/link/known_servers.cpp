@@ -29,11 +29,10 @@ std::function<void(std::vector<std::string>)> track_servers(const std::string& c
     if (auto known = load_servers(client_dir))
         remote.set_servers(std::move(*known));
     else
-        log::warn("client", "cannot read which servers there were", {{"error", known.error().message()}});
+        log::warn("client", "cannot load the saved server addresses", {{"error", known.error().message()}});
     return [client_dir, &remote](std::vector<std::string> servers) {
         if (auto saved = save_servers(client_dir, servers); !saved)
-            log::warn("client", "cannot write down where the servers are",
-                      {{"error", saved.error().message()}});
+            log::warn("client", "cannot save the server addresses", {{"error", saved.error().message()}});
         remote.set_servers(std::move(servers));
     };
 }

@@ -11,7 +11,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kBeatNs = kSecond;
+constexpr int64_t kHeartbeatIntervalNs = kSecond;
 constexpr uint32_t kChanges = IN_MODIFY | IN_CREATE | IN_MOVED_TO | IN_DELETE | IN_DELETE_SELF | IN_ATTRIB;
 
 void kick(int fd) {
@@ -45,11 +45,11 @@ Result<std::unique_ptr<FileWatches::Watch>> FileWatches::add(const std::string& 
     std::lock_guard lock(mutex_);
     DROVER_CHECK(start());
     if (!notify_) return watch;
-    const int number = ::inotify_add_watch(notify_.get(), path.c_str(), kChanges);
-    if (number < 0 && errno != ENOSPC) return Error::from_errno(fmt::format("watch {}", path));
-    if (number < 0) return watch;
-    watch->number_ = number;
-    watches_.emplace(number, watch.get());
+    const int descriptor = ::inotify_add_watch(notify_.get(), path.c_str(), kChanges);
+    if (descriptor < 0 && errno != ENOSPC) return Error::from_errno(fmt::format("watch {}", path));
+    if (descriptor < 0) return watch;
+    watch->descriptor_ = descriptor;
+    watches_.emplace(descriptor, watch.get());
     return watch;
 }
 
@@ -57,7 +57,7 @@ void FileWatches::run() {
     pollfd fds[2] = {{kick_.get(), POLLIN, 0}, {notify_.get(), POLLIN, 0}};
     while (true) {
         int wait_ms = -1;
-        for (const auto& wake : take_beats(&wait_ms)) wake();
+        for (const auto& wake : take_heartbeats(&wait_ms)) wake();
         ::poll(fds, 2, wait_ms);
         uint64_t kicks = 0;
         (void)!::read(kick_.get(), &kicks, sizeof kicks);
@@ -70,18 +70,19 @@ void FileWatches::run() {
     }
 }
 
-std::vector<std::function<void()>> FileWatches::take_beats(int* wait_ms) {
+std::vector<std::function<void()>> FileWatches::take_heartbeats(int* wait_ms) {
     std::vector<std::function<void()>> wakes;
     std::lock_guard lock(mutex_);
     const int64_t now = mono_now();
-    while (!beats_.empty() && beats_.begin()->first <= now) {
-        Watch& watch = *beats_.begin()->second;
-        beats_.erase(beats_.begin());
-        watch.beat_ = true;
+    while (!heartbeats_.empty() && heartbeats_.begin()->first <= now) {
+        Watch& watch = *heartbeats_.begin()->second;
+        heartbeats_.erase(heartbeats_.begin());
+        watch.heartbeat_ = true;
         wakes.push_back(std::exchange(watch.wake_, nullptr));
     }
     // If no watch is waiting, poll() needs no timeout: the next wait() wakes it through kick_.
-    if (!beats_.empty()) *wait_ms = static_cast<int>((beats_.begin()->first - now) / kMillisecond) + 1;
+    if (!heartbeats_.empty())
+        *wait_ms = static_cast<int>((heartbeats_.begin()->first - now) / kMillisecond) + 1;
     return wakes;
 }
 
@@ -89,13 +90,13 @@ std::vector<std::function<void()>> FileWatches::take_changes() {
     std::vector<std::function<void()>> wakes;
     alignas(inotify_event) char buffer[16384];
     std::lock_guard lock(mutex_);
-    const auto tell = [&](auto begin, auto end, bool names) {
+    const auto notify = [&](auto begin, auto end, bool listing_changed) {
         for (; begin != end; ++begin) {
             Watch& watch = *begin->second;
             watch.changed_ = true;
-            watch.names_ = watch.names_ || names;
+            watch.listing_changed_ = watch.listing_changed_ || listing_changed;
             if (!watch.wake_) continue;
-            beats_.erase({watch.beat_at_, &watch});
+            heartbeats_.erase({watch.heartbeat_at_, &watch});
             wakes.push_back(std::exchange(watch.wake_, nullptr));
         }
     };
@@ -105,13 +106,13 @@ std::vector<std::function<void()>> FileWatches::take_changes() {
             std::memcpy(&event, buffer + at, sizeof event);
             at += static_cast<ssize_t>(sizeof event + event.len);
             if ((event.mask & IN_Q_OVERFLOW) != 0) {
-                tell(watches_.begin(), watches_.end(), true);
+                notify(watches_.begin(), watches_.end(), true);
                 continue;
             }
             const auto [first, last] = watches_.equal_range(event.wd);
-            tell(first, last, (event.mask & ~uint32_t{IN_MODIFY | IN_ATTRIB}) != 0);
+            notify(first, last, (event.mask & ~uint32_t{IN_MODIFY | IN_ATTRIB}) != 0);
             if ((event.mask & IN_IGNORED) == 0) continue;
-            for (auto gone = first; gone != last; ++gone) gone->second->number_ = -1;
+            for (auto gone = first; gone != last; ++gone) gone->second->descriptor_ = -1;
             watches_.erase(first, last);
         }
     }
@@ -122,41 +123,41 @@ FileWatches::Watch::~Watch() {
     std::function<void()> dropped;  // destroyed after unlocking, since it may own other watches
     std::lock_guard lock(all_.mutex_);
     dropped.swap(wake_);
-    if (dropped) all_.beats_.erase({beat_at_, this});
-    if (number_ < 0) return;
-    auto [at, last] = all_.watches_.equal_range(number_);
+    if (dropped) all_.heartbeats_.erase({heartbeat_at_, this});
+    if (descriptor_ < 0) return;
+    auto [at, last] = all_.watches_.equal_range(descriptor_);
     const bool alone = std::next(at) == last;
     while (at->second != this) ++at;
     all_.watches_.erase(at);
-    if (alone) ::inotify_rm_watch(all_.notify_.get(), number_);
+    if (alone) ::inotify_rm_watch(all_.notify_.get(), descriptor_);
 }
 
 bool FileWatches::Watch::wait(std::function<void()> wake) {
     std::lock_guard lock(all_.mutex_);
-    beat_ = false;
+    heartbeat_ = false;
     if (std::exchange(changed_, false)) return false;
-    if (wake_) all_.beats_.erase({beat_at_, this});
+    if (wake_) all_.heartbeats_.erase({heartbeat_at_, this});
     wake_ = std::move(wake);
-    beat_at_ = mono_now() + kBeatNs;
-    const bool first = all_.beats_.empty();
-    all_.beats_.emplace(beat_at_, this);
+    heartbeat_at_ = mono_now() + kHeartbeatIntervalNs;
+    const bool first = all_.heartbeats_.empty();
+    all_.heartbeats_.emplace(heartbeat_at_, this);
     if (first) kick(all_.kick_.get());
     return true;
 }
 
-bool FileWatches::Watch::take_beat() {
+bool FileWatches::Watch::take_heartbeat() {
     std::lock_guard lock(all_.mutex_);
-    return std::exchange(beat_, false);
+    return std::exchange(heartbeat_, false);
 }
 
-bool FileWatches::Watch::take_names() {
+bool FileWatches::Watch::take_listing_changed() {
     std::lock_guard lock(all_.mutex_);
-    return std::exchange(names_, false) || number_ < 0;
+    return std::exchange(listing_changed_, false) || descriptor_ < 0;
 }
 
-bool FileWatches::Watch::sees_changes() const {
+bool FileWatches::Watch::is_watching() const {
     std::lock_guard lock(all_.mutex_);
-    return number_ >= 0;
+    return descriptor_ >= 0;
 }
 
 }  // namespace drover::agent

@@ -32,14 +32,14 @@ class FileWatches {
     Status start();  // starts the thread on first use
     void run();
     std::vector<std::function<void()>> take_changes();
-    std::vector<std::function<void()>> take_beats(int* wait_ms);
+    std::vector<std::function<void()>> take_heartbeats(int* wait_ms);
 
     std::mutex mutex_;
     UniqueFd notify_;  // invalid if the inotify limit was reached; readers then poll on each heartbeat
     UniqueFd kick_;
     bool stopping_ = false;
-    std::multimap<int, Watch*> watches_;          // by inotify watch descriptor
-    std::set<std::pair<int64_t, Watch*>> beats_;  // waiting watches, by heartbeat time
+    std::multimap<int, Watch*> watches_;               // by inotify watch descriptor
+    std::set<std::pair<int64_t, Watch*>> heartbeats_;  // waiting watches, by heartbeat time
     std::thread thread_;
 };
 
@@ -52,21 +52,21 @@ class FileWatches::Watch {
     // Returns false instead if there was a change since the last call, so the caller should read again.
     bool wait(std::function<void()> wake);
     // Returns whether the last wake-up was a heartbeat, and clears that flag.
-    bool take_beat();
+    bool take_heartbeat();
     // Returns whether files may have been added or removed since the last call. True on the first call.
-    bool take_names();
+    bool take_listing_changed();
     // Returns false if inotify is not watching: the path was deleted, or a limit was reached.
-    bool sees_changes() const;
+    bool is_watching() const;
 
  private:
     friend class FileWatches;
 
     FileWatches& all_;
-    int number_ = -1;
+    int descriptor_ = -1;
     bool changed_ = false;
-    bool names_ = true;
-    bool beat_ = false;
-    int64_t beat_at_ = 0;
+    bool listing_changed_ = true;
+    bool heartbeat_ = false;
+    int64_t heartbeat_at_ = 0;
     std::function<void()> wake_;
 };
 

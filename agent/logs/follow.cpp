@@ -79,7 +79,7 @@ class FileStream : public ports::FrameStream {
                 ended_ = true;
                 return event_frame(source_.path, source_.offset, "file deleted");
             }
-            if (watch_->take_beat()) return std::make_unique<model::StreamFrame>();
+            if (watch_->take_heartbeat()) return std::make_unique<model::StreamFrame>();
             if (watch_->wait(more)) return std::unique_ptr<model::StreamFrame>();
         }
     }
@@ -157,13 +157,13 @@ class RotatedStream : public ports::FrameStream {
     }
 
     Result<std::unique_ptr<model::StreamFrame>> next(std::function<void()> more) override {
-        if (watch_ && watch_->take_beat()) {
+        if (watch_ && watch_->take_heartbeat()) {
             silent_ = true;
             return std::make_unique<model::StreamFrame>();
         }
         // Thousands may follow what is silent, and a look costs. Nobody tells of a directory that was removed
         // while a file of it is open.
-        const bool look = !std::exchange(silent_, false) || !watch_->sees_changes() || (over_ && over_()) ||
+        const bool look = !std::exchange(silent_, false) || !watch_->is_watching() || (over_ && over_()) ||
                           files_.directory() != watched_;
         if (!look && watch_->wait(more)) return std::unique_ptr<model::StreamFrame>();
         while (true) {
@@ -172,7 +172,8 @@ class RotatedStream : public ports::FrameStream {
                 DROVER_TRY(auto frame, source_->read());
                 if (frame) return frame;
             }
-            names_ = names_ || over || !watch_ || watch_->take_names() || files_.directory() != watched_;
+            names_ =
+                names_ || over || !watch_ || watch_->take_listing_changed() || files_.directory() != watched_;
             if (names_) {
                 DROVER_TRY(const bool moved, advance());
                 if (moved) continue;

@@ -28,29 +28,29 @@ struct AllocSamples {
 };
 
 // Samples all allocations concurrently, and omits those that do not respond in time.
-std::vector<AllocSamples> sample_allocs(const AllocRegistry& registry, const ports::MetricsSight& sight) {
-    struct Answers {
+std::vector<AllocSamples> sample_allocs(const AllocRegistry& registry, const ports::MetricsSight& scope) {
+    struct Results {
         std::mutex mutex;
-        std::condition_variable came;
+        std::condition_variable arrived;
         std::vector<AllocSamples> all;
     };
-    const auto answers = std::make_shared<Answers>();
+    const auto results = std::make_shared<Results>();
     auto runners = registry.all();
     std::erase_if(runners, [](const auto& runner) { return runner->over(); });
     for (const auto& runner : runners)
-        run_on(runner->strand(), [runner, answers, sight] {
-            const auto answer = [answers, alloc = runner->alloc()](Result<AllocRunner::Samples> samples) {
-                const std::lock_guard lock(answers->mutex);
-                answers->all.push_back({alloc, samples ? std::move(*samples) : AllocRunner::Samples()});
-                answers->came.notify_one();
+        run_on(runner->strand(), [runner, results, scope] {
+            const auto collect = [results, alloc = runner->alloc()](Result<AllocRunner::Samples> samples) {
+                const std::lock_guard lock(results->mutex);
+                results->all.push_back({alloc, samples ? std::move(*samples) : AllocRunner::Samples()});
+                results->arrived.notify_one();
             };
-            if (!sight.jobs_of(runner->alloc()->namespace_())) return answer(AllocRunner::Samples());
-            runner->stats("", answer);
+            if (!scope.jobs_of(runner->alloc()->namespace_())) return collect(AllocRunner::Samples());
+            runner->stats("", collect);
         });
-    std::unique_lock lock(answers->mutex);
-    answers->came.wait_for(lock, kScrapeWait, [&] { return answers->all.size() == runners.size(); });
-    auto all = std::exchange(answers->all, {});
-    std::erase_if(all, [&](const AllocSamples& one) { return !sight.jobs_of(one.alloc->namespace_()); });
+    std::unique_lock lock(results->mutex);
+    results->arrived.wait_for(lock, kScrapeWait, [&] { return results->all.size() == runners.size(); });
+    auto all = std::exchange(results->all, {});
+    std::erase_if(all, [&](const AllocSamples& one) { return !scope.jobs_of(one.alloc->namespace_()); });
     return all;
 }
 
@@ -126,30 +126,30 @@ NodeMetrics::NodeMetrics(Sources sources, const agentconfig::Telemetry& config, 
       probe_(alloc_root, core_mhz_),
       counts_(unix_now(), [this](const std::string& id) { return sources_.registry.find(id) != nullptr; }) {
     for (const auto& plugin : sources_.plugins.plugins())
-        if (plugin.reattached || plugin.state == PluginState::Reattaching) taken_over_.insert(plugin.file);
+        if (plugin.reattached || plugin.state == PluginState::Reattaching) reattached_.insert(plugin.file);
 }
 
 void NodeMetrics::reported(const model::Allocation& report) {
     if (!allocs_) return;
-    if (const auto runner = sources_.registry.find(report.id())) counts_.see(*runner->alloc(), report);
+    if (const auto runner = sources_.registry.find(report.id())) counts_.observe(*runner->alloc(), report);
 }
 
-void NodeMetrics::write(const ports::MetricsSight& sight, cluster::MetricsResponse& out) {
-    const bool jobs = allocs_ && (sight.all_jobs || !sight.namespaces.empty());
-    if (!sight.node && !jobs) return;
+void NodeMetrics::write(const ports::MetricsSight& scope, cluster::MetricsResponse& out) {
+    const bool jobs = allocs_ && (scope.all_jobs || !scope.namespaces.empty());
+    if (!scope.node && !jobs) return;
     const auto streams = log_streams();
-    if (sight.node) {
+    if (scope.node) {
         if (host_) write_host(out);
         write_plugins(out);
         add_gauge(out, "client.logs.collector_up", labels_, streams.has_value());
         if (streams) write_logs(*streams, out);
     }
     if (!jobs) return;
-    write_allocs(sight, streams.value_or(LogStreams()), out);
-    counts_.write(sight, out);
+    write_allocs(scope, streams.value_or(LogStreams()), out);
+    counts_.write(scope, out);
 }
 
-void NodeMetrics::forget_logd() {
+void NodeMetrics::detach_logd() {
     const std::lock_guard lock(logd_mutex_);
     sources_.logd = nullptr;
 }
@@ -197,9 +197,9 @@ void NodeMetrics::write_plugins(cluster::MetricsResponse& out) {
     std::set<std::string> names;  // two executables may report the same plugin name
     const std::lock_guard lock(mutex_);
     for (const auto& plugin : plugins) {
-        if (plugin.reattached) taken_over_.insert(plugin.file);
+        if (plugin.reattached) reattached_.insert(plugin.file);
         if (!names.insert(plugin.name).second) continue;
-        const uint64_t first = plugin.launches > 0 && !taken_over_.contains(plugin.file) ? 1 : 0;
+        const uint64_t first = plugin.launches > 0 && !reattached_.contains(plugin.file) ? 1 : 0;
         const auto labels = with_label(labels_, "plugin", plugin.name);
         ports::add_counter(out, "client.plugin.restarts", labels, plugin.launches - first);
         add_gauge(out, "client.plugin.up", labels, plugin.state == PluginState::Healthy);
@@ -215,12 +215,12 @@ void NodeMetrics::write_logs(const LogStreams& streams, cluster::MetricsResponse
     add_gauge(out, "client.logs.waiting_bytes", labels_, waiting);
 }
 
-void NodeMetrics::write_allocs(const ports::MetricsSight& sight, const LogStreams& streams,
+void NodeMetrics::write_allocs(const ports::MetricsSight& scope, const LogStreams& streams,
                                cluster::MetricsResponse& out) const {
     std::map<std::string, uint64_t> waiting;  // by "<alloc id>/<task>"
     for (const auto& stream : streams)
         waiting[stream.id.substr(0, stream.id.rfind('/'))] += stream.waiting_bytes;
-    for (const auto& [alloc, samples] : sample_allocs(sources_.registry, sight))
+    for (const auto& [alloc, samples] : sample_allocs(sources_.registry, scope))
         for (const auto& [task, given] : alloc->allocated_resources().tasks()) {
             const MetricLabels labels = {{"namespace", alloc->namespace_()},
                                          {"job", alloc->job_id()},

@@ -38,8 +38,8 @@ class NodeMetrics {
 
     void reported(const model::Allocation& report);  // call on the allocation's strand
     // Blocks on the drivers for up to three seconds. Do not call it on the agent's own threads.
-    void write(const ports::MetricsSight& sight, cluster::MetricsResponse& out);
-    void forget_logd();  // call before destroying the LogdClient, which the API may outlive
+    void write(const ports::MetricsSight& scope, cluster::MetricsResponse& out);
+    void detach_logd();  // call before destroying the LogdClient, which the API may outlive
 
  private:
     using LogStreams = std::vector<LogStreamStatus>;
@@ -47,7 +47,7 @@ class NodeMetrics {
     void write_host(cluster::MetricsResponse& out);
     void write_plugins(cluster::MetricsResponse& out);
     void write_logs(const LogStreams& streams, cluster::MetricsResponse& out) const;
-    void write_allocs(const ports::MetricsSight& sight, const LogStreams& streams,
+    void write_allocs(const ports::MetricsSight& scope, const LogStreams& streams,
                       cluster::MetricsResponse& out) const;
 
     Sources sources_;
@@ -60,7 +60,7 @@ class NodeMetrics {
     std::mutex mutex_;
     std::set<std::string>
         // Executables of reattached plugins. For these, even the first launch counts as a restart.
-        taken_over_;
+        reattached_;
 };
 
 }  // namespace drover::agent

@@ -28,11 +28,11 @@ std::array<int64_t, kTaskCountNames.size()> last_times(const model::TaskState& t
 
 }  // namespace
 
-void TaskCounts::see(const model::Allocation& alloc, const model::Allocation& report) {
+void TaskCounts::observe(const model::Allocation& alloc, const model::Allocation& report) {
     // Uses the parent job's ID, or each periodic or dispatched child would create a new series.
     const auto& job = alloc.job().parent_id().empty() ? alloc.job_id() : alloc.job().parent_id();
     const std::lock_guard lock(mutex_);
-    if (seen_.size() >= forget_at_) forget_some();
+    if (seen_.size() >= prune_at_) prune();
     for (const auto& [name, task] : report.task_states()) {
         auto& seen = seen_[alloc.id()][name];
         auto& row = rows_[{alloc.namespace_(), job, alloc.task_group(), name}];
@@ -44,9 +44,9 @@ void TaskCounts::see(const model::Allocation& alloc, const model::Allocation& re
     }
 }
 
-void TaskCounts::forget_some() {
+void TaskCounts::prune() {
     std::erase_if(seen_, [this](const auto& entry) { return !kept_(entry.first); });
-    forget_at_ = 2 * seen_.size() + 256;
+    prune_at_ = 2 * seen_.size() + 256;
     int64_t oldest = mono_now() - kTaskCountsKeptNs;
     if (rows_.size() > kTaskCountsMax) {
         std::vector<int64_t> touched;
@@ -57,12 +57,12 @@ void TaskCounts::forget_some() {
     std::erase_if(rows_, [oldest](const auto& entry) { return entry.second.touched < oldest; });
 }
 
-void TaskCounts::write(const ports::MetricsSight& sight, cluster::MetricsResponse& out) {
+void TaskCounts::write(const ports::MetricsSight& scope, cluster::MetricsResponse& out) {
     std::unique_lock lock(mutex_);
     const auto rows = rows_;
     lock.unlock();
     for (const auto& [key, row] : rows) {
-        if (!sight.jobs_of(key[0])) continue;
+        if (!scope.jobs_of(key[0])) continue;
         const ports::MetricLabels labels = {
             {"namespace", key[0]}, {"job", key[1]}, {"task_group", key[2]}, {"task", key[3]}};
         for (size_t kind = 0; kind < row.counts.size(); ++kind)

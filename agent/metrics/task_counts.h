@@ -24,8 +24,8 @@ class TaskCounts {
     TaskCounts(int64_t began, std::function<bool(const std::string& alloc_id)> kept)
         : began_(began), kept_(std::move(kept)) {}
 
-    void see(const model::Allocation& alloc, const model::Allocation& report);
-    void write(const ports::MetricsSight& sight, cluster::MetricsResponse& out);
+    void observe(const model::Allocation& alloc, const model::Allocation& report);
+    void write(const ports::MetricsSight& scope, cluster::MetricsResponse& out);
 
  private:
     using PerKind = std::array<int64_t, 5>;
@@ -33,15 +33,15 @@ class TaskCounts {
         PerKind counts{};
         int64_t touched = 0;  // monotonic time of the last update
     };
-    void forget_some();
+    void prune();
 
     const int64_t began_;
     const std::function<bool(const std::string&)> kept_;
     std::mutex mutex_;
     std::map<std::array<std::string, 4>, Row> rows_;  // by namespace, job, group and task
     std::map<std::string, std::map<std::string, PerKind>>
-        seen_;              // The time of the last event of each kind, by allocation and task.
-    size_t forget_at_ = 0;  // prune when seen_ reaches this size
+        seen_;             // The time of the last event of each kind, by allocation and task.
+    size_t prune_at_ = 0;  // prune when seen_ reaches this size
 };
 
 }  // namespace drover::agent

@@ -38,7 +38,8 @@ Status write_redirect_rules(const std::string& rules) {
     DROVER_TRY(const auto done,
                run_command({tool + "-restore", "-w", "--noflush"}, {.timeout_ns = kCallNs, .input = rules}));
     if (done.exit_code == 0) return {};
-    return make_error(Code::Unknown, "iptables-restore exits with {}: {}", done.exit_code, trim(done.both()));
+    return make_error(Code::Unknown, "iptables-restore exited with {}: {}", done.exit_code,
+                      trim(done.both()));
 }
 
 }  // namespace

@@ -42,13 +42,13 @@ class PortRelay : public std::enable_shared_from_this<PortRelay> {
             end_.await(std::move(done));
             return end_when_closed();
         }
-        socket_.async_read_some(boost::asio::buffer(piece_),
+        socket_.async_read_some(boost::asio::buffer(buffer_),
                                 [self = shared_from_this(), done = std::move(done)](
                                     error_code error, size_t size) { self->received(error, size, done); });
     }
 
     void write(ports::ExecInput input, std::function<void(Status)> done) {
-        if (!sending_) return done(Error(Code::OutOfRange, "the connection takes nothing more"));
+        if (!sending_) return done(Error(Code::OutOfRange, "the connection is closed for writing"));
         input_ = std::move(input);
         boost::asio::async_write(socket_, boost::asio::buffer(input_.stdin_bytes),
                                  [self = shared_from_this(), done = std::move(done)](
@@ -66,7 +66,7 @@ class PortRelay : public std::enable_shared_from_this<PortRelay> {
 
  private:
     void received(error_code error, size_t size, const SessionEnd::Reader& done) {
-        if (!error) return done(ports::ExecOutput{.stdout_bytes = std::string(piece_.data(), size)});
+        if (!error) return done(ports::ExecOutput{.stdout_bytes = std::string(buffer_.data(), size)});
         receiving_ = false;
         if (error == boost::asio::error::eof) return done(ports::ExecOutput{.stdout_closed = true});
         end_.set(Error(Code::Unavailable, error.message()));
@@ -86,7 +86,7 @@ class PortRelay : public std::enable_shared_from_this<PortRelay> {
     }
 
     tcp::socket socket_;
-    std::array<char, 32 << 10> piece_{};
+    std::array<char, 32 << 10> buffer_{};
     ports::ExecInput input_;
     bool receiving_ = false, sending_ = false;
     SessionEnd end_;
@@ -96,7 +96,7 @@ Status connect_relay(PortRelay& relay, const std::string& address, uint16_t port
     error_code error;
     const tcp::endpoint endpoint(boost::asio::ip::make_address(address, error), port);
     if (error)
-        return make_error(Code::FailedPrecondition, "the port has {:?} in the place of an IP address",
+        return make_error(Code::FailedPrecondition, "the port's host address {:?} is not an IP address",
                           address);
     UniqueFd fd(::socket(endpoint.protocol().family(), SOCK_STREAM | SOCK_CLOEXEC, 0));
     if (!fd || ::setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &kConnectTime, sizeof kConnectTime) != 0)
@@ -118,7 +118,7 @@ Status connect_relay(PortRelay& relay, const PortTarget& target) {
     return first;
 }
 
-std::vector<model::PortMapping> ports_given(const model::Allocation& alloc) {
+std::vector<model::PortMapping> allocated_ports(const model::Allocation& alloc) {
     const auto& given = alloc.allocated_resources();
     std::vector<model::PortMapping> all(given.shared().ports().begin(), given.shared().ports().end());
     for (const auto& [task, resources] : given.tasks())  // task-level network blocks
@@ -143,7 +143,7 @@ Result<PortTarget> find_port_target(const model::Allocation& alloc, const std::s
     const auto on_node = [](const model::PortMapping& given) {
         return PortTarget{"", {given.host_ip()}, static_cast<uint16_t>(given.value())};
     };
-    const auto all = ports_given(alloc);
+    const auto all = allocated_ports(alloc);
     for (const auto& given : all)
         if (given.label() == port)
             return netns.empty() ? on_node(given) : inside(given.to() > 0 ? given.to() : given.value());
@@ -169,7 +169,7 @@ Result<std::unique_ptr<ports::ExecSession>> relay_port(const PortTarget& target,
     return session_of(std::move(relay));
 }
 
-std::unique_ptr<ports::ExecSession> relay_nothing(boost::asio::io_context& io) {
+std::unique_ptr<ports::ExecSession> empty_session(boost::asio::io_context& io) {
     return session_of(std::make_shared<PortRelay>(io));
 }
 

@@ -32,6 +32,6 @@ Result<PortTarget> find_port_target(const model::Allocation& alloc, const std::s
 // Blocks for up to a few seconds while connecting, then relays on `io`.
 Result<std::unique_ptr<ports::ExecSession>> relay_port(const PortTarget& target, boost::asio::io_context& io);
 // Returns a session that ends immediately, for requests that only check whether the port exists.
-std::unique_ptr<ports::ExecSession> relay_nothing(boost::asio::io_context& io);
+std::unique_ptr<ports::ExecSession> empty_session(boost::asio::io_context& io);
 
 }  // namespace drover::agent

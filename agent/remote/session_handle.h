@@ -26,15 +26,15 @@ class SessionEnd {
     void cancel() { settle(Error(Code::Cancelled, "cancelled")); }
     void await(Reader reader) {
         reader_ = std::move(reader);
-        tell();
+        deliver();
     }
 
  private:
     void settle(Result<ports::ExecOutput> last) {
         if (!last_) last_ = std::move(last);
-        tell();
+        deliver();
     }
-    void tell() {
+    void deliver() {
         if (!last_ || !reader_) return;
         std::exchange(reader_,
                       nullptr)(std::exchange(*last_, Error(Code::OutOfRange, "the session is over")));

@@ -89,7 +89,7 @@ class Upload {
             end_.set({});
             return {};
         }
-        DROVER_TRY(file_, folder_->create(beside_, {request_.mode & 0777u, upload_owner(*folder_, user)}));
+        DROVER_TRY(file_, folder_->create(temp_name_, {request_.mode & 0777u, upload_owner(*folder_, user)}));
         return {};
     }
 
@@ -97,7 +97,7 @@ class Upload {
     void write(const ports::ExecInput& input, const std::function<void(Status)>& done) {
         if (end_.reached()) return done(Error(Code::OutOfRange, "the upload is over"));
         Status status = append(input.stdin_bytes);
-        if (status && input.stdin_closed) status = put_in_place();
+        if (status && input.stdin_closed) status = commit();
         if (!status || input.stdin_closed) {
             discard();
             end_.set(status);
@@ -120,20 +120,20 @@ class Upload {
         if (received_ > request_.size) return wrong_size();
         return write_all(file_.get(), bytes);
     }
-    Status put_in_place() {
+    Status commit() {
         if (received_ != request_.size) return wrong_size();
         if (::fsync(file_.get()) != 0) return Error::from_errno(fmt::format("sync {:?}", name_));
-        DROVER_CHECK(folder_->rename(beside_, *folder_, name_));
+        DROVER_CHECK(folder_->rename(temp_name_, *folder_, name_));
         file_.reset();
         return {};
     }
     void discard() {
-        if (file_) static_cast<void>(folder_->remove(beside_));
+        if (file_) static_cast<void>(folder_->remove(temp_name_));
         file_.reset();
     }
 
     const ports::UploadRequest request_;
-    const std::string beside_ = ".upload-" + new_uuid();
+    const std::string temp_name_ = ".upload-" + new_uuid();
     std::string name_;
     std::optional<Directory> folder_;
     UniqueFd file_;  // open while the temporary file exists

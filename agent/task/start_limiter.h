@@ -14,21 +14,21 @@ namespace drover::agent {
 
 class StartLimiter : public std::enable_shared_from_this<StartLimiter> {
  public:
-    using Turn = std::shared_ptr<void>;  // released when the last copy is destroyed
-    explicit StartLimiter(boost::asio::io_context& io, size_t at_once = 64,
-                          std::chrono::milliseconds counts_for = std::chrono::milliseconds(500))
-        : at_once_(at_once), counts_for_(counts_for), timer_(io) {}
+    using Permit = std::shared_ptr<void>;  // released when the last copy is destroyed
+    explicit StartLimiter(boost::asio::io_context& io, size_t limit = 64,
+                          std::chrono::milliseconds timeout = std::chrono::milliseconds(500))
+        : limit_(limit), timeout_(timeout), timer_(io) {}
 
-    void take(std::function<void(Turn)> go);  // first in, first out; may call back synchronously
+    void take(std::function<void(Permit)> on_granted);  // first in, first out; may call back synchronously
 
  private:
-    void hand_out(uint64_t over);
+    void grant(uint64_t released);
 
-    const size_t at_once_;
-    const std::chrono::milliseconds counts_for_;
+    const size_t limit_;
+    const std::chrono::milliseconds timeout_;
     std::mutex mutex_;
-    std::deque<std::function<void(Turn)>> waiting_;
-    std::map<uint64_t, std::chrono::steady_clock::time_point> counted_;  // expiry by permit ID
+    std::deque<std::function<void(Permit)>> waiting_;
+    std::map<uint64_t, std::chrono::steady_clock::time_point> active_;  // expiry by permit ID
     uint64_t last_ = 0;
     boost::asio::steady_timer timer_;
     bool timer_set_ = false;

@@ -6,12 +6,12 @@
 namespace drover::agent {
 namespace {
 
-TEST(StartLimiter, TheNextBeginsWhenOneHasStarted) {
+TEST(StartLimiter, ReleasingAPermitGrantsTheNext) {
     boost::asio::io_context io;
-    const auto turns = std::make_shared<StartLimiter>(io, 2, std::chrono::hours(1));
-    std::deque<StartLimiter::Turn> held;
+    const auto limiter = std::make_shared<StartLimiter>(io, 2, std::chrono::hours(1));
+    std::deque<StartLimiter::Permit> held;
     for (int i = 0; i < 4; ++i)
-        turns->take([&](StartLimiter::Turn turn) { held.push_back(std::move(turn)); });
+        limiter->take([&](StartLimiter::Permit permit) { held.push_back(std::move(permit)); });
     EXPECT_EQ(held.size(), 2u);
     held[1].reset();
     EXPECT_EQ(held.size(), 3u);
@@ -19,12 +19,12 @@ TEST(StartLimiter, TheNextBeginsWhenOneHasStarted) {
     EXPECT_EQ(held.size(), 4u);
 }
 
-TEST(StartLimiter, StartsThatHangHoldNobodyUp) {
+TEST(StartLimiter, PermitsOfSlowStartsExpire) {
     boost::asio::io_context io;
-    const auto turns = std::make_shared<StartLimiter>(io, 2, std::chrono::milliseconds(1));
-    std::deque<StartLimiter::Turn> held;
+    const auto limiter = std::make_shared<StartLimiter>(io, 2, std::chrono::milliseconds(1));
+    std::deque<StartLimiter::Permit> held;
     for (int i = 0; i < 7; ++i)
-        turns->take([&](StartLimiter::Turn turn) { held.push_back(std::move(turn)); });
+        limiter->take([&](StartLimiter::Permit permit) { held.push_back(std::move(permit)); });
     io.run();
     EXPECT_EQ(held.size(), 7u);
 }

@@ -7,18 +7,19 @@
 
 namespace drover::agent {
 
-TaskRunner::Moment TaskRunner::moment() const {
+TaskRunner::LifecycleState TaskRunner::lifecycle_state() const {
     const auto& record = machine_->record();
-    const bool told = record.phase() == client::RUNNING && (record.kill() || record.restart_requested());
-    return {record.phase(), machine_->attached(), told || record.phase() == client::STOPPING};
+    const bool stop_requested =
+        record.phase() == client::RUNNING && (record.kill() || record.restart_requested());
+    return {record.phase(), machine_->attached(), stop_requested || record.phase() == client::STOPPING};
 }
 
 // Notifies the hooks of the state machine's transition since `before`.
-void TaskRunner::tell_hooks(const Moment& before) {
-    const Moment now = moment();
+void TaskRunner::notify_hooks(const LifecycleState& before) {
+    const LifecycleState now = lifecycle_state();
     if (now.phase == client::SETUP && machine_->record().kill() && hooks_) hooks_->cancel();
     if (now.phase == client::RUNNING && now.attached && (before.phase != now.phase || !before.attached))
-        tell_hooks_running();
+        notify_hooks_running();
     if (!hooks_) return;
     if (now.ends && !before.ends) hooks_->before_kill();
     if (now.phase == before.phase) return;
@@ -30,23 +31,24 @@ void TaskRunner::stop_hooks(LifecycleHook::Done done) {
     if (!hooks_left_) return done({});
     stop_waiting_.push_back(std::move(done));
     if (stop_waiting_.size() > 1) return;  // a stop is already in progress
-    if (hooks_) return stop_made_hooks();
+    if (hooks_) return stop_existing_hooks();
     // The hooks ran before an agent restart, so they must be recreated to clean up.
-    auto make = on_strand([](TaskRunner& self, Result<sdk::Capabilities> able) {
-        self.hook_context_ = self.context_of_running(able ? std::move(*able) : sdk::Capabilities{});
+    auto make = on_strand([](TaskRunner& self, Result<sdk::Capabilities> capabilities) {
+        self.hook_context_ =
+            self.context_of_running(capabilities ? std::move(*capabilities) : sdk::Capabilities{});
         self.hooks_ = make_task_hooks(self, self.deps_.pool, self.deps_.hooks);
-        self.stop_made_hooks();
+        self.stop_existing_hooks();
     });
     const auto found = driver();
     if (!found) return make(found.error());
     (*found)->capabilities(make);
 }
 
-void TaskRunner::stop_made_hooks() {
+void TaskRunner::stop_existing_hooks() {
     hooks_->make();  // includes hooks that only an earlier start reached
     hooks_->stop([this](size_t row, const Status& stopped) {
         if (!stopped)
-            log::warn(kTaskLog, "hook not ended",
+            log::warn(kTaskLog, "cannot stop a hook",
                       {{"alloc_id", alloc_->id()},
                        {"task", name_},
                        {"hook", deps_.hooks[row].name},
@@ -57,25 +59,25 @@ void TaskRunner::stop_made_hooks() {
 }
 
 // Also applies an in-place update that arrived while the task was being set up or recovered.
-void TaskRunner::tell_hooks_running() {
+void TaskRunner::notify_hooks_running() {
     if (!hooks_) hooks_ = make_task_hooks(*this, deps_.pool, deps_.hooks);
     if (!hook_context_) return begin_hooks();
     const bool outdated = hook_context_->alloc != alloc_;
     if (outdated) update_hook_context();
-    hooks_->ask_again();
+    hooks_->refresh();
     hooks_->running();
     if (outdated) hooks_->updated();
     if (!hooks_->any()) hook_context_.reset();
 }
 
 void TaskRunner::update_hooks() {
-    const Moment now = moment();
+    const LifecycleState now = lifecycle_state();
     // Setup steps write to the context on other threads; a copy would lose their mounts and variables.
     if (!hooks_ || now.phase == client::SETUP) return;
     if (!hook_context_) return begin_hooks();
     const bool first_service = hook_context_->task->services().empty() && !task_->services().empty();
     if (first_service && now.phase == client::RUNNING && now.attached && !now.ends)
-        return tell_hooks_running();
+        return notify_hooks_running();
     update_hook_context();
     hooks_->updated();
 }
@@ -98,11 +100,11 @@ void TaskRunner::begin_hooks() {
             !machine.attached())
             return;
         self.hook_context_ = self.context_of_running(std::move(*capabilities));
-        self.tell_hooks_running();
+        self.notify_hooks_running();
     }));
 }
 
-void TaskRunner::show(model::TaskEvent event) {
+void TaskRunner::emit_event(model::TaskEvent event) {
     input(task_event::Note{std::move(event)});
 }
 
@@ -115,12 +117,12 @@ void TaskRunner::fail(model::TaskEvent why) {
     input(task_event::Kill{{std::move(why)}});
 }
 
-std::string TaskRunner::remembered(const std::string& hook) const {
+std::string TaskRunner::hook_state(const std::string& hook) const {
     const auto found = machine_->record().hooks().find(hook);
     return found == machine_->record().hooks().end() ? std::string() : found->second;
 }
 
-void TaskRunner::remember(const std::string& hook, const std::string& what) {
+void TaskRunner::set_hook_state(const std::string& hook, const std::string& what) {
     input(task_event::Remember{hook, what});
 }
 

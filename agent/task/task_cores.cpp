@@ -11,15 +11,15 @@
 
 namespace drover::agent {
 
-void TaskRunner::mind_cores() {
+void TaskRunner::update_cores() {
     const auto& tasks = alloc_->allocated_resources().tasks();
     const auto given = tasks.find(name_);
     if (given == tasks.end()) return;
     const auto& reserved = given->second.cpu().reserved_cores();
-    const bool minds = reserved.empty()
-                           ? machine_->record().phase() == client::RUNNING && machine_->attached()
-                           : !machine_->dead();
-    if (!minds) return cores_.reset();
+    const bool active = reserved.empty()
+                            ? machine_->record().phase() == client::RUNNING && machine_->attached()
+                            : !machine_->dead();
+    if (!active) return cores_.reset();
     if (cores_) return;
     if (!reserved.empty()) {
         cores_ = deps_.cores->reserve({reserved.begin(), reserved.end()});

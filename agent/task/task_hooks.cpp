@@ -9,25 +9,25 @@ namespace drover::agent {
 
 std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::thread_pool& pool,
                                             std::span<const Hook> table) {
-    std::vector<HookRunner::Row> rows;
+    std::vector<HookRunner::Entry> entries;
     for (const Hook& hook : table) {
-        auto& row = rows.emplace_back(HookRunner::Row{hook.name, nullptr});
-        if (hook.make != nullptr) row.make = [&control, &hook] { return hook.make(control); };
+        auto& entry = entries.emplace_back(HookRunner::Entry{hook.name, nullptr});
+        if (hook.make != nullptr) entry.make = [&control, &hook] { return hook.make(control); };
     }
     // Runs consecutive plain functions as a single job, to save thread switches.
-    auto run = [&control, &pool, table](size_t first, const HookRunner::Answer& answer) {
-        run_on(pool, [context = control.context(), table, first, answer] {
-            size_t row = first;
+    auto run = [&control, &pool, table](size_t first, const HookRunner::Resume& resume) {
+        run_on(pool, [context = control.context(), table, first, resume] {
+            size_t index = first;
             Status status;
-            for (; row < table.size() && table[row].run != nullptr; ++row) {
-                failpoint("hook", table[row].name, "before the start");
-                status = table[row].run(*context);
+            for (; index < table.size() && table[index].run != nullptr; ++index) {
+                failpoint("hook", table[index].name, "before the start");
+                status = table[index].run(*context);
                 if (!status) break;
             }
-            answer(row, std::move(status));
+            resume(index, std::move(status));
         });
     };
-    return std::make_shared<HookRunner>(control.strand(), std::move(rows), std::move(run));
+    return std::make_shared<HookRunner>(control.strand(), std::move(entries), std::move(run));
 }
 
 }  // namespace drover::agent

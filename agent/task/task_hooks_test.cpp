@@ -12,10 +12,10 @@
 namespace drover::agent {
 namespace {
 
-std::string said;  // the hook calls so far
+std::string calls;  // the hook calls so far
 
 Status first_step(TaskContext& context) {
-    said += "first ";
+    calls += "first ";
     context.region = "north";
     return {};
 }
@@ -28,19 +28,19 @@ class Recorder final : public LifecycleHook {
  public:
     explicit Recorder(TaskControl& control) : control_(control) {}
     void prestart(Done done) override {
-        said += control_.context()->region + "? ";
+        calls += control_.context()->region + "? ";
         done_ = std::move(done);
         if (!waits) std::exchange(done_, nullptr)({});
     }
     void cancel() override {
-        said += "cancel ";
+        calls += "cancel ";
         done_(make_error(Code::Aborted, "given up"));
     }
-    void running() override { said += "running "; }
-    void before_kill() override { said += "before-kill "; }
-    void exited() override { said += "exited "; }
+    void running() override { calls += "running "; }
+    void before_kill() override { calls += "before-kill "; }
+    void exited() override { calls += "exited "; }
     void stop(Done done) override {
-        said += "stop ";
+        calls += "stop ";
         done({});
     }
     static bool waits;
@@ -77,7 +77,7 @@ class Control final : public TaskControl {
     Strand strand() const override { return strand_; }
     const std::shared_ptr<TaskContext>& context() const override { return context_; }
     const client::TaskRecord& record() const override { return record_; }
-    void show(model::TaskEvent) override {}
+    void emit_event(model::TaskEvent) override {}
     void health_changed() override {}
     void restart(const std::string&, bool) override {}
     void signal(const std::string&, std::function<void(Status)>) override {}
@@ -85,8 +85,8 @@ class Control final : public TaskControl {
     Result<std::unique_ptr<ports::ExecSession>> exec(const sdk::ExecRequest&) override {
         return make_error(Code::Unimplemented, "no tasks here");
     }
-    std::string remembered(const std::string&) const override { return {}; }
-    void remember(const std::string&, const std::string&) override {}
+    std::string hook_state(const std::string&) const override { return {}; }
+    void set_hook_state(const std::string&, const std::string&) override {}
 
  private:
     Strand strand_;
@@ -97,7 +97,7 @@ class Control final : public TaskControl {
 class TaskHooksTest : public ::testing::Test {
  protected:
     TaskHooksTest() {
-        said.clear();
+        calls.clear();
         Recorder::waits = false;
     }
     std::shared_ptr<HookRunner> hooks(std::span<const Hook> table) {
@@ -105,17 +105,17 @@ class TaskHooksTest : public ::testing::Test {
     }
     // Runs prestart() to completion. Calls `then` when the recorder's prestart is waiting.
     std::string prestart(HookRunner& hooks, const std::function<void()>& then = nullptr) {
-        std::string answer;
-        hooks.prestart([&answer](size_t row, const Status& status) {
-            answer = status ? "done" : fmt::format("row {}: {}", row, status.error().message());
+        std::string result;
+        hooks.prestart([&result](size_t row, const Status& status) {
+            result = status ? "done" : fmt::format("row {}: {}", row, status.error().message());
         });
         io_.restart();
         const auto work = boost::asio::make_work_guard(io_);
-        while (answer.empty()) {
+        while (result.empty()) {
             io_.run_one();
-            if (then && said.ends_with("? ")) then();
+            if (then && calls.ends_with("? ")) then();
         }
-        return answer;
+        return result;
     }
 
     boost::asio::io_context io_;
@@ -129,7 +129,7 @@ const Hook kTable[] = {
     {"recorder", nullptr, make_recorder},
 };
 
-TEST_F(TaskHooksTest, RunInTheirOrderAndHearOfTheWholeLife) {
+TEST_F(TaskHooksTest, RunInOrderAtEveryLifecycleStage) {
     const auto all = hooks(kTable);
     EXPECT_EQ(prestart(*all), "done");
     all->running();
@@ -137,31 +137,31 @@ TEST_F(TaskHooksTest, RunInTheirOrderAndHearOfTheWholeLife) {
     all->exited();
     EXPECT_EQ(prestart(*all), "done");
     all->stop([](size_t, const Status&) {});
-    EXPECT_EQ(said, "first north? running before-kill exited first north? stop ");
+    EXPECT_EQ(calls, "first north? running before-kill exited first north? stop ");
 }
 
-TEST_F(TaskHooksTest, AnEndInterruptsWhatTakesItsTime) {
+TEST_F(TaskHooksTest, CancelInterruptsASlowPrestart) {
     Recorder::waits = true;
     const auto all = hooks(kTable);
     EXPECT_EQ(prestart(*all, [&] { all->cancel(); }), "row 2: given up");
-    EXPECT_EQ(said, "first north? cancel ");
+    EXPECT_EQ(calls, "first north? cancel ");
 }
 
 TEST_F(TaskHooksTest, AFailureNamesItsHookAndEndsTheSetup) {
     const Hook table[] = {
         {"first", first_step}, {"refusing", refusing_step}, {"recorder", nullptr, make_recorder}};
     EXPECT_EQ(prestart(*hooks(table)), "row 1: no such thing");
-    EXPECT_EQ(said, "first ");
+    EXPECT_EQ(calls, "first ");
 }
 
-TEST_F(TaskHooksTest, ATaskThatWasFoundAgainHasItsHooksWithoutAStart) {
+TEST_F(TaskHooksTest, ARecoveredTaskGetsItsHooksWithoutAPrestart) {
     const auto all = hooks(kTable);
     all->exited();
     EXPECT_FALSE(all->any());
     all->make();
     all->running();
     EXPECT_TRUE(all->any());
-    EXPECT_EQ(said, "running ");
+    EXPECT_EQ(calls, "running ");
 }
 
 }  // namespace

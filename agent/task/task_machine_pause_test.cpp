@@ -46,7 +46,7 @@ TEST(TaskPause, DuringTheStartStopsWhatHasStarted) {
     EXPECT_TRUE(life.step(Recovered{}).ends_with("stop SIGINT 5s"));
 }
 
-TEST(TaskPause, WhileTheDriverIsAwayStopsTheTaskWhenItIsBack) {
+TEST(TaskPause, WhileTheDriverIsDownStopsTheTaskAfterRecovery) {
     Life life;
     life.run();
     life.step(DriverLost{});
@@ -64,7 +64,7 @@ TEST(TaskPause, DuringTheDelayOfARestartStartsNothing) {
     EXPECT_EQ(life.step(TimerFired{}), "persist WAITING");
 }
 
-TEST(TaskPause, ThatIsOverBeforeTheTaskHasEndedIsARestart) {
+TEST(TaskPause, ResumedBeforeTheExitIsARestart) {
     Life life;
     life.run();
     life.step(by_operator());

@@ -110,13 +110,14 @@ void TaskRunner::begin_ended(const model::TaskState& state) {
 void TaskRunner::input(const TaskInput& event) {
     if (detached_) return;
     const bool was_dead = machine_->dead();
-    const Moment before = moment();
+    const LifecycleState before = lifecycle_state();
     for (auto& action : machine_->step(event, tick())) queue_.push_back(std::move(action));
     log_events();
     if (machine_->dead() && !was_dead) release_all();
-    if (const auto phase = moment().phase; phase != client::SETUP && phase != client::STARTING) turn_.reset();
-    tell_hooks(before);
-    mind_cores();
+    if (const auto phase = lifecycle_state().phase; phase != client::SETUP && phase != client::STARTING)
+        permit_.reset();
+    notify_hooks(before);
+    update_cores();
     pump();
 }
 
@@ -238,8 +239,8 @@ void TaskRunner::ask_capabilities() {
                                      plugin_lost(error) ? Retry::Yes : error.retry());
         }
         self.deps_.start_limiter->take(
-            self.on_strand([can = std::move(*result)](TaskRunner& next, StartLimiter::Turn turn) {
-                next.turn_ = std::move(turn);
+            self.on_strand([can = std::move(*result)](TaskRunner& next, StartLimiter::Permit permit) {
+                next.permit_ = std::move(permit);
                 next.run_hooks(can);
             }));
     }));

@@ -99,12 +99,12 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     Strand strand() const override { return strand_; }
     const std::shared_ptr<TaskContext>& context() const override { return hook_context_; }
     const client::TaskRecord& record() const override { return machine_->record(); }
-    void show(model::TaskEvent event) override;
+    void emit_event(model::TaskEvent event) override;
     void health_changed() override { changed_(); }
     void restart(const std::string& reason, bool counts) override;
     void fail(model::TaskEvent why) override;
-    std::string remembered(const std::string& hook) const override;
-    void remember(const std::string& hook, const std::string& what) override;
+    std::string hook_state(const std::string& hook) const override;
+    void set_hook_state(const std::string& hook, const std::string& what) override;
 
  private:
     void use(std::shared_ptr<const model::Allocation> alloc);
@@ -137,15 +137,15 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void ask_capabilities();
     void run_hooks(sdk::Capabilities capabilities);
     void decode_config();
-    struct Moment {
+    struct LifecycleState {
         client::TaskPhase phase;
         bool attached;
         bool ends;  // it runs, and was told to end: perhaps while its driver is away
     };
-    Moment moment() const;
-    void tell_hooks(const Moment& before);
-    void stop_made_hooks();
-    void tell_hooks_running();
+    LifecycleState lifecycle_state() const;
+    void notify_hooks(const LifecycleState& before);
+    void stop_existing_hooks();
+    void notify_hooks_running();
     void update_hooks();
     void update_hook_context();
     void begin_hooks();
@@ -159,7 +159,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void release_all();
     void log_events();
     void open_stats();
-    void mind_cores();
+    void update_cores();
     void confine();
 
     const Deps& deps_;
@@ -187,7 +187,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     bool logs_drained_ = false;    // after the last exit: nothing is left in the FIFOs
     bool releasing_ = false;       // a start that comes meanwhile waits
     bool setup_waits_ = false;
-    std::shared_ptr<void> turn_;  // from StartLimiter, held during a start
+    std::shared_ptr<void> permit_;  // from StartLimiter, held during a start
 
     std::shared_ptr<void> cores_;             // holds its own, or watches what is left to it
     std::optional<std::string> confined_to_;  // empty: nobody knows, as after a start of the agent

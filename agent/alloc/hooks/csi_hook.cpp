@@ -11,7 +11,7 @@ namespace {
 
 // How long to retry an unreachable or busy plugin. There is no limit on waiting for another allocation's
 // claim or for a controller, since rescheduling would not help.
-constexpr int64_t kPluginPatienceNs = kMinute;
+constexpr int64_t kPluginRetryWindowNs = kMinute;
 constexpr int64_t kMountQuietNs = kSecond;  // shorter waits emit no task event
 
 class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<CsiHook> {
@@ -42,7 +42,7 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
         csi_.work.run([&csi = csi_, volumes = volumes_, done = std::move(done)] {
             Status first;
             for (const auto& volume : volumes)
-                if (auto status = csi.mounts.unmount(volume, [&] { return csi.work.ending(); });
+                if (auto status = csi.mounts.unmount(volume, [&] { return csi.work.stopping(); });
                     first && !status)
                     first = std::move(status).context(fmt::format("volume {:?}", volume.volume_id()));
             done(std::move(first));
@@ -61,24 +61,26 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
     }
 
     void attempt(size_t at) {
-        if (*cancelled_) return std::exchange(done_, nullptr)(make_error(Code::Cancelled, "it is to end"));
-        auto back =
+        if (*cancelled_)
+            return std::exchange(done_, nullptr)(make_error(Code::Cancelled, "cancelled by a stop request"));
+        auto on_result =
             callback_on(control_.strand(), weak_from_this(),
-                        [at](CsiHook& self, Result<std::string> waits) { self.attempted(at, waits); });
-        csi_.work.run([&csi = csi_, volume = volumes_[at], cancelled = cancelled_, back]() mutable {
-            back(csi.mounts.mount(volume, [&] { return *cancelled || csi.work.ending(); }));
+                        [at](CsiHook& self, Result<std::string> blocked) { self.attempted(at, blocked); });
+        csi_.work.run([&csi = csi_, volume = volumes_[at], cancelled = cancelled_, on_result]() mutable {
+            on_result(csi.mounts.mount(volume, [&] { return *cancelled || csi.work.stopping(); }));
         });
     }
 
-    void attempted(size_t at, const Result<std::string>& waits) {
-        if (waits && waits->empty()) return mount(at + 1);
+    void attempted(size_t at, const Result<std::string>& blocked) {
+        if (blocked && blocked->empty()) return mount(at + 1);
         const int64_t now = mono_now();
-        failing_since_ = waits ? 0 : failing_since_ == 0 ? now : failing_since_;
+        failing_since_ = blocked ? 0 : failing_since_ == 0 ? now : failing_since_;
         const auto what = fmt::format("volume {:?}", volumes_[at].volume_id());
-        if (!waits && (waits.error().retry() == Retry::No || now > failing_since_ + kPluginPatienceNs))
-            return std::exchange(done_, nullptr)(Error(waits.error()).context(what));
-        const auto why = fmt::format("Waiting for {}: {}", what, waits ? *waits : waits.error().message());
-        if (now > began_ + kMountQuietNs && std::exchange(shown_, why) != why) control_.show_wait(why);
+        if (!blocked && (blocked.error().retry() == Retry::No || now > failing_since_ + kPluginRetryWindowNs))
+            return std::exchange(done_, nullptr)(Error(blocked.error()).context(what));
+        const auto why =
+            fmt::format("Waiting for {}: {}", what, blocked ? *blocked : blocked.error().message());
+        if (now > began_ + kMountQuietNs && std::exchange(reported_, why) != why) control_.report_wait(why);
         timer_.expires_after(
             std::chrono::nanoseconds(*cancelled_ ? 0 : backoff_.next(std::random_device{}())));
         timer_.async_wait([weak = weak_from_this(), at](const boost::system::error_code&) {
@@ -94,7 +96,7 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
     std::shared_ptr<std::atomic<bool>> cancelled_ = std::make_shared<std::atomic<bool>>(false);
     int64_t began_ = 0, failing_since_ = 0;
     Backoff backoff_{50 * kMillisecond, 2 * kSecond};
-    std::string shown_;
+    std::string reported_;
 };
 
 }  // namespace

@@ -10,8 +10,8 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kDiskSilenceNs = 30 * kSecond;  // how long the other node may stay silent
-constexpr auto kDiskAskAgain = std::chrono::milliseconds(500);
+constexpr int64_t kDiskIdleTimeoutNs = 30 * kSecond;  // how long the other node may stay silent
+constexpr auto kDiskRetryInterval = std::chrono::milliseconds(500);
 constexpr const char* kIncomingDisk = "alloc/tmp/.incoming";  // a download in progress
 constexpr const char* kReceivedDisk = "alloc/tmp/.received";  // a completed download
 
@@ -68,7 +68,7 @@ Status DiskTransfer::fetch(const Predecessor& from, const Directory& dir) {
     DROVER_CHECK(dir.remove_all(kIncomingDisk));
     DROVER_TRY(const auto incoming, dir.ensure_dir(kIncomingDisk, {0700}));
     const auto unpacked =
-        unpack_disk([&] { return response->read(mono_now() + kDiskSilenceNs); }, incoming, parts_);
+        unpack_disk([&] { return response->read(mono_now() + kDiskIdleTimeoutNs); }, incoming, parts_);
     if (!unpacked) {
         DROVER_CHECK(dir.remove_all(kIncomingDisk));
         return unpacked.error();
@@ -94,16 +94,17 @@ Result<std::unique_ptr<http::Exchange>> DiskTransfer::request_archive(const Pred
                               source.tls() ? "https" : "http", source.http_address(), from.alloc_id());
     request.headers = {{model::kDiskTokenHeader, source.token()}};
     request.canceller = &canceller_;
-    for (int64_t patience = mono_now() + kDiskSilenceNs;;) {
-        auto answer = peers_.begin(request, mono_now() + kDiskSilenceNs);
-        if (answer && (*answer)->status() == 200) return answer;
-        if (answer && (*answer)->status() != 409)
-            return make_error(Code::Unknown, "{} answers {}: {}", source.http_address(), (*answer)->status(),
-                              (*answer)->read_all(mono_now() + kSecond, 1024).value_or(""));
-        if (answer) patience = mono_now() + kDiskSilenceNs;
-        if (!answer && mono_now() > patience) return answer;
-        if (stopped_.wait_for(kDiskAskAgain) == std::future_status::ready)
-            return make_error(Code::Cancelled, "the allocation is to end");
+    for (int64_t deadline = mono_now() + kDiskIdleTimeoutNs;;) {
+        auto response = peers_.begin(request, mono_now() + kDiskIdleTimeoutNs);
+        if (response && (*response)->status() == 200) return response;
+        if (response && (*response)->status() != 409)
+            return make_error(Code::Unknown, "{} responded with {}: {}", source.http_address(),
+                              (*response)->status(),
+                              (*response)->read_all(mono_now() + kSecond, 1024).value_or(""));
+        if (response) deadline = mono_now() + kDiskIdleTimeoutNs;
+        if (!response && mono_now() > deadline) return response;
+        if (stopped_.wait_for(kDiskRetryInterval) == std::future_status::ready)
+            return make_error(Code::Cancelled, "the allocation is stopping");
     }
 }
 

@@ -78,14 +78,15 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
             if (!predecessor.stopping()) continue;
             const auto& id = predecessor.alloc_id();
             if (std::exchange(awaited_, id) != id)
-                show(fmt::format("Waiting for allocation {}, which this one replaces, to end", short_id(id)));
+                emit_event(
+                    fmt::format("Waiting for allocation {}, which this one replaces, to end", short_id(id)));
             return watch().next(id, kPredecessorPollNs, [this](const auto& now) { await_predecessors(now); });
         }
         if (!has_sticky_disk(alloc)) return finish();
         if (!alloc.previous_allocation().empty()) return take_disk(with_direct_predecessor(alloc));
-        show(alloc.deployment_status().canary()
-                 ? "Begins with an empty disk: a canary runs beside the allocation that has the data"
-                 : "Begins with an empty disk: this allocation replaces no other");
+        emit_event(alloc.deployment_status().canary()
+                       ? "Begins with an empty disk: a canary runs beside the allocation that has the data"
+                       : "Begins with an empty disk: this allocation replaces no other");
         finish();
     }
 
@@ -93,15 +94,15 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     void take_disk(const model::Handover& handover) {
         for (const auto& predecessor : handover.predecessors()) {
             if (!predecessor.has_disk()) continue;
-            show(fmt::format("Waiting for the disk of allocation {} from {}",
-                             short_id(predecessor.alloc_id()), predecessor.disk().http_address()));
+            emit_event(fmt::format("Waiting for the disk of allocation {} from {}",
+                                   short_id(predecessor.alloc_id()), predecessor.disk().http_address()));
             break;
         }
         transfer_ = std::make_unique<DiskTransfer>(deps_.peers, deps_.alloc_root, control_.alloc()->id(),
                                                    disk_parts(task_names()));
         auto taken = callback_on(control_.strand(), weak_from_this(),
                                  [](HandoverHook& self, const std::string& outcome) {
-                                     self.show(outcome);
+                                     self.emit_event(outcome);
                                      self.finish();
                                  });
         thread_ = std::thread(
@@ -119,7 +120,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
         if (!watch_) watch_ = std::make_shared<HandoverWatch>(control_, deps_.cluster, deps_.node_secret);
         return *watch_;
     }
-    void show(const std::string& text) { control_.show(events::task_setup(unix_now(), text)); }
+    void emit_event(const std::string& text) { control_.emit_event(events::task_setup(unix_now(), text)); }
     void finish() {
         watch_.reset();
         if (done_) std::exchange(done_, nullptr)({});

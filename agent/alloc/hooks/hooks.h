@@ -49,10 +49,10 @@ class AllocControl {
     // Sets the network for all later task starts.
     virtual void use_network(const AllocNetwork& network) = 0;
     // Reports why no task has started yet.
-    virtual void show_wait(const std::string& why) = 0;
-    virtual void show(const model::TaskEvent& event) = 0;  // adds the event to every task
+    virtual void report_wait(const std::string& why) = 0;
+    virtual void emit_event(const model::TaskEvent& event) = 0;  // adds the event to every task
     // Returns whether a restarted agent is still reattaching to the tasks.
-    virtual bool taken_over() const = 0;
+    virtual bool is_recovering() const = 0;
     virtual bool has_run() const = 0;  // whether any task has ever begun to start
     virtual bool serving() const = 0;  // a main task is running or will run, and is not being stopped
     virtual void release_disk() = 0;   // allows garbage collection of the sticky disk

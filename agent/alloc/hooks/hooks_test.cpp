@@ -9,43 +9,43 @@
 namespace drover::agent {
 namespace {
 
-struct Heard {
+struct CallLog {
     void add(const std::string& what) {
         const std::lock_guard lock(mutex);
-        said += what + " ";
+        calls += what + " ";
         changed.notify_all();
     }
     bool wait(const std::string& all) {
         std::unique_lock lock(mutex);
-        return changed.wait_for(lock, std::chrono::seconds(60), [&] { return said == all; });
+        return changed.wait_for(lock, std::chrono::seconds(60), [&] { return calls == all; });
     }
 
     std::mutex mutex;
     std::condition_variable changed;
-    std::string said;
+    std::string calls;
     bool gone = false;  // simulates the loss of the hook's resource
 };
-Heard* heard;
+CallLog* call_log;
 
-class Writer final : public LifecycleHook {
+class RecordingHook final : public LifecycleHook {
  public:
     void prestart(Done done) override {
-        heard->gone = false;
-        answer("prestart", done);
+        call_log->gone = false;
+        complete("prestart", done);
     }
     void check(Done done) override {
-        if (heard->gone) return done(make_error(Code::NotFound, "It is gone"));
+        if (call_log->gone) return done(make_error(Code::NotFound, "It is gone"));
         done({});
     }
-    void running() override { heard->add("running"); }
-    void updated() override { heard->add("updated"); }
-    void before_kill() override { heard->add("before-kill"); }
-    void exited() override { heard->add("exited"); }
-    void stop(Done done) override { answer("stop", done); }
+    void running() override { call_log->add("running"); }
+    void updated() override { call_log->add("updated"); }
+    void before_kill() override { call_log->add("before-kill"); }
+    void exited() override { call_log->add("exited"); }
+    void stop(Done done) override { complete("stop", done); }
 
  private:
-    static void answer(const char* what, const Done& done) {
-        heard->add(what);
+    static void complete(const char* what, const Done& done) {
+        call_log->add(what);
         done({});
     }
 };
@@ -54,19 +54,20 @@ class AllocHooksTest : public AgentTest {
  protected:
     void SetUp() override {
         AgentTest::SetUp();
-        heard = &heard_;
+        call_log = &call_log_;
         boot();
-        agent_->deps().hooks = {{"nothing", [](AllocControl&) { return nullptr; }},
-                                {"recorder", [](AllocControl&) { return std::make_shared<Writer>(); }}};
+        agent_->deps().hooks = {
+            {"nothing", [](AllocControl&) { return nullptr; }},
+            {"recorder", [](AllocControl&) { return std::make_shared<RecordingHook>(); }}};
         runner_ = std::make_shared<AllocRunner>(
             agent_->deps(), std::make_shared<model::Allocation>(alloc_),
             AllocRunner::Callbacks{[](auto) {}, [](const auto&) {},
-                                   [this](const auto&) { heard_.add("destroyed"); }});
+                                   [this](const auto&) { call_log_.add("destroyed"); }});
         on_runner([](AllocRunner& runner) {
             runner.server_contact();
             runner.begin_new({});
         });
-        ASSERT_TRUE(heard_.wait("prestart running "));
+        ASSERT_TRUE(call_log_.wait("prestart running "));
     }
     void TearDown() override {
         runner_.reset();  // its timers use the agent's io_context
@@ -76,30 +77,31 @@ class AllocHooksTest : public AgentTest {
         run_on(runner_->strand(), [runner = runner_, job = std::move(job)] { job(*runner); });
     }
 
-    Heard heard_;
+    CallLog call_log_;
     std::shared_ptr<AllocRunner> runner_;
 };
 
-TEST_F(AllocHooksTest, HearOfTheWholeLife) {
+TEST_F(AllocHooksTest, AreCalledAtEveryLifecycleStage) {
     on_runner([alloc = alloc_](AllocRunner& runner) mutable {
         alloc.set_desired_status("stop");
         alloc.set_alloc_modify_index(alloc.alloc_modify_index() + 1);
         runner.update(std::make_shared<model::Allocation>(alloc));
         runner.destroy();
     });
-    EXPECT_TRUE(heard_.wait("prestart running updated before-kill exited stop destroyed ")) << heard_.said;
+    EXPECT_TRUE(call_log_.wait("prestart running updated before-kill exited stop destroyed "))
+        << call_log_.calls;
 }
 
-TEST_F(AllocHooksTest, AreAskedBeforeEachStartAndMakeAnewWhatIsGone) {
+TEST_F(AllocHooksTest, RecreateALostResourceBeforeATaskStarts) {
     on_runner([](AllocRunner& runner) {
-        heard->gone = true;
+        call_log->gone = true;
         EXPECT_TRUE(runner.restart("server", false));
     });
-    EXPECT_TRUE(heard_.wait("prestart running before-kill exited prestart running ")) << heard_.said;
+    EXPECT_TRUE(call_log_.wait("prestart running before-kill exited prestart running ")) << call_log_.calls;
     on_runner([](AllocRunner& runner) { runner.destroy(); });
-    EXPECT_TRUE(heard_.wait(
+    EXPECT_TRUE(call_log_.wait(
         "prestart running before-kill exited prestart running before-kill exited stop destroyed "))
-        << heard_.said;
+        << call_log_.calls;
 }
 
 using HookOrderTest = AgentTest;

@@ -21,8 +21,8 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kAskAgainNs = kSecond;
-constexpr int kAsksMax = 5;  // CreateNetwork calls, each to a new plugin process
+constexpr int64_t kCreateRetryNs = kSecond;
+constexpr int kCreateAttemptsMax = 5;  // CreateNetwork calls, each to a new plugin process
 
 const model::TaskGroup& group_of(const model::Allocation& alloc) {
     return *model::find_group(alloc.job(), alloc.task_group());
@@ -30,9 +30,9 @@ const model::TaskGroup& group_of(const model::Allocation& alloc) {
 
 // Returns a copy of the allocation with the network's hostname and CNI arguments interpolated, using the
 // first task's environment.
-Result<std::shared_ptr<const model::Allocation>> with_names(const model::Allocation& alloc,
-                                                            const model::Node& node,
-                                                            const std::string& region) {
+Result<std::shared_ptr<const model::Allocation>> interpolate_network(const model::Allocation& alloc,
+                                                                     const model::Node& node,
+                                                                     const std::string& region) {
     auto out = std::make_shared<model::Allocation>(alloc);
     for (auto& group : *out->mutable_job()->mutable_task_groups()) {
         if (group.name() != alloc.task_group()) continue;
@@ -76,9 +76,9 @@ class NetworkHook final : public LifecycleHook, public std::enable_shared_from_t
  private:
     void make(Done done);
     void remove(Done done) { remove_alloc_network(deps_.networks, deps_.driver, id_, std::move(done)); }
-    void ask_drivers(std::function<void(Result<std::string> maker)> then);
-    void intend(std::shared_ptr<const model::Allocation> alloc, const std::string& maker, Done done);
-    void create(const std::string& maker, const std::string& hostname, int ask, Done done);
+    void check_drivers(std::function<void(Result<std::string> creator)> then);
+    void intend(std::shared_ptr<const model::Allocation> alloc, const std::string& creator, Done done);
+    void create(const std::string& creator, const std::string& hostname, int attempt, Done done);
     void set_up(std::optional<sdk::NetworkIsolation> made, Done done);
     template <class F>
     auto on_strand(F&& f) {
@@ -99,7 +99,7 @@ void NetworkHook::prestart(Done done) {
         }
         if (!known) return self.make(done);
         // The network is incomplete, predates a reboot, or was removed by the driver's daemon.
-        log::warn(kAllocLog, "the allocation's network is gone; making it anew", {{"alloc_id", self.id_}});
+        log::warn(kAllocLog, "the allocation's network is gone; recreating it", {{"alloc_id", self.id_}});
         self.remove(self.on_strand([done](NetworkHook& again, Status removed) {
             if (!removed) return done(std::move(removed));
             again.make(done);
@@ -128,21 +128,21 @@ void NetworkHook::stop(Done done) {
 }
 
 void NetworkHook::make(Done done) {
-    control_.show_wait("Setting up the allocation's network");
-    ask_drivers([this, done](Result<std::string> maker) {
-        if (!maker) return done(std::move(maker).error());
-        auto alloc = with_names(*control_.alloc(), *deps_.node(), deps_.region);
+    control_.report_wait("Setting up the allocation's network");
+    check_drivers([this, done](Result<std::string> creator) {
+        if (!creator) return done(std::move(creator).error());
+        auto alloc = interpolate_network(*control_.alloc(), *deps_.node(), deps_.region);
         if (!alloc) return done(std::move(alloc).error());
-        intend(std::move(*alloc), *maker, done);
+        intend(std::move(*alloc), *creator, done);
     });
 }
 
 // Checks that every task's driver can join the network. Passes `then` the driver that must create it, or ""
 // if the agent does.
-void NetworkHook::ask_drivers(std::function<void(Result<std::string> maker)> then) {
+void NetworkHook::check_drivers(std::function<void(Result<std::string> creator)> then) {
     struct All {
         int open = 0;
-        std::set<std::string> makers;
+        std::set<std::string> creators;
         std::optional<Error> error;
     };
     const auto& group = group_of(*control_.alloc());
@@ -150,8 +150,8 @@ void NetworkHook::ask_drivers(std::function<void(Result<std::string> maker)> the
     auto all = std::make_shared<All>();
     all->open = group.tasks_size();
     for (const auto& task : group.tasks()) {
-        auto answer = on_strand([all, then, mode, name = task.name(), driver_name = task.driver()](
-                                    NetworkHook&, Result<sdk::Capabilities> capabilities) {
+        auto on_result = on_strand([all, then, mode, name = task.name(), driver_name = task.driver()](
+                                       NetworkHook&, Result<sdk::Capabilities> capabilities) {
             if (!capabilities) {
                 if (!all->error) all->error = capabilities.error();
             } else {
@@ -160,67 +160,67 @@ void NetworkHook::ask_drivers(std::function<void(Result<std::string> maker)> the
                     !all->error)
                     all->error = make_error(Code::FailedPrecondition,
                                             "task {} does not support {:?} networking mode", name, mode);
-                if (capabilities->must_create_network) all->makers.insert(driver_name);
+                if (capabilities->must_create_network) all->creators.insert(driver_name);
             }
             if (--all->open > 0) return;
-            if (all->makers.size() > 1 && !all->error)
+            if (all->creators.size() > 1 && !all->error)
                 all->error = make_error(Code::FailedPrecondition,
                                         "only one driver of a group may create its network, found {}",
-                                        fmt::join(all->makers, " and "));
+                                        fmt::join(all->creators, " and "));
             if (all->error) return then(*all->error);
-            then(all->makers.empty() ? std::string() : *all->makers.begin());
+            then(all->creators.empty() ? std::string() : *all->creators.begin());
         });
         auto driver = deps_.driver(task.driver());
         if (driver)
-            (*driver)->capabilities(answer);
+            (*driver)->capabilities(on_result);
         else
-            answer(Result<sdk::Capabilities>(driver.error()));
+            on_result(Result<sdk::Capabilities>(driver.error()));
     }
 }
 
-void NetworkHook::intend(std::shared_ptr<const model::Allocation> alloc, const std::string& maker,
+void NetworkHook::intend(std::shared_ptr<const model::Allocation> alloc, const std::string& creator,
                          Done done) {
-    auto stored = on_strand(
-        [maker, hostname = group_of(*alloc).networks(0).hostname(), done](NetworkHook& self, Status status) {
-            if (!status) return done(std::move(status));
-            failpoint("network_intended");
-            if (maker.empty()) return self.set_up(std::nullopt, done);
-            self.create(maker, hostname, 1, done);
-        });
-    deps_.networks.post([networks = &deps_.networks, alloc = std::move(alloc), maker, stored]() mutable {
-        stored(networks->intend(*alloc, maker));
+    auto stored = on_strand([creator, hostname = group_of(*alloc).networks(0).hostname(), done](
+                                NetworkHook& self, Status status) {
+        if (!status) return done(std::move(status));
+        failpoint("network_intended");
+        if (creator.empty()) return self.set_up(std::nullopt, done);
+        self.create(creator, hostname, 1, done);
+    });
+    deps_.networks.post([networks = &deps_.networks, alloc = std::move(alloc), creator, stored]() mutable {
+        stored(networks->intend(*alloc, creator));
     });
 }
 
 // Retries if the plugin dies during the call. It may have created the network, so the retry requests the same
 // one.
-void NetworkHook::create(const std::string& maker, const std::string& hostname, int ask, Done done) {
-    auto driver = deps_.driver(maker);
+void NetworkHook::create(const std::string& creator, const std::string& hostname, int attempt, Done done) {
+    auto driver = deps_.driver(creator);
     if (!driver) return done(std::move(driver).error());
-    auto answer =
-        on_strand([maker, hostname, ask, done](NetworkHook& self, Result<sdk::CreatedNetwork> created) {
+    auto on_result =
+        on_strand([creator, hostname, attempt, done](NetworkHook& self, Result<sdk::CreatedNetwork> created) {
             if (created) return self.set_up(created->network, done);
             const auto code = created.error().code();
-            if (ask == kAsksMax || (code != Code::Aborted && code != Code::Unavailable))
+            if (attempt == kCreateAttemptsMax || (code != Code::Aborted && code != Code::Unavailable))
                 return done(std::move(created).error().context("create network"));
-            self.retry_timer_.expires_after(std::chrono::nanoseconds(kAskAgainNs));
-            self.retry_timer_.async_wait([weak = self.weak_from_this(), maker, hostname, ask,
+            self.retry_timer_.expires_after(std::chrono::nanoseconds(kCreateRetryNs));
+            self.retry_timer_.async_wait([weak = self.weak_from_this(), creator, hostname, attempt,
                                           done](const boost::system::error_code& ec) {
                 auto again = weak.lock();
-                if (!ec && again) again->create(maker, hostname, ask + 1, done);
+                if (!ec && again) again->create(creator, hostname, attempt + 1, done);
             });
         });
-    (*driver)->create_network(id_, hostname, std::move(answer));
+    (*driver)->create_network(id_, hostname, std::move(on_result));
 }
 
 void NetworkHook::set_up(std::optional<sdk::NetworkIsolation> made, Done done) {
-    auto answer = on_strand([done](NetworkHook& self, Result<AllocNetwork> network) {
+    auto on_result = on_strand([done](NetworkHook& self, Result<AllocNetwork> network) {
         if (!network) return done(std::move(network).error());
         self.control_.use_network(*network);
         done({});
     });
-    deps_.networks.post([networks = &deps_.networks, alloc = control_.alloc(), made, answer]() mutable {
-        answer(networks->set_up(*alloc, std::move(made)));
+    deps_.networks.post([networks = &deps_.networks, alloc = control_.alloc(), made, on_result]() mutable {
+        on_result(networks->set_up(*alloc, std::move(made)));
     });
 }
 

@@ -61,7 +61,7 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
     }
     void updated() override {
         if (!control_.serving()) return end();
-        if (services_->begun()) services_->change(offers());
+        if (services_->begun()) services_->change(resolve());
     }
     void before_kill() override { end(); }
     // While the tasks restart, the services stay, but their checks return to the initial status.
@@ -80,8 +80,8 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
     // Returns false if the services are registered already, or should not be.
     bool begin() {
         if (services_->begun() || !control_.serving()) return false;
-        services_->begin(offers(),
-                         control_.taken_over() ? ServiceSet::Since::Before : ServiceSet::Since::Now);
+        services_->begin(resolve(),
+                         control_.is_recovering() ? ServiceSet::Since::Before : ServiceSet::Since::Now);
         return true;
     }
     void end() {
@@ -94,7 +94,7 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
         for (const auto& done : std::exchange(starts_, {})) done({});
     }
 
-    std::vector<ResolvedService> offers() {
+    std::vector<ResolvedService> resolve() {
         const auto alloc = control_.alloc();
         const auto node = deps_.node();
         const auto& group = *model::find_group(alloc->job(), alloc->task_group());
@@ -104,7 +104,7 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
                 return interpolate(text, env);
             }};
         return resolve_services(group.services(), workload, [this](const std::string& error) {
-            control_.show(events::hook_failed(unix_now(), error));
+            control_.emit_event(events::hook_failed(unix_now(), error));
         });
     }
 

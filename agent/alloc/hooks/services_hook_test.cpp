@@ -12,7 +12,7 @@
 namespace drover::agent {
 namespace {
 
-struct Table : Catalog {
+struct FakeCatalog : Catalog {
     void put(std::shared_ptr<const ResolvedService> service, Found) override {
         const std::lock_guard lock(mutex);
         const auto& row = service->row;
@@ -57,8 +57,8 @@ class ServicesHookTest : public AgentTest {
  protected:
     void SetUp() override {
         AgentTest::SetUp();
-        known_.catalogs["nomad"] = table_;
-        overrides_.services = &known_;
+        services_.catalogs["nomad"] = catalog_;
+        overrides_.services = &services_;
         auto& port = *alloc_.mutable_allocated_resources()->mutable_shared()->add_ports();
         port.set_label("http");
         port.set_value(24001);
@@ -77,35 +77,35 @@ class ServicesHookTest : public AgentTest {
         give();
     }
 
-    const std::shared_ptr<Table> table_ = std::make_shared<Table>();
-    NodeServices known_;
+    const std::shared_ptr<FakeCatalog> catalog_ = std::make_shared<FakeCatalog>();
+    NodeServices services_;
 };
 
-TEST_F(ServicesHookTest, AreKnownWhileTheirTasksRun) {
+TEST_F(ServicesHookTest, AreRegisteredWhileTheirTasksRun) {
     add(*group().mutable_services(), "front");
     add(*group().mutable_tasks(0)->mutable_services(), "back");
     give();
-    EXPECT_TRUE(table_->shows({"front:24001", "back:24001"}));
+    EXPECT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
     alloc_.set_desired_status("stop");
     change();
     EXPECT_TRUE(agent_->wait_status(alloc_.id(), "complete"));
-    EXPECT_TRUE(table_->shows({}));
+    EXPECT_TRUE(catalog_->shows({}));
 }
 
-TEST_F(ServicesHookTest, ThoseOfAGroupDoNotWaitForItsMainTasks) {
+TEST_F(ServicesHookTest, GroupServicesDoNotWaitForMainTasks) {
     add(*group().mutable_services(), "front");
     add_task(alloc_, "init").mutable_lifecycle()->set_hook("prestart");
     group().set_shutdown_delay(kHour);
     give();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
-    ASSERT_TRUE(table_->shows({"front:24001"}));
+    ASSERT_TRUE(catalog_->shows({"front:24001"}));
     agent_.reset();
-    table_->rows.clear();
+    catalog_->rows.clear();
     boot();
-    EXPECT_TRUE(table_->shows({"front:24001"}));
+    EXPECT_TRUE(catalog_->shows({"front:24001"}));
     alloc_.set_desired_status("stop");
     change();
-    EXPECT_TRUE(table_->shows({}));
+    EXPECT_TRUE(catalog_->shows({}));
 }
 
 TEST_F(ServicesHookTest, AJobMayGetItsFirstServiceWhileItRuns) {
@@ -114,59 +114,59 @@ TEST_F(ServicesHookTest, AJobMayGetItsFirstServiceWhileItRuns) {
     add(*group().mutable_services(), "front");
     add(*group().mutable_tasks(0)->mutable_services(), "back");
     change();
-    EXPECT_TRUE(table_->shows({"front:24001", "back:24001"}));
+    EXPECT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
     group().clear_services();
     change();
-    EXPECT_TRUE(table_->shows({"back:24001"}));
+    EXPECT_TRUE(catalog_->shows({"back:24001"}));
     EXPECT_EQ(driver_->started.size(), 1u);
 }
 
-TEST_F(ServicesHookTest, APortThatDoesNotExistIsToldByAnEvent) {
+TEST_F(ServicesHookTest, AnUnknownPortEmitsAnEvent) {
     add(*group().mutable_services(), "front", "htpt");
     add(*group().mutable_services(), "fine");
     give();
     EXPECT_TRUE(shows("service \"front\": port \"htpt\"", "Task hook failed"));
-    EXPECT_TRUE(table_->shows({"fine:24001"}));
+    EXPECT_TRUE(catalog_->shows({"fine:24001"}));
 }
 
-TEST_F(ServicesHookTest, AnotherAgentKeepsThemUntilItKnowsWhatRuns) {
+TEST_F(ServicesHookTest, StayRegisteredUntilTheirTasksAreRecovered) {
     add(*group().mutable_services(), "front");
     add(*group().mutable_tasks(0)->mutable_services(), "back");
     give();
-    ASSERT_TRUE(table_->shows({"front:24001", "back:24001"}));
+    ASSERT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
     agent_.reset();
     driver_->die();
-    const int before = table_->puts;
+    const int before = catalog_->puts;
     boot();
-    EXPECT_GT(table_->holds, 0);
+    EXPECT_GT(catalog_->holds, 0);
     driver_->come_back();
-    EXPECT_TRUE(table_->wait([&] { return table_->puts >= before + 2 && table_->holds == 0; }));
-    EXPECT_TRUE(table_->shows({"front:24001", "back:24001"}));
+    EXPECT_TRUE(catalog_->wait([&] { return catalog_->puts >= before + 2 && catalog_->holds == 0; }));
+    EXPECT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
 }
 
 // The task may keep running until its driver returns, but must receive no more traffic.
-TEST_F(ServicesHookTest, AreGoneWhenTheJobIsStoppedWhileTheDriverIsAway) {
+TEST_F(ServicesHookTest, AreDeregisteredOnStopWhileTheDriverIsDown) {
     add(*group().mutable_services(), "front");
     add(*group().mutable_tasks(0)->mutable_services(), "back");
     give();
-    ASSERT_TRUE(table_->shows({"front:24001", "back:24001"}));
+    ASSERT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
     driver_->die();
     alloc_.set_desired_status("stop");
     change();
-    EXPECT_TRUE(table_->shows({}));
+    EXPECT_TRUE(catalog_->shows({}));
 }
 
-TEST_F(ServicesHookTest, AnotherAgentDoesNotKeepThoseOfAStoppedJobWhoseDriverIsAway) {
+TEST_F(ServicesHookTest, AreReleasedOnStopDuringRecoveryWhileTheDriverIsDown) {
     add(*group().mutable_tasks(0)->mutable_services(), "back");
     give();
-    ASSERT_TRUE(table_->shows({"back:24001"}));
+    ASSERT_TRUE(catalog_->shows({"back:24001"}));
     agent_.reset();
     driver_->die();
     boot();
-    ASSERT_GT(table_->holds, 0);
+    ASSERT_GT(catalog_->holds, 0);
     alloc_.set_desired_status("stop");
     change();
-    EXPECT_TRUE(table_->wait([&] { return table_->holds == 0; }));
+    EXPECT_TRUE(catalog_->wait([&] { return catalog_->holds == 0; }));
 }
 
 TEST_F(ServicesHookTest, AFailingCheckRestartsAllTasksOfTheGroupAsOftenAsThePolicyAllows) {
@@ -190,7 +190,7 @@ TEST_F(ServicesHookTest, AFailingCheckRestartsAllTasksOfTheGroupAsOftenAsThePoli
     EXPECT_TRUE(shows("service \"front\" is critical", "Restart Signaled"));
     EXPECT_TRUE(agent_->wait_status(alloc_.id(), "failed"));
     EXPECT_EQ(driver_->started.size(), 4u);
-    EXPECT_TRUE(table_->shows({}));
+    EXPECT_TRUE(catalog_->shows({}));
 }
 
 }  // namespace

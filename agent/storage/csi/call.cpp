@@ -31,7 +31,7 @@ Result<UniqueFd> connect_to_plugin(const std::string& path) {
 
 // Opens a new connection for each call. Calls are rare, and this reaches a restarted plugin immediately.
 Result<std::string> CsiEndpoint::call_bytes(const std::string& method, const std::string& request,
-                                            const GivenUp& given_up, int64_t timeout_ns) const {
+                                            const IsCancelled& cancelled, int64_t timeout_ns) const {
     const auto failed = [&](Code code, std::string_view why) {
         return make_error(code, "plugin {:?}: {}: {}", plugin_id, method.substr(method.find('/') + 1),
                           why.substr(0, kCsiErrorBytesMax));
@@ -43,17 +43,17 @@ Result<std::string> CsiEndpoint::call_bytes(const std::string& method, const std
     context.set_authority("localhost");
     context.set_deadline(std::chrono::system_clock::now() + std::chrono::nanoseconds(timeout_ns));
     const grpc::Slice slice(request);
-    grpc::ByteBuffer asked(&slice, 1), answered;
+    grpc::ByteBuffer request_buffer(&slice, 1), response_buffer;
     grpc::Status status;
     grpc::CompletionQueue queue;
-    const auto call = stub.PrepareUnaryCall(&context, "/csi.v1." + method, asked, &queue);
+    const auto call = stub.PrepareUnaryCall(&context, "/csi.v1." + method, request_buffer, &queue);
     call->StartCall();
-    call->Finish(&answered, &status, &status);
+    call->Finish(&response_buffer, &status, &status);
     void* tag = nullptr;
     bool ok = false;
     while (queue.AsyncNext(&tag, &ok, std::chrono::system_clock::now() + std::chrono::milliseconds(200)) ==
            grpc::CompletionQueue::TIMEOUT)
-        if (given_up()) context.TryCancel();
+        if (cancelled()) context.TryCancel();
     queue.Shutdown();
     while (queue.Next(&tag, &ok)) {
     }
@@ -62,7 +62,7 @@ Result<std::string> CsiEndpoint::call_bytes(const std::string& method, const std
         return failed(code, status.error_message().empty() ? code_name(code) : status.error_message());
     }
     std::vector<grpc::Slice> parts;
-    static_cast<void>(answered.Dump(&parts));  // fails for an empty response
+    static_cast<void>(response_buffer.Dump(&parts));  // fails for an empty response
     std::string bytes;
     for (const auto& part : parts) bytes.append(reinterpret_cast<const char*>(part.begin()), part.size());
     return bytes;

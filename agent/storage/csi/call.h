@@ -11,7 +11,7 @@
 
 namespace drover::agent {
 
-using GivenUp = std::function<bool()>;
+using IsCancelled = std::function<bool()>;
 
 // The gRPC endpoint of a CSI plugin task.
 struct CsiEndpoint {
@@ -22,15 +22,15 @@ struct CsiEndpoint {
     // Calls `method`, such as "Node/NodeStageVolume". Errors carry the plugin's status code, or Unavailable
     // if it is not listening.
     Result<std::string> call_bytes(const std::string& method, const std::string& request,
-                                   const GivenUp& given_up, int64_t timeout_ns = model::kCsiCallNs) const;
+                                   const IsCancelled& cancelled,
+                                   int64_t timeout_ns = model::kCsiCallNs) const;
 
     template <class Response = csi::Nothing>
     Result<Response> call(const std::string& method, const google::protobuf::Message& request,
-                          const GivenUp& given_up, int64_t timeout_ns = model::kCsiCallNs) const {
-        DROVER_TRY(const auto bytes, call_bytes(method, request.SerializeAsString(), given_up, timeout_ns));
+                          const IsCancelled& cancelled, int64_t timeout_ns = model::kCsiCallNs) const {
+        DROVER_TRY(const auto bytes, call_bytes(method, request.SerializeAsString(), cancelled, timeout_ns));
         if (Response response; response.ParseFromString(bytes)) return response;
-        return make_error(Code::Unknown, "plugin {:?}: the answer to {} is not one of CSI", plugin_id,
-                          method);
+        return make_error(Code::Unknown, "plugin {:?}: cannot parse the response to {}", plugin_id, method);
     }
 };
 
@@ -40,21 +40,21 @@ struct CsiServers {
     std::string node_id, secret_id;
 
     template <class Response, class Request>
-    Result<Response> ask(std::string_view method, Request request, const GivenUp& given_up) const {
+    Result<Response> call(std::string_view method, Request request, const IsCancelled& cancelled) const {
         request.set_node_id(node_id);
         request.set_secret_id(secret_id);
         const auto promise = std::make_shared<std::promise<Result<Response>>>();
-        auto answer = promise->get_future();
+        auto reply = promise->get_future();
         const auto cancel = std::make_shared<ports::CancelToken>();
         ports::call<Response>(
             cluster, method, std::move(request),
             [promise](Result<Response> result) { promise->set_value(std::move(result)); }, cancel);
-        while (answer.wait_for(std::chrono::milliseconds(200)) != std::future_status::ready)
-            if (given_up()) {
+        while (reply.wait_for(std::chrono::milliseconds(200)) != std::future_status::ready)
+            if (cancelled()) {
                 cancel->cancel();
                 return Error(Code::Cancelled, "cancelled");
             }
-        return answer.get();
+        return reply.get();
     }
 };
 

@@ -8,9 +8,10 @@ void Csi::end_unknown(const std::function<bool(const std::string& alloc_id)>& kn
     std::erase_if(left, [&](const client::CSIMount& mount) { return known(mount.alloc_id()); });
     if (left.empty()) return;
     work.run([this, left]() mutable {
-        const GivenUp ending = [this] { return work.ending(); };
-        while (!left.empty() && !ending()) {
-            std::erase_if(left, [&](const auto& mount) { return mounts.unmount(mount, ending).has_value(); });
+        const IsCancelled stopping = [this] { return work.stopping(); };
+        while (!left.empty() && !stopping()) {
+            std::erase_if(left,
+                          [&](const auto& mount) { return mounts.unmount(mount, stopping).has_value(); });
             if (!left.empty()) work.pause(std::chrono::seconds(5));
         }
     });

@@ -12,7 +12,7 @@ struct Csi {
         : servers(std::move(to)),
           plugins([this, changed = std::move(changed)] {
               changed();
-              relay.look();
+              relay.update();
           }),
           mounts(state_dir, boot_id, plugins, servers) {}
 

@@ -34,7 +34,7 @@ Status remove_mount_point(const std::string& plugin_dir, const std::string& path
 
 Status check_mount_names(const CSIMount& mount) {
     if (!is_uuid(mount.alloc_id()))
-        return make_error(Code::InvalidArgument, "{:?} is no UUID", mount.alloc_id());
+        return make_error(Code::InvalidArgument, "{:?} is not a UUID", mount.alloc_id());
     DROVER_CHECK(model::check_csi_id("the namespace", mount.namespace_()));
     DROVER_CHECK(model::check_csi_id("the volume's id", mount.volume_id()));
     return model::check_csi_id("the plugin's id", mount.plugin_id());
@@ -49,10 +49,11 @@ cluster::CSIClaimRequest claim_request(const CSIMount& mount) {
 }
 
 // Marks transient errors as retryable. In CSI, Aborted means that another call for the volume is in progress.
-Error may_pass(Error error) {
+Error classify_retry(Error error) {
     const auto code = error.code();
-    const bool passes = code == Code::Unavailable || code == Code::Aborted || code == Code::DeadlineExceeded;
-    return std::move(error).with_retry(passes ? Retry::Yes : Retry::No);
+    const bool transient =
+        code == Code::Unavailable || code == Code::Aborted || code == Code::DeadlineExceeded;
+    return std::move(error).with_retry(transient ? Retry::Yes : Retry::No);
 }
 
 template <class Request>
@@ -68,12 +69,12 @@ Request mount_request(const model::CSIVolume& volume) {
 }
 
 Status expand_mount(const CsiPlugin& plugin, const CSIMount& mount, csi::NodeExpandVolumeRequest request,
-                    const GivenUp& given_up) {
+                    const IsCancelled& cancelled) {
     const auto& base = plugin.endpoint.base_dir;
     request.set_volume_path(base + target_of(mount));
     if (plugin.info.node_info().requires_node_stage_volume())
         request.set_staging_target_path(base + stage_of(mount));
-    DROVER_CHECK(plugin.endpoint.call("Node/NodeExpandVolume", request, given_up));
+    DROVER_CHECK(plugin.endpoint.call("Node/NodeExpandVolume", request, cancelled));
     return {};
 }
 
@@ -137,7 +138,7 @@ std::vector<CSIMount> CsiMounts::all() const {
     return out;
 }
 
-std::vector<CSIMount> CsiMounts::others_of(const CSIMount& mount) const {
+std::vector<CSIMount> CsiMounts::mounts_sharing_stage(const CSIMount& mount) const {
     auto others = all();
     std::erase_if(others, [&](const CSIMount& one) {
         return one.alloc_id() == mount.alloc_id() || stage_of(one) != stage_of(mount) ||
@@ -153,28 +154,28 @@ bool CsiMounts::is_mounted(const CSIMount& wanted) const {
 
 // ---- mount
 
-Result<std::string> CsiMounts::mount(CSIMount wanted, const GivenUp& given_up) {
+Result<std::string> CsiMounts::mount(CSIMount wanted, const IsCancelled& cancelled) {
     DROVER_CHECK(check_mount_names(wanted));
     const auto held = lock(wanted);
     if (is_mounted(wanted)) return "";
     const auto plugin = plugins_.find(wanted.plugin_id(), CsiRole::Node);
-    if (!plugin) return may_pass(plugin.error());
+    if (!plugin) return classify_retry(plugin.error());
     if (!recorded(wanted)) DROVER_CHECK(write(wanted));
-    auto claim = servers_.ask<cluster::CSIClaimResponse>("CSI.Claim", claim_request(wanted), given_up);
+    auto claim = servers_.call<cluster::CSIClaimResponse>("CSI.Claim", claim_request(wanted), cancelled);
     if (!claim && claim.error().code() == Code::FailedPrecondition) return std::move(claim).error();
-    if (!claim) return "the servers do not answer: " + claim.error().message();
+    if (!claim) return "cannot reach the servers: " + claim.error().message();
     if (!claim->waits().empty()) return claim->waits();
     const auto& volume = claim->volume();
     if (volume.plugin_id() != wanted.plugin_id() || volume.claims().empty() || volume.attachments().empty())
-        return make_error(Code::FailedPrecondition, "it was registered anew, for plugin {:?}",
+        return make_error(Code::FailedPrecondition, "it was re-registered with plugin {:?}",
                           volume.plugin_id());
-    if (auto published = publish(wanted, *plugin, volume, given_up); !published)
-        return may_pass(std::move(published).error());
+    if (auto published = publish(wanted, *plugin, volume, cancelled); !published)
+        return classify_retry(std::move(published).error());
     return "";
 }
 
 Status CsiMounts::publish(CSIMount& mount, const CsiPlugin& plugin, const model::CSIVolume& volume,
-                          const GivenUp& given_up) {
+                          const IsCancelled& cancelled) {
     mount.set_external_id(volume.external_id());
     mount.set_boot_id(boot_id_);
     DROVER_CHECK(write(mount));
@@ -182,14 +183,14 @@ Status CsiMounts::publish(CSIMount& mount, const CsiPlugin& plugin, const model:
     DROVER_CHECK(make_dirs(here));
     DROVER_TRY(const auto dir, Directory::open(here));  // the plugin's task can write in it
     const auto& endpoint = plugin.endpoint;
-    const auto& can = plugin.info.node_info();
-    const auto stage = can.requires_node_stage_volume() ? endpoint.base_dir + stage_of(mount) : "";
-    if (!stage.empty() &&
-        std::ranges::none_of(others_of(mount), [this](const auto& one) { return is_mounted(one); })) {
+    const auto& capabilities = plugin.info.node_info();
+    const auto stage = capabilities.requires_node_stage_volume() ? endpoint.base_dir + stage_of(mount) : "";
+    if (!stage.empty() && std::ranges::none_of(mounts_sharing_stage(mount),
+                                               [this](const auto& one) { return is_mounted(one); })) {
         DROVER_CHECK(dir.ensure_dir(stage_of(mount), {0700}));
         auto request = mount_request<csi::NodeStageVolumeRequest>(volume);
         request.set_staging_target_path(stage);
-        DROVER_CHECK(endpoint.call("Node/NodeStageVolume", request, given_up));
+        DROVER_CHECK(endpoint.call("Node/NodeStageVolume", request, cancelled));
         failpoint("csi_called");
     }
     DROVER_CHECK(dir.ensure_dir(parent_of(target_of(mount)), {0700}));
@@ -197,16 +198,16 @@ Status CsiMounts::publish(CSIMount& mount, const CsiPlugin& plugin, const model:
     request.set_staging_target_path(stage);
     request.set_target_path(endpoint.base_dir + target_of(mount));
     request.set_readonly(!volume.claims(0).writes());
-    DROVER_CHECK(endpoint.call("Node/NodePublishVolume", request, given_up));
+    DROVER_CHECK(endpoint.call("Node/NodePublishVolume", request, cancelled));
     failpoint("csi_called");
-    if (volume.node_expansion() && can.supports_expand() && !request.readonly()) {
+    if (volume.node_expansion() && capabilities.supports_expand() && !request.readonly()) {
         csi::NodeExpandVolumeRequest grow;
         grow.set_volume_id(volume.external_id());
         grow.mutable_capacity_range()->set_required_bytes(volume.capacity());
         *grow.mutable_volume_capability() = request.volume_capability();
         *grow.mutable_secrets() = volume.secrets();
-        if (const auto grown = expand_mount(plugin, mount, std::move(grow), given_up); !grown)
-            log::warn("client.csi", "a volume may not have its new size",
+        if (const auto grown = expand_mount(plugin, mount, std::move(grow), cancelled); !grown)
+            log::warn("client.csi", "cannot expand a volume on this node",
                       {{"volume_id", mount.volume_id()}, {"error", grown.error().message()}});
     }
     mount.set_mounted(true);
@@ -214,19 +215,19 @@ Status CsiMounts::publish(CSIMount& mount, const CsiPlugin& plugin, const model:
 }
 
 Status CsiMounts::expand(const std::string& plugin_id, csi::NodeExpandVolumeRequest request,
-                         const GivenUp& given_up) {
+                         const IsCancelled& cancelled) {
     DROVER_TRY(const auto plugin, plugins_.find(plugin_id, CsiRole::Node));
     for (const auto& mount : all()) {
         if (mount.plugin_id() != plugin_id || mount.external_id() != request.volume_id()) continue;
         const auto held = lock(mount);
-        if (is_mounted(mount)) return expand_mount(plugin, mount, std::move(request), given_up);
+        if (is_mounted(mount)) return expand_mount(plugin, mount, std::move(request), cancelled);
     }
     return {};
 }
 
 // ---- unmount
 
-Status CsiMounts::unmount(const CSIMount& wanted, const GivenUp& given_up) {
+Status CsiMounts::unmount(const CSIMount& wanted, const IsCancelled& cancelled) {
     if (!check_mount_names(wanted)) return {};  // it was never mounted
     const auto held = lock(wanted);
     auto mount = recorded(wanted);
@@ -234,26 +235,26 @@ Status CsiMounts::unmount(const CSIMount& wanted, const GivenUp& given_up) {
     if (!mount->external_id().empty()) {
         mount->set_mounted(false);
         DROVER_CHECK(write(*mount));
-        DROVER_CHECK(unpublish(*mount, given_up));
+        DROVER_CHECK(unpublish(*mount, cancelled));
         mount->clear_external_id();
         DROVER_CHECK(write(*mount));
     }
-    DROVER_CHECK(servers_.ask<cluster::WriteMeta>("CSI.Release", claim_request(*mount), given_up)
-                     .context("give the claim back"));
+    DROVER_CHECK(servers_.call<cluster::WriteMeta>("CSI.Release", claim_request(*mount), cancelled)
+                     .context("release the claim"));
     failpoint("csi_called");
     return remove_tree(record_path(*mount));
 }
 
-Status CsiMounts::unpublish(const CSIMount& mount, const GivenUp& given_up) {
+Status CsiMounts::unpublish(const CSIMount& mount, const IsCancelled& cancelled) {
     const auto plugin = plugins_.find(mount.plugin_id(), CsiRole::Node);
     if (!plugin && mount.boot_id() == boot_id_) return plugin.error();  // after a reboot, nothing is mounted
     const auto here = csi_plugin_dir(state_dir_, mount.plugin_id());
-    const auto undo = [&](const std::string& method, const std::string& path, bool asks) -> Status {
-        if (asks) {
+    const auto undo = [&](const std::string& method, const std::string& path, bool call_plugin) -> Status {
+        if (call_plugin) {
             csi::UnmountRequest request;
             request.set_volume_id(mount.external_id());
             request.set_path(plugin->endpoint.base_dir + path);
-            if (auto done = plugin->endpoint.call(method, request, given_up);
+            if (auto done = plugin->endpoint.call(method, request, cancelled);
                 !done && done.error().code() != Code::NotFound)
                 return std::move(done).error();
             failpoint("csi_called");
@@ -264,7 +265,7 @@ Status CsiMounts::unpublish(const CSIMount& mount, const GivenUp& given_up) {
     // Succeeds only for the allocation's last volume. There is no race, since the hook handles volumes
     // sequentially.
     static_cast<void>(remove_mount_point(here, parent_of(target_of(mount))));
-    if (!others_of(mount).empty()) return {};
+    if (!mounts_sharing_stage(mount).empty()) return {};
     return undo("Node/NodeUnstageVolume", stage_of(mount),
                 plugin && plugin->info.node_info().requires_node_stage_volume());
 }

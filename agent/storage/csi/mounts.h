@@ -26,12 +26,12 @@ class CsiMounts {
           servers_(servers) {}
 
     // Returns "" once mounted, or else why the claim is still pending. Errors with Retry::Yes are transient.
-    Result<std::string> mount(client::CSIMount wanted, const GivenUp& given_up);
+    Result<std::string> mount(client::CSIMount wanted, const IsCancelled& cancelled);
     bool is_mounted(const client::CSIMount& wanted) const;
-    Status unmount(const client::CSIMount& wanted, const GivenUp& given_up);  // also releases the claim
+    Status unmount(const client::CSIMount& wanted, const IsCancelled& cancelled);  // also releases the claim
     // Calls NodeExpandVolume if the volume is mounted on this node.
     Status expand(const std::string& plugin_id, csi::NodeExpandVolumeRequest request,
-                  const GivenUp& given_up);
+                  const IsCancelled& cancelled);
     std::vector<client::CSIMount> all() const;
 
  private:
@@ -40,10 +40,10 @@ class CsiMounts {
     std::optional<client::CSIMount> recorded(const client::CSIMount& mount) const;
     Status write(const client::CSIMount& mount) const;
     // Returns the other mounts that share this one's staging path.
-    std::vector<client::CSIMount> others_of(const client::CSIMount& mount) const;
+    std::vector<client::CSIMount> mounts_sharing_stage(const client::CSIMount& mount) const;
     Status publish(client::CSIMount& mount, const CsiPlugin& plugin, const model::CSIVolume& volume,
-                   const GivenUp& given_up);
-    Status unpublish(const client::CSIMount& mount, const GivenUp& given_up);
+                   const IsCancelled& cancelled);
+    Status unpublish(const client::CSIMount& mount, const IsCancelled& cancelled);
 
     const std::string state_dir_, boot_id_;
     const CsiPlugins& plugins_;

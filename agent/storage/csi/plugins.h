@@ -18,7 +18,7 @@ struct CsiPlugin {
     model::CSIInfo info;
 
     // Checks the plugin's health, and reads its capabilities the first time it is healthy. Blocking.
-    void probe(const GivenUp& given_up);
+    void probe(const IsCancelled& cancelled);
 };
 
 class CsiPlugins {
@@ -29,7 +29,7 @@ class CsiPlugins {
     void remove(const std::string& socket);
     // Returns Unavailable if no instance is healthy.
     Result<CsiPlugin> find(const std::string& plugin_id, CsiRole role) const;
-    bool takes_calls() const;  // whether a plugin serves calls relayed from the leader
+    bool serves_leader() const;  // whether a plugin serves calls relayed from the leader
     void apply(model::Node& node) const;
 
  private:

@@ -13,12 +13,12 @@ class CsiRelay {
     CsiRelay(const CsiPlugins& plugins, CsiMounts& mounts, const CsiServers& servers)
         : plugins_(plugins), mounts_(mounts), servers_(servers) {}
 
-    void look();  // starts polling if a plugin now needs it; thread-safe
+    void update();  // starts polling if a plugin now needs it; thread-safe
 
  private:
     void poll();
-    Result<std::string> make(const cluster::CSICall& call);
-    void answer(const cluster::CSICall& call);
+    Result<std::string> execute(const cluster::CSICall& call);
+    void serve(const cluster::CSICall& call);
 
     const CsiPlugins& plugins_;
     CsiMounts& mounts_;

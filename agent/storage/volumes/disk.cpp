@@ -18,7 +18,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr size_t kDiskPieceBytes = 256 << 10;
+constexpr size_t kDiskChunkBytes = 256 << 10;
 constexpr size_t kDiskBlockBytes = 4096;
 // Memory limit for tracking hard links in one part. Further links are sent as copies.
 constexpr size_t kLinkNameBytesMax = 32 << 20;
@@ -59,7 +59,7 @@ class Packer {
     }
 
     Result<std::string> next() {
-        while (out_.size() < kDiskPieceBytes && !closed_)
+        while (out_.size() < kDiskChunkBytes && !closed_)
             DROVER_CHECK(unread_ > 0 ? add_bytes() : add_entry());
         return std::exchange(out_, {});
     }
@@ -125,7 +125,7 @@ class Packer {
     }
 
     Status add_bytes() {
-        buffer_.resize(std::min(kDiskPieceBytes, unread_));
+        buffer_.resize(std::min(kDiskChunkBytes, unread_));
         const auto got = ::read(file_.get(), buffer_.data(), buffer_.size());
         if (got < 0) return Error::from_errno("read a file in " + part_);
         if (got == 0) return make_error(Code::Aborted, "a file in {} shrank while it was being sent", part_);
@@ -154,7 +154,7 @@ class Packer {
 Result<Directory> enter_parent(const Directory& root, std::vector<std::string> names) {
     if (names.empty() ||
         std::ranges::any_of(names, [](const auto& name) { return name.empty() || name == ".."; }))
-        return make_error(Code::InvalidArgument, "{:?} is no path inside the disk", join(names, "/"));
+        return make_error(Code::InvalidArgument, "{:?} is not a path inside the disk", join(names, "/"));
     names.pop_back();
     return root.ensure_dir(join(names, "/"), {0700});
 }
@@ -235,24 +235,24 @@ Status move_disk(const Directory& from, const Directory& to, const DiskParts& pa
     return {};
 }
 
-Result<DiskPieces> pack_disk(Directory alloc_dir, DiskParts parts, bool hard_links) {
+Result<DiskChunks> pack_disk(Directory alloc_dir, DiskParts parts, bool hard_links) {
     auto packer = std::make_shared<Packer>(std::move(alloc_dir), std::move(parts), hard_links);
     DROVER_CHECK(packer->open());
-    return DiskPieces([packer] { return packer->next(); });
+    return DiskChunks([packer] { return packer->next(); });
 }
 
-Result<uint64_t> unpack_disk(const DiskPieces& pieces, const Directory& dir, const DiskParts& parts) {
+Result<uint64_t> unpack_disk(const DiskChunks& chunks, const Directory& dir, const DiskParts& parts) {
     struct Source {
-        const DiskPieces& pieces;
-        std::string piece;
-    } source{pieces, {}};
+        const DiskChunks& chunks;
+        std::string chunk;
+    } source{chunks, {}};
     const auto read = [](archive* tar, void* from, const void** bytes) -> la_ssize_t {
         auto& self = *static_cast<Source*>(from);
-        auto more = self.pieces();
+        auto more = self.chunks();
         if (!more) return archive_set_error(tar, EIO, "%s", more.error().message().c_str()), -1;
-        self.piece = std::move(*more);
-        *bytes = self.piece.data();
-        return std::ssize(self.piece);
+        self.chunk = std::move(*more);
+        *bytes = self.chunk.data();
+        return std::ssize(self.chunk);
     };
     const Archive tar(archive_read_new(), archive_read_free);
     archive_read_support_format_tar(tar.get());

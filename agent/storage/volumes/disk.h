@@ -20,11 +20,11 @@ bool disk_has_data(const Directory& alloc_dir, const DiskParts& parts);
 Status move_disk(const Directory& from, const Directory& to, const DiskParts& parts);
 
 // Returns the next chunk of a tar archive, or an empty string at its end.
-using DiskPieces = std::function<Result<std::string>()>;
+using DiskChunks = std::function<Result<std::string>()>;
 // With `hard_links`, the names of one file within a part are sent as links; otherwise as copies.
-Result<DiskPieces> pack_disk(Directory alloc_dir, DiskParts parts, bool hard_links);
+Result<DiskChunks> pack_disk(Directory alloc_dir, DiskParts parts, bool hard_links);
 // Unpacks into `dir`, which must have no other writer, and returns the total file size. Skips entries outside
 // `parts`. Blocks of zeros become holes.
-Result<uint64_t> unpack_disk(const DiskPieces& pieces, const Directory& dir, const DiskParts& parts);
+Result<uint64_t> unpack_disk(const DiskChunks& chunks, const Directory& dir, const DiskParts& parts);
 
 }  // namespace drover::agent

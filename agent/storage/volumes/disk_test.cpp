@@ -30,8 +30,8 @@ class DiskTest : public ::testing::Test {
     }
     std::string packed(const DiskParts& parts, bool hard_links = true) const {
         std::string all;
-        const auto pieces = pack_disk(open("old"), parts, hard_links);
-        for (std::string piece; !(piece = (*pieces)().value()).empty();) all += piece;
+        const auto chunks = pack_disk(open("old"), parts, hard_links);
+        for (std::string chunk; !(chunk = (*chunks)().value()).empty();) all += chunk;
         return all;
     }
     struct stat status(const std::string& path) const {
@@ -104,7 +104,7 @@ TEST_F(DiskTest, ZerosBecomeHoles) {
     EXPECT_LT(status("new/alloc/data/image").st_blocks * 512, 1'000'000);
 }
 
-TEST_F(DiskTest, APartThatATaskMadeALinkDoesNotTravel) {
+TEST_F(DiskTest, APartReplacedByASymlinkIsSkipped) {
     ASSERT_TRUE(remove_tree(at("old/web/local")));
     ASSERT_EQ(::symlink("secrets", at("old/web/local").c_str()), 0);
     EXPECT_EQ(packed(parts_).find("token"), std::string::npos);
@@ -125,14 +125,14 @@ TEST_F(DiskTest, NothingIsUnpackedOutsideOfItsParts) {
     EXPECT_FALSE(path_exists(at("new/web/secrets")));
     const auto climbed = unpack(packed({"web/local/../secrets"}));
     ASSERT_FALSE(climbed);
-    EXPECT_NE(climbed.error().message().find("no path inside"), std::string::npos);
+    EXPECT_NE(climbed.error().message().find("not a path inside"), std::string::npos);
 }
 
-TEST_F(DiskTest, AnArchiveThatIsCutOffIsAnError) {
+TEST_F(DiskTest, ATruncatedArchiveIsAnError) {
     EXPECT_FALSE(unpack(packed(parts_).substr(0, 100'000)));
 }
 
-TEST_F(DiskTest, MovesOnceHoweverOftenItIsAsked) {
+TEST_F(DiskTest, MovingIsIdempotent) {
     for (int i = 0; i < 2; ++i) ASSERT_TRUE(move_disk(open("old"), open("new"), parts_));
     EXPECT_TRUE(text("new/alloc/data/large") == large_);
     EXPECT_EQ(text("new/web/local/" + odd_name_), "odd");

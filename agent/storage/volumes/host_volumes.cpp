@@ -23,16 +23,16 @@ constexpr auto kVolumeRetry = std::chrono::seconds(2);
 
 // Checks a registered volume, or creates or deletes one of the built-in mkdir plugin. Sets a new volume's
 // path.
-Status tend_volume(const std::string& root, model::HostVolume& volume) {
+Status reconcile_builtin(const std::string& root, model::HostVolume& volume) {
     if (volume.plugin_id().empty()) {
         struct stat found {};
         if (::stat(volume.host_path().c_str(), &found) != 0) return Error::from_errno(volume.host_path());
         return S_ISDIR(found.st_mode)
                    ? Status()
-                   : make_error(Code::FailedPrecondition, "{} is no directory", volume.host_path());
+                   : make_error(Code::FailedPrecondition, "{} is not a directory", volume.host_path());
     }
     if (!is_uuid(volume.id()))
-        return make_error(Code::InvalidArgument, "the volume's id {:?} is no UUID", volume.id());
+        return make_error(Code::InvalidArgument, "the volume's id {:?} is not a UUID", volume.id());
     const auto path = join_path(root, volume.id());
     if (volume.state() == model::kVolumeDeleted) {
         DROVER_CHECK(unmount_below(path));
@@ -60,7 +60,7 @@ HostVolumes::HostVolumes(boost::asio::io_context& io, boost::asio::thread_pool& 
       plugins_{.plugin_dir = client.host_volume_plugin_dir(),
                .volumes_dir = client.host_volumes_dir(),
                .state_dir = client.state_dir(),
-               .given_up = [this] { return calls_.ending(); }},
+               .given_up = [this] { return calls_.stopping(); }},
       timer_(strand_) {}
 
 HostVolumes::~HostVolumes() {
@@ -71,29 +71,29 @@ void HostVolumes::restore(const std::string& boot_id) {
     const auto boot_file = plugins_.state_dir + "/volumes-boot-id";
     const bool rebooted = read_file(boot_file).value_or("") != boot_id;
     cluster::VolumeWorkRequest request;
-    for (auto& volume : plugins_.made()) *request.add_done() = std::move(volume);
+    for (auto& volume : plugins_.recorded()) *request.add_done() = std::move(volume);
     if (!request.done().empty()) {
         busy_ = true;
         const auto done = std::make_shared<std::promise<void>>();
         const auto all = done->get_future();
-        work_on(std::move(request), [done] { done->set_value(); });
+        perform(std::move(request), [done] { done->set_value(); });
         if (rebooted) all.wait();
     }
     if (const auto written = rebooted ? write_file(boot_file, boot_id) : Status(); !written)
-        log::warn("client", "cannot write down that volumes are made",
+        log::warn("client", "cannot record that host volumes were restored",
                   {{"error", written.error().message()}});
 }
 
-void HostVolumes::look() {
+void HostVolumes::sync() {
     run_on(strand_, [weak = weak_from_this()] {
         const auto self = weak.lock();
         if (!self) return;
         self->again_ = true;
-        if (!std::exchange(self->busy_, true)) self->ask({});
+        if (!std::exchange(self->busy_, true)) self->send({});
     });
 }
 
-void HostVolumes::ask(cluster::VolumeWorkRequest request) {
+void HostVolumes::send(cluster::VolumeWorkRequest request) {
     again_ = false;
     request.set_node_id(node_id_);
     request.set_secret_id(secret_id_);
@@ -101,49 +101,49 @@ void HostVolumes::ask(cluster::VolumeWorkRequest request) {
         cluster_, "Volumes.Work", request,
         [weak = weak_from_this(), way = way_back_, request](Result<cluster::VolumeListResponse> work) {
             way->run([weak, request, work = std::move(work)] {
-                if (const auto self = weak.lock()) self->answered(request, work);
+                if (const auto self = weak.lock()) self->on_response(request, work);
             });
         });
 }
 
-void HostVolumes::answered(const cluster::VolumeWorkRequest& asked,
-                           const Result<cluster::VolumeListResponse>& work) {
+void HostVolumes::on_response(const cluster::VolumeWorkRequest& sent,
+                              const Result<cluster::VolumeListResponse>& work) {
     if (!work) {
-        log::debug("client", "cannot ask for volumes", {{"error", work.error().message()}});
+        log::debug("client", "cannot fetch host volume operations", {{"error", work.error().message()}});
         timer_.expires_after(kVolumeRetry);
-        return timer_.async_wait([weak = weak_from_this(), asked](const boost::system::error_code& aborted) {
-            if (const auto self = weak.lock(); self && !aborted) self->ask(asked);
+        return timer_.async_wait([weak = weak_from_this(), sent](const boost::system::error_code& aborted) {
+            if (const auto self = weak.lock(); self && !aborted) self->send(sent);
         });
     }
     if (work->volumes().empty()) {
         busy_ = again_;
-        if (busy_) ask({});
+        if (busy_) send({});
         return;
     }
     cluster::VolumeWorkRequest request;
     *request.mutable_done() = work->volumes();
-    work_on(std::move(request), [] {});
+    perform(std::move(request), [] {});
 }
 
-void HostVolumes::work_on(cluster::VolumeWorkRequest request, std::function<void()> done) {
+void HostVolumes::perform(cluster::VolumeWorkRequest request, std::function<void()> done) {
     const auto all = std::make_shared<cluster::VolumeWorkRequest>(std::move(request));
     const auto left = std::make_shared<std::atomic<int>>(all->done_size());
     for (auto& each : *all->mutable_done()) {
-        const auto tended = [weak = weak_from_this(), way = way_back_, all, left, done,
-                             volume = &each](const Status& status) {
+        const auto on_done = [weak = weak_from_this(), way = way_back_, all, left, done,
+                              volume = &each](const Status& status) {
             volume->set_error(status ? "" : status.error().message());
             if (--*left > 0) return;
             done();
             way->run([weak, all] {
-                if (const auto self = weak.lock()) self->ask(*all);
+                if (const auto self = weak.lock()) self->send(*all);
             });
         };
         if (each.plugin_id().empty() || each.plugin_id() == model::kMkdirPlugin)
-            run_on(pool_, [root = plugins_.volumes_dir, volume = &each, tended] {
-                tended(tend_volume(root, *volume));
+            run_on(pool_, [root = plugins_.volumes_dir, volume = &each, on_done] {
+                on_done(reconcile_builtin(root, *volume));
             });
         else
-            calls_.run([this, volume = &each, tended] { tended(plugins_.tend(*volume)); });
+            calls_.run([this, volume = &each, on_done] { on_done(plugins_.reconcile(*volume)); });
     }
 }
 

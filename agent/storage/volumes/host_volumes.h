@@ -36,13 +36,13 @@ class HostVolumes : public std::enable_shared_from_this<HostVolumes> {
     // Has the plugins recreate their volumes. Call it once at startup. It blocks only after a reboot, when
     // tasks need the volumes to start; otherwise it would delay the first heartbeat.
     void restore(const std::string& boot_id);
-    void look();  // fetches pending operations from the servers; thread-safe
+    void sync();  // fetches pending operations from the servers; thread-safe
 
  private:
-    void ask(cluster::VolumeWorkRequest request);
-    void answered(const cluster::VolumeWorkRequest& asked, const Result<cluster::VolumeListResponse>& work);
+    void send(cluster::VolumeWorkRequest request);
+    void on_response(const cluster::VolumeWorkRequest& sent, const Result<cluster::VolumeListResponse>& work);
     // Performs the operations, calls `done` on any thread, and then reports the results to the servers.
-    void work_on(cluster::VolumeWorkRequest request, std::function<void()> done);
+    void perform(cluster::VolumeWorkRequest request, std::function<void()> done);
 
     const Strand strand_;
     const std::shared_ptr<WayBack> way_back_;

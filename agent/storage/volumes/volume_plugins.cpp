@@ -23,7 +23,8 @@ std::string volume_records(const std::string& state_dir) {
 Result<model::HostVolume> read_volume_record(const std::string& file) {
     DROVER_TRY(const auto bytes, read_file(file));
     model::HostVolume volume;
-    if (!volume.ParseFromString(bytes)) return make_error(Code::DataLoss, "{} holds no volume", file);
+    if (!volume.ParseFromString(bytes))
+        return make_error(Code::DataLoss, "{} is not a valid volume record", file);
     return volume;
 }
 
@@ -39,7 +40,7 @@ Result<UniqueFd> lock_volume(const std::string& file, const std::function<bool()
         if (mono_now() > end) DROVER_CHECK(remove_tree(file));
         std::this_thread::sleep_for(std::chrono::milliseconds(100));
     }
-    return make_error(Code::Cancelled, "the agent ends");
+    return make_error(Code::Cancelled, "the agent is shutting down");
 }
 
 oneshot::StringMap volume_environment(const VolumePlugins& plugins, const model::HostVolume& volume) {
@@ -77,9 +78,9 @@ Status make_by_plugin(const oneshot::Call& call, const std::string& record, mode
 
 }  // namespace
 
-Status VolumePlugins::tend(model::HostVolume& volume) const {
+Status VolumePlugins::reconcile(model::HostVolume& volume) const {
     if (!is_uuid(volume.id()))
-        return make_error(Code::InvalidArgument, "the volume's id {:?} is no UUID", volume.id());
+        return make_error(Code::InvalidArgument, "the volume's id {:?} is not a UUID", volume.id());
     DROVER_CHECK(make_dirs(volume_records(state_dir), 0700));
     DROVER_CHECK(make_dirs(volumes_dir, 0700));
     const auto record = join_path(volume_records(state_dir), volume.id());
@@ -100,14 +101,14 @@ Status VolumePlugins::tend(model::HostVolume& volume) const {
     return done;
 }
 
-std::vector<model::HostVolume> VolumePlugins::made() const {
+std::vector<model::HostVolume> VolumePlugins::recorded() const {
     std::vector<model::HostVolume> out;
     const auto names = list_dir(volume_records(state_dir)).value_or(std::vector<std::string>());
     for (const auto& name : names) {
         if (!is_uuid(name)) continue;
         auto volume = read_volume_record(join_path(volume_records(state_dir), name));
         if (!volume) {
-            log::error("client", "cannot make a volume again", {{"error", volume.error().message()}});
+            log::error("client", "cannot restore a host volume", {{"error", volume.error().message()}});
             continue;
         }
         volume->clear_modify_index();
@@ -120,7 +121,7 @@ bool is_made_by_external_plugin(const std::string& state_dir, const std::string&
     return path_exists(join_path(volume_records(state_dir), volume_id));
 }
 
-Status check_made_again(const std::string& state_dir, const std::string& volume_id) {
+Status check_restored(const std::string& state_dir, const std::string& volume_id) {
     const auto volume = read_volume_record(join_path(volume_records(state_dir), volume_id));
     if (!volume || volume->error().empty()) return {};
     return make_error(Code::FailedPrecondition, "volume {:?} could not be made again: {}", volume->name(),

@@ -19,16 +19,16 @@ struct VolumePlugins {
     std::function<bool()> given_up = {};
 
     // Creates or deletes the volume according to its state, and sets its path and capacity.
-    Status tend(model::HostVolume& volume) const;
+    Status reconcile(model::HostVolume& volume) const;
     // Returns the recorded volumes. Their modify_index is 0, which tells the servers that a result is
     // unsolicited.
-    std::vector<model::HostVolume> made() const;
+    std::vector<model::HostVolume> recorded() const;
 };
 
 bool is_made_by_external_plugin(const std::string& state_dir, const std::string& volume_id);
 
 // Fails if the volume could not be recreated, since a task would write to the disk underneath its mount
 // point.
-Status check_made_again(const std::string& state_dir, const std::string& volume_id);
+Status check_restored(const std::string& state_dir, const std::string& volume_id);
 
 }  // namespace drover::agent

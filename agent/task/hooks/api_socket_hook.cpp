@@ -13,16 +13,17 @@ namespace drover::agent {
 Status api_socket_hook(TaskContext& context, ports::TaskSockets& sockets) {
     const auto& task = context.task->name();
     auto listening = listen_in(context.dir.task(task) + "/secrets", "api.sock");
-    auto place = listening ? sockets.add(std::move(*listening), context.alloc->id() + "/" + task)
-                           : Result<ports::TaskSockets::Registration>(std::move(listening).error());
-    if (place) {
-        context.api_socket = std::move(*place);
+    auto registration = listening ? sockets.add(std::move(*listening), context.alloc->id() + "/" + task)
+                                  : Result<ports::TaskSockets::Registration>(std::move(listening).error());
+    if (registration) {
+        context.api_socket = std::move(*registration);
         return {};
     }
-    static std::once_flag said;  // some file systems do not support sockets; warn only once
-    std::call_once(said, [&] {
-        log::warn("client", "a task has no socket for the API",
-                  {{"alloc_id", context.alloc->id()}, {"task", task}, {"error", place.error().message()}});
+    static std::once_flag warned;  // some file systems do not support sockets; warn only once
+    std::call_once(warned, [&] {
+        log::warn(
+            "client", "cannot create the Task API socket",
+            {{"alloc_id", context.alloc->id()}, {"task", task}, {"error", registration.error().message()}});
     });
     return {};
 }

@@ -14,7 +14,7 @@ namespace drover::agent {
 namespace {
 
 constexpr const char* kName = "artifacts";
-constexpr int64_t kShowNs = 10 * kSecond;
+constexpr int64_t kProgressIntervalNs = 10 * kSecond;
 
 std::string destination_of(const model::TaskArtifact& artifact, const TaskEnv& env) {
     return interpolate(artifact.relative_dest(), with_relative_dirs(env));
@@ -27,7 +27,7 @@ bool in_secrets(const TaskContext& context, size_t number) {
 }
 
 // Strips credentials and query parameters from a source URL, for error messages.
-std::string shown(const std::string& source) {
+std::string display_source(const std::string& source) {
     std::string text = source.substr(0, source.find('?'));
     const size_t scheme = text.find("://");
     if (scheme == std::string::npos) return text;
@@ -51,7 +51,8 @@ Result<std::vector<Artifact>> read_artifacts(const TaskContext& context) {
     };
     for (const auto& block : context.task->artifacts()) {
         Artifact& artifact = out.emplace_back();
-        artifact.name = fmt::format("failed to download artifact \"{}\"", shown(block.getter_source()));
+        artifact.name =
+            fmt::format("failed to download artifact \"{}\"", display_source(block.getter_source()));
         artifact.source = interpolate(block.getter_source(), context.env);
         fill(block.getter_options(), artifact.options);
         fill(block.getter_headers(), artifact.headers);
@@ -66,7 +67,7 @@ Result<std::vector<Artifact>> read_artifacts(const TaskContext& context) {
 }
 
 // Returns when the task became ready to start, which is earlier than now if it was queued behind others.
-int64_t turn_came_ns(const client::TaskRecord& record) {
+int64_t ready_since_ns(const client::TaskRecord& record) {
     const auto& events = record.state().events();
     return std::max(record.resume_at_ns(), events.empty() ? INT64_MAX : events.begin()->time());
 }
@@ -74,7 +75,7 @@ int64_t turn_came_ns(const client::TaskRecord& record) {
 class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from_this<ArtifactsHook> {
  public:
     ArtifactsHook(TaskControl& control, Artifacts& artifacts) : control_(control), artifacts_(artifacts) {
-        for (const std::string& number : split(control_.remembered(kName), ','))
+        for (const std::string& number : split(control_.hook_state(kName), ','))
             if (const auto found = parse_uint(number)) placed_.insert(*found);
     }
     ~ArtifactsHook() override { cancel(); }
@@ -84,23 +85,23 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
         if (placed_.size() >= static_cast<size_t>(context.task->artifacts_size())) return done({});
         auto artifacts = read_artifacts(context);
         if (!artifacts) return done(std::move(artifacts).error());
-        control_.show(events::downloading_artifacts(unix_now(), ""));
-        shown_ns_ = mono_now();
+        control_.emit_event(events::downloading_artifacts(unix_now(), ""));
+        reported_ns_ = mono_now();
         TaskArtifacts wanted{.alloc_dir = context.dir.path(),
                              .owner = context.owner,
                              .artifacts = std::move(*artifacts),
                              .placed = placed_,
-                             .since_ns = turn_came_ns(control_.record())};
+                             .since_ns = ready_since_ns(control_.record())};
         wanted.on_placed =
-            callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::keep));
+            callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::record_placed));
         wanted.on_progress =
-            callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::tell));
+            callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::report_progress));
         fetch_ = artifacts_.fetch(std::move(wanted), [done](Status status) {
             if (status) return done({});
             // A download may succeed on retry, but an invalid artifact block will not.
             const Code code = status.error().code();
-            const bool hopeless = code == Code::InvalidArgument || code == Code::Unimplemented;
-            done(std::move(status).error().with_retry(hopeless ? Retry::No : Retry::Yes));
+            const bool permanent = code == Code::InvalidArgument || code == Code::Unimplemented;
+            done(std::move(status).error().with_retry(permanent ? Retry::No : Retry::Yes));
         });
     }
     void cancel() override {
@@ -108,24 +109,24 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
     }
 
  private:
-    void keep(size_t number) {
+    void record_placed(size_t number) {
         placed_.insert(number);
         std::vector<std::string> numbers;
         for (const size_t placed : placed_)
             if (!in_secrets(*control_.context(), placed)) numbers.push_back(std::to_string(placed));
-        control_.remember(kName, join(numbers, ","));
+        control_.set_hook_state(kName, join(numbers, ","));
     }
-    void tell(const std::string& progress) {
-        if (mono_now() - shown_ns_ < kShowNs) return;
-        shown_ns_ = mono_now();
-        control_.show(events::downloading_artifacts(unix_now(), progress));
+    void report_progress(const std::string& progress) {
+        if (mono_now() - reported_ns_ < kProgressIntervalNs) return;
+        reported_ns_ = mono_now();
+        control_.emit_event(events::downloading_artifacts(unix_now(), progress));
     }
 
     TaskControl& control_;
     Artifacts& artifacts_;
     std::set<size_t> placed_;
     std::shared_ptr<ArtifactFetch> fetch_;
-    int64_t shown_ns_ = 0;
+    int64_t reported_ns_ = 0;
 };
 
 }  // namespace

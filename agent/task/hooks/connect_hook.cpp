@@ -33,11 +33,11 @@ void add_envoy_settings(TaskContext& context, const std::string& cluster) {
     const auto version = node->attributes().find(consul_attribute(cluster, "envoy_version"));
     const std::string envoy = version != node->attributes().end() ? version->second : "";
     context.env.env["NOMAD_envoy_version"] = context.config.env["NOMAD_envoy_version"] = envoy;
-    for (const auto& [key, usual] :
+    for (const auto& [key, fallback] :
          {std::pair("connect.sidecar_image", kEnvoyImage), std::pair("connect.gateway_image", kEnvoyImage),
           std::pair("connect.log_level", "info"), std::pair("connect.proxy_concurrency", "1")}) {
         auto& value = (*node->mutable_meta())[key];
-        value = replace_all(value.empty() ? usual : value, "${NOMAD_envoy_version}", envoy);
+        value = replace_all(value.empty() ? fallback : value, "${NOMAD_envoy_version}", envoy);
     }
     context.env.node = node.get();
     context.node = std::move(node);
@@ -46,7 +46,7 @@ void add_envoy_settings(TaskContext& context, const std::string& cluster) {
 class ConnectHook final : public LifecycleHook, public std::enable_shared_from_this<ConnectHook> {
     // Wraps `f` to run on the strand, and only if the current prestart is still in progress.
     template <class F>
-    auto later(F f) {
+    auto during_prestart(F f) {
         return callback_on(control_.strand(), weak_from_this(),
                            [f, run = run_](ConnectHook& self, auto value) {
                                if (self.done_ && self.run_ == run) f(self, std::move(value));
@@ -64,32 +64,34 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     void prestart(Done done) override {
         done_ = std::move(done);
         ++run_;
-        auto made = offer(ServiceSet::Since::Now);
-        if (!made) return finish(std::move(made).error());
-        control_.show(events::task_setup(
-            unix_now(), fmt::format("Waits for Consul to know the service {}", made->row.service_name())));
+        auto resolved = register_service(ServiceSet::Since::Now);
+        if (!resolved) return finish(std::move(resolved).error());
+        control_.emit_event(events::task_setup(
+            unix_now(),
+            fmt::format("Waiting for Consul to register the service {}", resolved->row.service_name())));
         deps_.services.consuls.at(consul_->cluster())
             ->when_registered(
-                made->row.id(), later([offer = *made](ConnectHook& self, Result<std::string> token) {
+                resolved->row.id(),
+                during_prestart([service = *resolved](ConnectHook& self, Result<std::string> token) {
                     if (!token)
                         return self.finish(std::move(token).error().context("Consul refuses the service"));
                     self.acknowledge_token(*token);
-                    self.write_entry(offer, *token);
+                    self.write_entry(service, *token);
                 }));
     }
-    void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
+    void cancel() override { finish(make_error(Code::Cancelled, "the task is stopping")); }
     void running() override {
-        if (!offered_) report(offer(ServiceSet::Since::Before));
+        if (!registered_) report(register_service(ServiceSet::Since::Before));
         // Posted, so that later hooks get running() before the restart's before_kill().
         run_on(control_.strand(), [weak = weak_from_this()] {
             if (const auto self = weak.lock()) self->restart_if_pending();
         });
     }
     void updated() override {
-        if (offered_) report(offer(ServiceSet::Since::Before));
+        if (registered_) report(register_service(ServiceSet::Since::Before));
     }
     void before_kill() override {
-        offered_ = false;
+        registered_ = false;
         replaced_.reset();
         services_->end();
     }
@@ -106,7 +108,7 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     bool is_native() const { return role_ == "native"; }
     const char* socket_name() const { return is_native() ? "consul_http.sock" : "consul_grpc.sock"; }
 
-    Result<ResolvedService> offer(ServiceSet::Since since) {
+    Result<ResolvedService> register_service(ServiceSet::Since since) {
         const auto context = control_.context();
         const auto* service = model::connect_service_of(*context->group, *context->task);
         if (service == nullptr || !consul_)
@@ -117,31 +119,31 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
                                 .group = *context->group,
                                 .node = *context->node,
                                 .fill = [&env](std::string_view text) { return interpolate(text, env); }};
-        DROVER_TRY(auto made, resolve_mesh_service(*service, workload));
+        DROVER_TRY(auto resolved, resolve_mesh_service(*service, workload));
         if (context->network && !relay_) {
             DROVER_TRY(auto listening,
                        listen_in(context->dir.task(context->task->name()) + "/secrets", socket_name()));
             relay_ = relay_to_consul(control_.strand(), std::move(listening), [this] { return target(); });
         }
-        if (std::exchange(offered_, true)) {
-            services_->change({made});
-            return made;
+        if (std::exchange(registered_, true)) {
+            services_->change({resolved});
+            return resolved;
         }
-        services_->begin({made}, since);
-        token_owner_ = ConsulLogins::owner_of(made);
+        services_->begin({resolved}, since);
+        token_owner_ = ConsulLogins::owner_of(resolved);
         replaced_ = deps_.tokens->on_replaced(token_owner_, ConsulLogins::kUse, control_.strand(),
                                               [weak = weak_from_this()] {
                                                   if (const auto self = weak.lock())
                                                       self->restart_if_pending();
                                               });
-        return made;
+        return resolved;
     }
 
     TaskStore service_store() const { return {deps_.tokens, token_owner_}; }
 
     // Restarts the task if its Consul token was replaced, since the task reads it only at startup.
     void restart_if_pending() {
-        if (!offered_ || service_store().pending(ConsulLogins::kUse) == 0) return;
+        if (!registered_ || service_store().pending(ConsulLogins::kUse) == 0) return;
         notify_task(control_, service_store(), weak_from_this(),
                     {.pending = {},
                      .mode = "restart",
@@ -173,20 +175,20 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
 
     // Writes a gateway's config entry to Consul, but only on the first start: a restarting task of an older
     // job version must not restore its old listeners.
-    void write_entry(const ResolvedService& offer, const std::string& token) {
-        auto entry = gateway_entry(offer.spec);
-        if (entry.empty() || !control_.remembered("connect").empty()) return prepare(offer, token);
+    void write_entry(const ResolvedService& service, const std::string& token) {
+        auto entry = gateway_entry(service.spec);
+        if (entry.empty() || !control_.hook_state("connect").empty()) return prepare(service, token);
         consul_->call(
             control_.strand(), {.method = "PUT", .path = "/v1/config", .body = std::move(entry)},
-            later([offer, token](ConnectHook& self, Result<http::Response> answer) {
-                if (!answer)
-                    return self.finish(std::move(answer).error().context("the gateway's entry in Consul"));
-                self.control_.remember("connect", "entry");
-                self.prepare(offer, token);
+            during_prestart([service, token](ConnectHook& self, Result<http::Response> response) {
+                if (!response)
+                    return self.finish(std::move(response).error().context("the gateway's entry in Consul"));
+                self.control_.set_hook_state("connect", "entry");
+                self.prepare(service, token);
             }));
     }
 
-    void prepare(const ResolvedService& offer, const std::string& token) {
+    void prepare(const ResolvedService& service, const std::string& token) {
         auto& context = *control_.context();
         std::function<Result<MeshAccess>()> make;
         if (is_native()) {
@@ -197,18 +199,18 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
             };
         } else {
             add_envoy_settings(context, consul_->cluster());
-            make = [consul = consul_, node = context.node, start = envoy_start(offer, token)] {
+            make = [consul = consul_, node = context.node, start = envoy_start(service, token)] {
                 return envoy_bootstrap(*consul, *node, start);
             };
         }
-        auto back = later([](ConnectHook& self, Result<MeshAccess> access) {
+        auto on_result = during_prestart([](ConnectHook& self, Result<MeshAccess> access) {
             if (!access) return self.finish(std::move(access).error());
             for (const auto& [name, value] : access->env) self.set_variable(name, value);
             self.finish({});
         });
         run_on(deps_.pool,
-               [make, back, dir = context.dir.path(), task = context.task->name()]() mutable {
-                   back([&]() -> Result<MeshAccess> {
+               [make, on_result, dir = context.dir.path(), task = context.task->name()]() mutable {
+                   on_result([&]() -> Result<MeshAccess> {
                        DROVER_TRY(auto access, make());
                        for (const auto& [name, text] : access.files)
                            DROVER_CHECK(write_secret(dir, task, "secrets/" + name, text));
@@ -217,21 +219,21 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
                });
     }
 
-    EnvoyStart envoy_start(const ResolvedService& offer, const std::string& token) {
+    EnvoyStart envoy_start(const ResolvedService& service, const std::string& token) {
         const auto& context = *control_.context();
         const auto& tasks = context.group->tasks();
-        const auto place = std::ranges::find(tasks, context.task->name(), &model::Task::name) - tasks.begin();
+        const auto index = std::ranges::find(tasks, context.task->name(), &model::Task::name) - tasks.begin();
         // In a network namespace, the admin API avoids 127.0.0.1, where the proxy forwards inbound mesh
         // traffic.
         EnvoyStart start{
-            .proxy_id = offer.row.id(),
+            .proxy_id = service.row.id(),
             .gateway = role_ == "proxy" ? "" : role_,
             .grpc = target_of_task(),
-            .admin = fmt::format("127.0.0.{}:{}", context.network ? 2 : 1, kAdminPortFirst + place),
-            .ready = fmt::format("127.0.0.1:{}", kReadyPortFirst + place),
+            .admin = fmt::format("127.0.0.{}:{}", context.network ? 2 : 1, kAdminPortFirst + index),
+            .ready = fmt::format("127.0.0.1:{}", kReadyPortFirst + index),
             .token = token};
-        set_variable("NOMAD_ENVOY_ADMIN_ADDR_" + env_key(offer.spec.name()), start.admin);
-        set_variable("NOMAD_ENVOY_READY_ADDR_" + env_key(offer.spec.name()), start.ready);
+        set_variable("NOMAD_ENVOY_ADMIN_ADDR_" + env_key(service.spec.name()), start.admin);
+        set_variable("NOMAD_ENVOY_READY_ADDR_" + env_key(service.spec.name()), start.ready);
         return start;
     }
 
@@ -240,8 +242,9 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
         if (!context.task->env().contains(name)) context.env.env[name] = context.config.env[name] = value;
     }
 
-    void report(const Result<ResolvedService>& made) {
-        if (!made) control_.show(events::hook_failed(unix_now(), "connect: " + made.error().message()));
+    void report(const Result<ResolvedService>& resolved) {
+        if (!resolved)
+            control_.emit_event(events::hook_failed(unix_now(), "connect: " + resolved.error().message()));
     }
 
     // All errors are retryable: Consul or the node's configuration may be fixed by the next start.
@@ -258,7 +261,7 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     const std::shared_ptr<ServiceSet> services_;
     std::shared_ptr<void> relay_, replaced_;
     Tokens::Owner token_owner_;  // identifies the service's token
-    bool offered_ = false;
+    bool registered_ = false;
     Done done_;         // completes the prestart in progress
     uint64_t run_ = 0;  // counts prestart() calls, to discard stale callbacks
 };

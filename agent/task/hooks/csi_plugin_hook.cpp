@@ -13,9 +13,9 @@
 namespace drover::agent {
 namespace {
 
-constexpr auto kProbeAtFirst = std::chrono::milliseconds(200);
-constexpr auto kProbeWhenIll = std::chrono::milliseconds(2000);
-constexpr auto kProbeWhenWell = std::chrono::milliseconds(30'000);
+constexpr auto kStartupProbeInterval = std::chrono::milliseconds(200);
+constexpr auto kUnhealthyProbeInterval = std::chrono::milliseconds(2000);
+constexpr auto kHealthyProbeInterval = std::chrono::milliseconds(30'000);
 
 class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from_this<CsiPluginHook> {
  public:
@@ -33,7 +33,7 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
           timer_(control.strand()) {}
 
     void prestart(Done done) override {
-        starts_ = true;
+        starting_ = true;
         done(prepare(*control_.context()).context("csi_plugin"));
     }
 
@@ -45,7 +45,7 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
         plugin.info.set_plugin_id(block_.id());
         plugin.info.set_alloc_id(alloc_id_);
         // health_timeout does not apply to a plugin that was recovered after an agent restart.
-        healthy_by_ = std::exchange(starts_, false) ? mono_now() + block_.health_timeout() : INT64_MAX;
+        health_deadline_ = std::exchange(starting_, false) ? mono_now() + block_.health_timeout() : INT64_MAX;
         ++run_;
         probe(std::move(plugin));
     }
@@ -79,41 +79,45 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
         if (!context.capabilities.accepts_mounts)
             return make_error(Code::FailedPrecondition, "driver {:?} does not support mounts",
                               context.task->driver());
-        const auto show = [&](const std::string& host, const std::string& inside, const char* propagation) {
+        const auto add_mount = [&](const std::string& host, const std::string& inside,
+                                   const char* propagation) {
             auto& mount = context.config.mounts.emplace_back();
             mount.host_path = host;
             mount.task_path = inside;
             mount.propagation_mode = propagation;
         };
-        show(socket_dir_, block_.mount_dir(), "");
-        if (mounts) show(mounts_dir_, block_.stage_publish_base_dir(), "bidirectional");
+        add_mount(socket_dir_, block_.mount_dir(), "");
+        if (mounts) add_mount(mounts_dir_, block_.stage_publish_base_dir(), "bidirectional");
         // Mounts the host's /dev, so that the plugin sees disks that are attached later.
-        if (mounts && context.capabilities.fs_isolation == sdk::FsIsolation::Image) show("/dev", "/dev", "");
+        if (mounts && context.capabilities.fs_isolation == sdk::FsIsolation::Image)
+            add_mount("/dev", "/dev", "");
         return {};
     }
 
     void probe(CsiPlugin plugin) {
-        auto back = callback_on(control_.strand(), weak_from_this(),
-                                [run = run_](CsiPluginHook& self, CsiPlugin found) {
-                                    if (self.run_ == run) self.probed(std::move(found));
-                                });
-        csi_.probes.run([&probes = csi_.probes, plugin = std::move(plugin), back]() mutable {
-            plugin.probe([&] { return probes.ending(); });
-            back(std::move(plugin));
+        auto on_result = callback_on(control_.strand(), weak_from_this(),
+                                     [run = run_](CsiPluginHook& self, CsiPlugin found) {
+                                         if (self.run_ == run) self.probed(std::move(found));
+                                     });
+        csi_.probes.run([&probes = csi_.probes, plugin = std::move(plugin), on_result]() mutable {
+            plugin.probe([&] { return probes.stopping(); });
+            on_result(std::move(plugin));
         });
     }
 
     void probed(CsiPlugin plugin) {
         const bool healthy = plugin.info.healthy();
-        if (healthy) healthy_by_ = INT64_MAX;
-        if (mono_now() > healthy_by_)
+        if (healthy) health_deadline_ = INT64_MAX;
+        if (mono_now() > health_deadline_)
             return control_.fail(events::hook_failed(
                 unix_now(),
                 fmt::format("CSI plugin is not healthy after {} (health_timeout): {}",
                             format_duration(block_.health_timeout()), plugin.info.health_description())));
-        const bool at_first = healthy_by_ != INT64_MAX;
-        if (!at_first) csi_.plugins.put(plugin);
-        timer_.expires_after(healthy ? kProbeWhenWell : at_first ? kProbeAtFirst : kProbeWhenIll);
+        const bool starting = health_deadline_ != INT64_MAX;
+        if (!starting) csi_.plugins.put(plugin);
+        timer_.expires_after(healthy    ? kHealthyProbeInterval
+                             : starting ? kStartupProbeInterval
+                                        : kUnhealthyProbeInterval);
         timer_.async_wait(
             [weak = weak_from_this(), run = run_, plugin](const boost::system::error_code& cancelled) {
                 if (const auto self = weak.lock(); self && !cancelled && self->run_ == run)
@@ -126,8 +130,8 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
     const model::TaskCSIPluginConfig block_;
     const std::string alloc_id_, socket_dir_, socket_, mounts_dir_;
     boost::asio::steady_timer timer_;
-    bool starts_ = false;
-    int64_t healthy_by_ = INT64_MAX;
+    bool starting_ = false;
+    int64_t health_deadline_ = INT64_MAX;
     uint64_t run_ = 0;  // changes on each start and exit, to discard stale probes
 };
 

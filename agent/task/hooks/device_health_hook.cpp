@@ -21,17 +21,17 @@ class DeviceHealthHook final : public LifecycleHook, public std::enable_shared_f
         watching_ = true;
         timer_.expires_after(std::chrono::seconds(1));
         timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& cancelled) {
-            if (const auto self = weak.lock(); self && !cancelled && self->watching_) self->look();
+            if (const auto self = weak.lock(); self && !cancelled && self->watching_) self->poll();
         });
     }
     void before_kill() override { watching_ = false; }
     void exited() override { watching_ = false; }
 
  private:
-    void look() {
+    void poll() {
         for (const auto& devices : given_.devices())
-            if (const auto trouble = device_fault_(devices); !trouble.empty())
-                return control_.fail(events::device_failed(unix_now(), trouble));
+            if (const auto fault = device_fault_(devices); !fault.empty())
+                return control_.fail(events::device_failed(unix_now(), fault));
         running();
     }
 

@@ -90,7 +90,7 @@ class TaskControl {
     // `config` is empty.
     virtual const std::shared_ptr<TaskContext>& context() const = 0;
     virtual const client::TaskRecord& record() const = 0;
-    virtual void show(model::TaskEvent event) = 0;
+    virtual void emit_event(model::TaskEvent event) = 0;
     virtual void health_changed() = 0;  // re-evaluates deployment health after a check result changed
     // Restarts the task if it is running. With `counts`, the restart policy treats this as a failure.
     virtual void restart(const std::string& reason, bool counts) = 0;
@@ -98,8 +98,8 @@ class TaskControl {
     virtual void fail(model::TaskEvent why) = 0;  // kills the task and marks it as failed
     virtual Result<std::unique_ptr<ports::ExecSession>> exec(const sdk::ExecRequest& request) = 0;
     // Read and write a hook's string in the task record, which survives agent restarts. The default is "".
-    virtual std::string remembered(const std::string& hook) const = 0;
-    virtual void remember(const std::string& hook, const std::string& what) = 0;
+    virtual std::string hook_state(const std::string& hook) const = 0;
+    virtual void set_hook_state(const std::string& hook, const std::string& what) = 0;
 };
 
 struct Hook {

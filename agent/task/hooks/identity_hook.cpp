@@ -34,48 +34,48 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
           way_back_(std::make_shared<WayBack>(control.strand())) {
         const auto& task = *control.context()->task;
         const auto add = [&](const model::WorkloadIdentity& block) {
-            if (block.env() || block.file()) held_.push_back({.block = block});
+            if (block.env() || block.file()) identities_.push_back({.block = block});
         };
         add(task.identity());
         for (const auto& block : task.identities()) add(block);
         const auto record = store_.read();
-        for (auto& held : held_)
-            if (record.identities().contains(held.block.name()))
-                hold(held, record.identities().at(held.block.name()));
+        for (auto& identity : identities_)
+            if (record.identities().contains(identity.block.name()))
+                set_token(identity, record.identities().at(identity.block.name()));
     }
     ~IdentityHook() override { way_back_->close(); }
 
     void prestart(Done done) override {
         begun_ = true;
         ended_ = false;
-        waits_told_ = false;
+        wait_reported_ = false;
         done_ = std::move(done);
-        go_on();
+        continue_prestart();
         arm();
     }
-    void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
+    void cancel() override { finish(make_error(Code::Cancelled, "the task is stopping")); }
     void running() override {
         if (!std::exchange(begun_, true)) schedule_unknown();  // the agent was restarted
-        for (const auto& held : held_)
-            if (store_.pending(held.change_key()) != 0) deliver(held);
+        for (const auto& identity : identities_)
+            if (store_.pending(identity.change_key()) != 0) deliver(identity);
     }
     void stop(Done done) override {
         ended_ = true;
-        for (auto& held : held_) held.asked = false;
+        for (auto& identity : identities_) identity.in_flight = false;
         timer_.cancel();
         done({});
     }
 
  private:
-    struct Held {
+    struct IdentityState {
         model::WorkloadIdentity block;
         std::string token = {};
-        int64_t until = 0;   // monotonic ns; 0 if the token has no TTL
-        int64_t ask_at = 0;  // monotonic ns; 0 if no renewal is scheduled
+        int64_t expires_at = 0;  // monotonic ns; 0 if the token has no TTL
+        int64_t renew_at = 0;    // monotonic ns; 0 if no renewal is scheduled
         Backoff backoff{kSecond, 15 * kSecond};
-        bool asked = false;
+        bool in_flight = false;
 
-        bool good() const { return !token.empty() && (until == 0 || mono_now() < until); }
+        bool valid() const { return !token.empty() && (expires_at == 0 || mono_now() < expires_at); }
         std::string change_key() const { return "identity/" + block.name(); }
         std::string variable() const {
             return block.name() == "default" ? "NOMAD_TOKEN" : "NOMAD_TOKEN_" + block.name();
@@ -87,102 +87,104 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         }
     };
 
-    void hold(Held& held, const client::Token& token) {
+    void set_token(IdentityState& identity, const client::Token& token) {
         const int64_t life = token.lease().length();
         const int64_t since = mono_now() - (unix_now() - token.lease().since());
         // Jitter spreads out the renewals of tasks that started together.
         std::uniform_int_distribution<int64_t> part(450, 500);
-        held.token = token.secret();
-        held.until = life > 0 ? std::max<int64_t>(since + life, 1) : 0;
-        held.ask_at = life > 0 ? std::max<int64_t>(since + life / 1000 * part(random_), 1) : 0;
+        identity.token = token.secret();
+        identity.expires_at = life > 0 ? std::max<int64_t>(since + life, 1) : 0;
+        identity.renew_at = life > 0 ? std::max<int64_t>(since + life / 1000 * part(random_), 1) : 0;
     }
 
     // Schedules renewals for a recovered task whose identities are missing from the store. Each had at least
     // half its TTL left when the task started. Renewing earlier could restart the task needlessly.
     void schedule_unknown() {
-        const int64_t earliest = parse_int(control_.remembered(kIdentityHook)).value_or(0);
-        for (auto& held : held_) {
-            if (!held.token.empty() || held.block.ttl() <= 0) continue;
+        const int64_t earliest = parse_int(control_.hook_state(kIdentityHook)).value_or(0);
+        for (auto& identity : identities_) {
+            if (!identity.token.empty() || identity.block.ttl() <= 0) continue;
             const int64_t due =
-                std::max(earliest, control_.record().state().started_at() + held.block.ttl() / 100 * 45);
-            held.ask_at = mono_now() + std::max<int64_t>(due - unix_now(), 0);
+                std::max(earliest, control_.record().state().started_at() + identity.block.ttl() / 100 * 45);
+            identity.renew_at = mono_now() + std::max<int64_t>(due - unix_now(), 0);
         }
         arm();
     }
 
     // Requests the missing identities, and completes the prestart once all are valid.
-    void go_on() {
+    void continue_prestart() {
         bool all = true;
-        for (size_t i = 0; i < held_.size(); ++i) {
-            if (held_[i].good()) continue;
+        for (size_t i = 0; i < identities_.size(); ++i) {
+            if (identities_[i].valid()) continue;
             all = false;
-            if (held_[i].ask_at <= mono_now()) ask(i);
+            if (identities_[i].renew_at <= mono_now()) request(i);
         }
         if (!all) return;
-        for (const auto& held : held_)
-            store_.acknowledge(held.change_key(), store_.pending(held.change_key()));
-        write(held_, [](IdentityHook& self, const Status& written) {
+        for (const auto& identity : identities_)
+            store_.acknowledge(identity.change_key(), store_.pending(identity.change_key()));
+        write(identities_, [](IdentityHook& self, const Status& written) {
             if (written && self.done_) self.set_environment();
             self.finish(written);
         });
     }
 
-    void ask(size_t which) {
-        if (std::exchange(held_[which].asked, true)) return;
+    void request(size_t which) {
+        if (std::exchange(identities_[which].in_flight, true)) return;
         sign_task_identity(
-            deps_.cluster, *control_.context(), held_[which].block.name(),
-            [weak = weak_from_this(), way = way_back_, which](const Result<SignedIdentity>& proof) {
-                way->run([weak, which, proof] {
-                    if (const auto self = weak.lock(); self && !self->ended_) self->answered(which, proof);
+            deps_.cluster, *control_.context(), identities_[which].block.name(),
+            [weak = weak_from_this(), way = way_back_, which](const Result<SignedIdentity>& result) {
+                way->run([weak, which, result] {
+                    if (const auto self = weak.lock(); self && !self->ended_) self->on_signed(which, result);
                 });
             });
     }
 
-    void answered(size_t which, const Result<SignedIdentity>& proof) {
-        auto& held = held_[which];
-        held.asked = false;
+    void on_signed(size_t which, const Result<SignedIdentity>& result) {
+        auto& identity = identities_[which];
+        identity.in_flight = false;
         const auto now = mono_now();
-        if (!proof) {
-            const auto& why = proof.error();
+        if (!result) {
+            const auto& why = result.error();
             if (done_ && why.retry() == Retry::No) return finish(why);
-            if (done_ && !std::exchange(waits_told_, true))
-                control_.show(
-                    events::hook_message(unix_now(), "Waits for the servers to sign: " + why.message()));
-            held.ask_at = now + held.backoff.next(random_());
+            if (done_ && !std::exchange(wait_reported_, true))
+                control_.emit_event(
+                    events::hook_message(unix_now(), "Waiting for the servers to sign: " + why.message()));
+            identity.renew_at = now + identity.backoff.next(random_());
             return arm();
         }
-        held.backoff.reset();
+        identity.backoff.reset();
         client::Token token;
-        token.set_secret(proof->token);
-        *token.mutable_lease() = make_lease(unix_now(), proof->ttl_ns, false);
+        token.set_secret(result->token);
+        *token.mutable_lease() = make_lease(unix_now(), result->ttl_ns, false);
         store_.change([&](client::TaskSecrets& record) {
-            (*record.mutable_identities())[held.block.name()] = token;
+            (*record.mutable_identities())[identity.block.name()] = token;
             if (control_.record().phase() == client::RUNNING)
-                (*record.mutable_pending())[held.change_key()] = unix_now();
+                (*record.mutable_pending())[identity.change_key()] = unix_now();
         });
-        hold(held, token);
+        set_token(identity, token);
         arm();
-        if (done_) return go_on();
-        deliver(held);
+        if (done_) return continue_prestart();
+        deliver(identity);
     }
 
-    void deliver(const Held& held) {
-        write({held},
-              [block = held.block, key = held.change_key()](IdentityHook& self, const Status& written) {
-                  if (written) return self.tell(block, key);
-                  self.control_.show(events::hook_failed(
-                      unix_now(), fmt::format("Identity \"{}\" was renewed, but not written: {}",
-                                              block.name(), written.error().message())));
-              });
+    void deliver(const IdentityState& identity) {
+        write({identity}, [block = identity.block, key = identity.change_key()](IdentityHook& self,
+                                                                                const Status& written) {
+            if (written) return self.notify(block, key);
+            self.control_.emit_event(events::hook_failed(
+                unix_now(), fmt::format("Identity \"{}\" was renewed, but not written: {}", block.name(),
+                                        written.error().message())));
+        });
     }
 
     // Writes the token files on the pool, then calls `then` on the strand unless the hook has stopped.
-    void write(std::vector<Held> some, std::function<void(IdentityHook&, const Status&)> then) {
+    void write(std::vector<IdentityState> identities,
+               std::function<void(IdentityHook&, const Status&)> then) {
         const auto& context = *control_.context();
         const auto env = with_relative_dirs(context.env);
         std::vector<std::pair<std::string, std::string>> files;
-        for (auto& held : some)
-            if (held.block.file()) files.emplace_back(interpolate(held.path(), env), std::move(held.token));
+        for (auto& identity : identities)
+            if (identity.block.file())
+                files.emplace_back(interpolate(identity.path(), env), std::move(identity.token));
         auto end = [weak = weak_from_this(), strand = control_.strand(),
                     then = std::move(then)](const Status& status) {
             run_on(strand, [weak, then, status] {
@@ -201,18 +203,18 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
 
     void set_environment() {
         auto& context = *control_.context();
-        for (const auto& held : held_) {
-            if (!held.block.env()) continue;
-            const auto written = held.variable(), name = env_key(written);
-            context.env.env[name] = context.config.env[name] = held.token;
-            if (name != written) context.env.as_written[written] = held.token;
+        for (const auto& identity : identities_) {
+            if (!identity.block.env()) continue;
+            const auto written = identity.variable(), name = env_key(written);
+            context.env.env[name] = context.config.env[name] = identity.token;
+            if (name != written) context.env.as_written[written] = identity.token;
             if (context.api_socket)
                 context.env.env["NOMAD_UNIX_ADDR"] = context.config.env["NOMAD_UNIX_ADDR"] =
                     fmt::format("unix://{}/api.sock", context.env.env["NOMAD_SECRETS_DIR"]);
         }
     }
 
-    void tell(const model::WorkloadIdentity& block, const std::string& key) {
+    void notify(const model::WorkloadIdentity& block, const std::string& key) {
         const int64_t pending = store_.pending(key);
         if (pending == 0) return;
         const auto why = fmt::format("Identity \"{}\" was renewed", block.name());
@@ -221,13 +223,14 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
                      .mode = block.change_mode(),
                      .signal = block.change_signal(),
                      .reason = why,
-                     .signal_failure = why + ", but the task was not told"});
+                     .signal_failure = why + ", but signalling the task failed"});
     }
 
     int64_t next() const {
         int64_t at = 0;
-        for (const auto& held : held_)
-            if (held.ask_at > 0 && !held.asked) at = at == 0 ? held.ask_at : std::min(at, held.ask_at);
+        for (const auto& identity : identities_)
+            if (identity.renew_at > 0 && !identity.in_flight)
+                at = at == 0 ? identity.renew_at : std::min(at, identity.renew_at);
         return at;
     }
     void arm() {
@@ -237,8 +240,9 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& error) {
             const auto self = weak.lock();
             if (!self || error || self->ended_) return;
-            for (size_t i = 0; i < self->held_.size(); ++i)
-                if (self->held_[i].ask_at > 0 && self->held_[i].ask_at <= mono_now()) self->ask(i);
+            for (size_t i = 0; i < self->identities_.size(); ++i)
+                if (self->identities_[i].renew_at > 0 && self->identities_[i].renew_at <= mono_now())
+                    self->request(i);
             self->arm();
         });
     }
@@ -249,12 +253,12 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
     TaskControl& control_;
     const CredentialDeps& deps_;
     const TaskStore store_;
-    std::vector<Held> held_;
+    std::vector<IdentityState> identities_;
     boost::asio::steady_timer timer_;
     const std::shared_ptr<WayBack> way_back_;
     std::mt19937_64 random_{std::random_device{}()};
     Done done_;  // completes the prestart in progress
-    bool begun_ = false, ended_ = false, waits_told_ = false;
+    bool begun_ = false, ended_ = false, wait_reported_ = false;
 };
 
 }  // namespace

@@ -25,7 +25,7 @@ void notify_task(TaskControl& control, const TaskStore& store, std::weak_ptr<Lif
             if (!sent && plugin_lost(sent.error())) return;
             for (const auto& [key, time] : change.pending) store.acknowledge(key, time);
             if (!sent)
-                control.show(
+                control.emit_event(
                     events::hook_failed(unix_now(), change.signal_failure + ": " + sent.error().message()));
         });
     if (change.mode != "signal") return done(Status());

@@ -22,7 +22,7 @@ namespace {
 using templates::Dependency;
 using templates::DependencyData;
 
-constexpr auto kAskAgain = std::chrono::seconds(2);
+constexpr auto kSecretRetryInterval = std::chrono::seconds(2);
 
 std::string text_of(const model::Value& value) {
     return value.kind_case() == model::Value::kStringValue ? value.string_value()
@@ -36,34 +36,34 @@ const model::MapValue* part(const model::MapValue& map, const char* name) {
 }
 
 // Extracts a variable's items or a Vault secret's data. KV version 2 nests the data one level deeper.
-Result<std::map<std::string, std::string>> values_of(const Dependency& question,
-                                                     const DependencyData& answer) {
-    auto json = model::json::parse_value(answer.text);
+Result<std::map<std::string, std::string>> values_of(const Dependency& dependency,
+                                                     const DependencyData& result) {
+    auto json = model::json::parse_value(result.text);
     if (!json) return std::move(json).error();
-    const bool of_vault = question.kind == Dependency::Kind::VaultSecret;
-    const auto* values = part(json->map_value(), of_vault ? "data" : "Items");
-    if (of_vault && values != nullptr && part(*values, "metadata") != nullptr)
+    const bool from_vault = dependency.kind == Dependency::Kind::VaultSecret;
+    const auto* values = part(json->map_value(), from_vault ? "data" : "Items");
+    if (from_vault && values != nullptr && part(*values, "metadata") != nullptr)
         if (const auto* inner = part(*values, "data")) values = inner;
     if (values == nullptr)
-        return make_error(Code::FailedPrecondition, "{} holds no keys and values", question.name);
+        return make_error(Code::FailedPrecondition, "{} holds no keys and values", dependency.name);
     std::map<std::string, std::string> out;
     for (const auto& [key, value] : values->fields()) out[key] = text_of(value);
     return out;
 }
 
-bool is_of_plugin(const model::Secret& block) {
+bool uses_plugin(const model::Secret& block) {
     return block.provider() != "nomad" && block.provider() != "vault";
 }
 
 // Returns whether the variable would let a job inject code into a plugin, which runs as the agent's user.
-bool chooses_code(std::string_view name) {
+bool injects_code(std::string_view name) {
     static const auto kNames = split(
         "PATH HOME ENV IFS PS4 SHELLOPTS ZDOTDIR GCONV_PATH GLIBC_TUNABLES OPENSSL_CONF NODE_OPTIONS "
         "NODE_PATH JAVA_TOOL_OPTIONS",
         ' ');
-    static constexpr std::string_view kBeginnings[] = {"LD_", "BASH", "PYTHON", "PERL", "RUBY"};
+    static constexpr std::string_view kPrefixes[] = {"LD_", "BASH", "PYTHON", "PERL", "RUBY"};
     return std::ranges::count(kNames, name) > 0 ||
-           std::ranges::any_of(kBeginnings, [&](std::string_view one) { return name.starts_with(one); });
+           std::ranges::any_of(kPrefixes, [&](std::string_view one) { return name.starts_with(one); });
 }
 
 Result<oneshot::StringMap> plugin_environment(const model::Secret& block, const model::Allocation& alloc,
@@ -71,8 +71,9 @@ Result<oneshot::StringMap> plugin_environment(const model::Secret& block, const 
     oneshot::StringMap out;
     for (const auto& [name, value] : block.env()) {
         if (name.empty() || name.find_first_of(std::string_view("=\0", 2)) != std::string::npos)
-            return make_error(Code::InvalidArgument, "env has {:?}, which is no name of a variable", name);
-        if (chooses_code(name))
+            return make_error(Code::InvalidArgument, "env has {:?}, which is not a valid variable name",
+                              name);
+        if (injects_code(name))
             return make_error(
                 Code::InvalidArgument,
                 "env has {:?}, by which a job would choose what plugin {:?} runs: set it in the plugin", name,
@@ -88,28 +89,28 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
  public:
     SecretsHook(TaskControl& control, const TaskSources& sources, PluginCalls& plugin_calls)
         : control_(control), sources_(sources), plugin_calls_(plugin_calls), timer_(control.strand()) {}
-    ~SecretsHook() override { *over_ = true; }
+    ~SecretsHook() override { *finished_ = true; }
 
     void prestart(Done done) override {
         done_ = std::move(done);
-        over_ = std::make_shared<std::atomic<bool>>(false);
+        finished_ = std::make_shared<std::atomic<bool>>(false);
         missing_.clear();
-        if (known_.empty() && of_plugins_.empty()) restore();
+        if (known_.empty() && plugin_values_.empty()) restore();
         const auto& context = *control_.context();
         for (const auto& block : context.task->secrets())
-            if (!is_of_plugin(block)) missing_[question_of(block, context)].insert(block.name());
-        if (missing_.empty()) return ask_plugins_from(0);
-        follower_ = follow_for_task(
+            if (!uses_plugin(block)) missing_[dependency_of(block, context)].insert(block.name());
+        if (missing_.empty()) return run_plugins_from(0);
+        watcher_ = make_task_watcher(
             control_, sources_, SourceUse::SecretBlocks,
-            [weak = weak_from_this()](const Dependency& question, Result<DependencyData> answer) {
-                if (const auto self = weak.lock()) self->answered(question, std::move(answer));
+            [weak = weak_from_this()](const Dependency& dependency, Result<DependencyData> result) {
+                if (const auto self = weak.lock()) self->on_fetched(dependency, std::move(result));
             });
-        for (const auto& [question, names] : missing_) follower_->follow(question);
+        for (const auto& [dependency, names] : missing_) watcher_->follow(dependency);
     }
-    void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
+    void cancel() override { finish(make_error(Code::Cancelled, "the task is stopping")); }
 
  private:
-    static Dependency question_of(const model::Secret& block, const TaskContext& context) {
+    static Dependency dependency_of(const model::Secret& block, const TaskContext& context) {
         const auto path = interpolate(block.path(), context.env);
         if (block.provider() == "vault")
             return Dependency{.kind = Dependency::Kind::VaultSecret, .name = path};
@@ -133,69 +134,71 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
             for (const auto& entry : record.environment().secrets()) {
                 if (!entry.name().starts_with(prefix)) continue;
                 auto& values =
-                    is_of_plugin(block) ? of_plugins_[block.name()] : known_[question_of(block, context)];
+                    uses_plugin(block) ? plugin_values_[block.name()] : known_[dependency_of(block, context)];
                 values[entry.name().substr(prefix.size())] = entry.value();
             }
         }
     }
 
-    void answered(const Dependency& question, Result<DependencyData> answer) {
-        const auto found = missing_.find(question);
+    void on_fetched(const Dependency& dependency, Result<DependencyData> result) {
+        const auto found = missing_.find(dependency);
         if (!done_ || found == missing_.end()) return;
-        const bool known = known_.contains(question);
-        if (!answer && answer.error().retry() == Retry::No && !known)
-            return finish(std::move(answer).error());
-        if (answer && answer->state == DependencyData::State::Present) {
-            auto values = values_of(question, *answer);
+        const bool known = known_.contains(dependency);
+        if (!result && result.error().retry() == Retry::No && !known)
+            return finish(std::move(result).error());
+        if (result && result->state == DependencyData::State::Present) {
+            auto values = values_of(dependency, *result);
             if (!values) return finish(std::move(values).error());
-            known_[question] = std::move(*values);
+            known_[dependency] = std::move(*values);
         } else if (!known) {
-            if (!answer) return wait(question, answer.error().message());
-            return wait(question,
-                        answer->state == DependencyData::State::Unknown ? answer->text : "there is none");
+            if (!result) return wait(dependency, result.error().message());
+            return wait(dependency,
+                        result->state == DependencyData::State::Unknown ? result->text : "there is none");
         }
         missing_.erase(found);
-        if (missing_.empty()) ask_plugins_from(0);
+        if (missing_.empty()) run_plugins_from(0);
     }
 
     // Reports the wait and schedules a retry, because the watcher does not retry after an error.
-    void wait(const Dependency& question, const std::string& why) {
+    void wait(const Dependency& dependency, const std::string& why) {
         const auto text =
             fmt::format("Waits for secret {}: {}",
-                        join({missing_[question].begin(), missing_[question].end()}, ", "), why);
-        if (std::exchange(told_, text) != text) control_.show(events::task_setup(unix_now(), text));
-        timer_.expires_after(kAskAgain);
+                        join({missing_[dependency].begin(), missing_[dependency].end()}, ", "), why);
+        if (std::exchange(reported_, text) != text) control_.emit_event(events::task_setup(unix_now(), text));
+        timer_.expires_after(kSecretRetryInterval);
         timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& aborted) {
             const auto self = weak.lock();
             if (!self || aborted || !self->done_) return;
             for (const auto& [missing, names] : self->missing_) {
-                self->follower_->forget(missing);
-                self->follower_->follow(missing);
+                self->watcher_->forget(missing);
+                self->watcher_->follow(missing);
             }
         });
     }
 
-    void ask_plugins_from(int number) {
+    void run_plugins_from(int number) {
         const auto& context = *control_.context();
         const auto& blocks = context.task->secrets();
-        while (number < blocks.size() && !is_of_plugin(blocks[number])) ++number;
+        while (number < blocks.size() && !uses_plugin(blocks[number])) ++number;
         if (number >= blocks.size()) return fill();
         const auto& block = blocks[number];
         TaskEnv env = context.env;
         add_secrets(env, *context.task, values());
         auto environment = plugin_environment(block, *context.alloc, env);
         if (!environment) return fetched(number, std::move(environment));
-        const oneshot::Call call{
-            .folder = context.client->common_plugin_dir() + oneshot::kSecretsFolder,
-            .plugin = block.provider(),
-            .environment = std::move(*environment),
-            .given_up = [calls = &plugin_calls_, over = over_] { return *over || calls->ending(); }};
-        auto answer = callback_on(control_.strand(), weak_from_this(),
-                                  [number, over = over_](SecretsHook& self, Result<oneshot::StringMap> got) {
-                                      if (!*over) self.fetched(number, std::move(got));
-                                  });
-        plugin_calls_.run([call, path = interpolate(block.path(), env), answer]() mutable {
-            if (!call.given_up()) answer(oneshot::fetch_secret(call, path));
+        const oneshot::Call call{.folder = context.client->common_plugin_dir() + oneshot::kSecretsFolder,
+                                 .plugin = block.provider(),
+                                 .environment = std::move(*environment),
+                                 .given_up = [calls = &plugin_calls_, finished = finished_] {
+                                     return *finished || calls->stopping();
+                                 }};
+        auto on_result =
+            callback_on(control_.strand(), weak_from_this(),
+                        [number, finished = finished_](SecretsHook& self, Result<oneshot::StringMap> got) {
+                            if (!*finished) self.fetched(number, std::move(got));
+                        });
+        plugin_calls_.run([call, path = interpolate(block.path(), env), on_result]() mutable {
+            if (!call.given_up()) on_result(oneshot::fetch_secret(call, path));
         });
     }
 
@@ -206,15 +209,15 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
             std::vector<std::string> secrets;
             for (const auto& [key, value] : *got) secrets.push_back(value);
             task_store(control_, sources_.tokens).redact("plugin/" + name, secrets);
-            of_plugins_[name] = std::move(*got);
-            return ask_plugins_from(number + 1);
+            plugin_values_[name] = std::move(*got);
+            return run_plugins_from(number + 1);
         }
         const auto& why = got.error().message();
-        if (!of_plugins_.contains(name))
+        if (!plugin_values_.contains(name))
             return finish(make_error(got.error().code(), "secret {:?}: {}", name, why));
-        control_.show(
+        control_.emit_event(
             events::task_setup(unix_now(), fmt::format("Keeps secret {} as it was: {}", name, why)));
-        ask_plugins_from(number + 1);
+        run_plugins_from(number + 1);
     }
 
     // Returns the values fetched so far, keyed as "secret.NAME.KEY".
@@ -222,9 +225,9 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
         const auto& context = *control_.context();
         std::map<std::string, std::string> all;
         for (const auto& block : context.task->secrets()) {
-            if (is_of_plugin(block) && !of_plugins_.contains(block.name())) continue;
+            if (uses_plugin(block) && !plugin_values_.contains(block.name())) continue;
             for (const auto& [key, value] :
-                 is_of_plugin(block) ? of_plugins_[block.name()] : known_[question_of(block, context)])
+                 uses_plugin(block) ? plugin_values_[block.name()] : known_[dependency_of(block, context)])
                 all[fmt::format("secret.{}.{}", block.name(), key)] = value;
         }
         return all;
@@ -237,8 +240,8 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
         finish({});
     }
     void finish(Status status) {
-        *over_ = true;
-        follower_.reset();
+        *finished_ = true;
+        watcher_.reset();
         timer_.cancel();
         if (auto done = std::exchange(done_, nullptr)) done(std::move(status));
     }
@@ -247,13 +250,13 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
     const TaskSources& sources_;
     PluginCalls& plugin_calls_;
     boost::asio::steady_timer timer_;
-    std::shared_ptr<DependencyWatcher> follower_;
+    std::shared_ptr<DependencyWatcher> watcher_;
     std::map<Dependency, std::set<std::string>> missing_;  // with the names of the blocks that need each
     std::map<Dependency, std::map<std::string, std::string>> known_;
-    std::map<std::string, oneshot::StringMap> of_plugins_;  // by block name
+    std::map<std::string, oneshot::StringMap> plugin_values_;  // by block name
     // Set when the latest prestart ends, which cancels its plugin calls.
-    std::shared_ptr<std::atomic<bool>> over_ = std::make_shared<std::atomic<bool>>(true);
-    std::string told_;
+    std::shared_ptr<std::atomic<bool>> finished_ = std::make_shared<std::atomic<bool>>(true);
+    std::string reported_;
     Done done_;  // completes the prestart in progress
 };
 

@@ -20,13 +20,13 @@ class ServicesHook final : public LifecycleHook {
         since_ = ServiceSet::Since::Now;
         done({});
     }
-    void running() override { services_->begin(offers(), since_); }
-    void updated() override { services_->change(offers()); }
+    void running() override { services_->begin(resolve(), since_); }
+    void updated() override { services_->change(resolve()); }
     void before_kill() override { services_->end(); }
     void exited() override { services_->end(); }
 
  private:
-    std::vector<ResolvedService> offers() {
+    std::vector<ResolvedService> resolve() {
         const auto context = task_.context();
         const auto& record = task_.record();
         const Workload workload{
@@ -37,7 +37,7 @@ class ServicesHook final : public LifecycleHook {
             .driver_network = record.has_network() ? &record.network() : nullptr,
             .fill = [&](std::string_view text) { return interpolate(text, context->env); }};
         return resolve_services(context->task->services(), workload, [this](const std::string& error) {
-            task_.show(events::hook_failed(unix_now(), error));
+            task_.emit_event(events::hook_failed(unix_now(), error));
         });
     }
 

@@ -84,7 +84,8 @@ void take_over_files(const TaskContext& context) {
             return user && user->uid == uid;
         });
     };
-    const Heir heir{context.task->name(), context.owner, context.is_unprivileged_container(), is_sibling};
+    const InheritingTask heir{context.task->name(), context.owner, context.is_unprivileged_container(),
+                              is_sibling};
     if (const auto done = inherit_files(context.dir.path(), heir); !done) {
         log::warn(
             "client", "cannot give inherited files to the task's user",

@@ -19,19 +19,19 @@ std::shared_ptr<VaultSource> vault_of(TaskControl& control, const TaskSources& s
     const auto& context = *control.context();
     const auto vault = sources.vaults.find(context.task->vault().cluster());
     if (!context.task->has_vault() || vault == sources.vaults.end()) return nullptr;
-    const int64_t usual = context.client->template_().vault_default_lease_duration();
+    const int64_t lease_ns = context.client->template_().vault_default_lease_duration();
     return VaultSource::create(control.strand(), {.vault = vault->second,
                                                   .tokens = sources.tokens,
                                                   .owner = {context.alloc->id(), context.task->name()},
-                                                  .poll_interval_ns = usual > 0 ? usual : 5 * kMinute,
+                                                  .poll_interval_ns = lease_ns > 0 ? lease_ns : 5 * kMinute,
                                                   .read_once = use == SourceUse::SecretBlocks});
 }
 
 }  // namespace
 
-std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, const TaskSources& sources,
-                                                   SourceUse use, DependencyWatcher::OnResult told,
-                                                   DependencyWatcher::FileVersion version) {
+std::shared_ptr<DependencyWatcher> make_task_watcher(TaskControl& control, const TaskSources& sources,
+                                                     SourceUse use, DependencyWatcher::OnResult on_result,
+                                                     DependencyWatcher::FileVersion version) {
     const auto& context = *control.context();
     const auto& alloc = *context.alloc;
     TaskIdentity identity{.node_id = context.node->id(),
@@ -45,11 +45,11 @@ std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, const T
         const auto token = tokens->find(owner, "consul");
         return token ? token->secret() : std::string();
     };
-    auto record_secrets = [store = task_store(control, sources.tokens), told = std::move(told)](
-                              const templates::Dependency& question,
-                              Result<templates::DependencyData> answer) {
-        if (answer) store.redact(secret_source(question), secret_values(question, *answer));
-        told(question, std::move(answer));
+    auto record_secrets = [store = task_store(control, sources.tokens), on_result = std::move(on_result)](
+                              const templates::Dependency& dependency,
+                              Result<templates::DependencyData> result) {
+        if (result) store.redact(secret_source(dependency), secret_values(dependency, *result));
+        on_result(dependency, std::move(result));
     };
     return std::make_shared<DependencyWatcher>(
         control.strand(), sources.pool,

@@ -14,8 +14,8 @@ enum class SourceUse { Templates, SecretBlocks };
 
 // Creates a watcher for the task's dependencies, and registers the secrets that it reads for redaction.
 // `version` detects changes in files that templates read.
-std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, const TaskSources& sources,
-                                                   SourceUse use, DependencyWatcher::OnResult told,
-                                                   DependencyWatcher::FileVersion version = nullptr);
+std::shared_ptr<DependencyWatcher> make_task_watcher(TaskControl& control, const TaskSources& sources,
+                                                     SourceUse use, DependencyWatcher::OnResult on_result,
+                                                     DependencyWatcher::FileVersion version = nullptr);
 
 }  // namespace drover::agent

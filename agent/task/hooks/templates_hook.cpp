@@ -26,7 +26,7 @@ namespace drover::agent {
 namespace {
 
 constexpr const char* kTemplatesHook = "templates";  // key of the stored flag for a pending restart
-constexpr auto kAskTurnEvery = std::chrono::seconds(2);
+constexpr auto kPermitPollInterval = std::chrono::seconds(2);
 constexpr const char* kRestartReason = "Template with change_mode restart re-rendered";
 constexpr std::string_view kDeniedFunctions[] = {"executeTemplate", "plugin", "writeToFile"};
 
@@ -34,12 +34,12 @@ constexpr std::string_view kDeniedFunctions[] = {"executeTemplate", "plugin", "w
 constexpr int64_t kWaitMinNs = 5 * kSecond, kWaitMaxNs = 4 * kMinute;
 // Without a `wait` block, a change is rendered after a short debounce. Continuous changes, as during a
 // rollout, reach the task at most every five seconds, as in Nomad.
-constexpr int64_t kQuietNs = 100 * kMillisecond, kPauseNs = 5 * kSecond;
+constexpr int64_t kDebounceNs = 100 * kMillisecond, kPauseNs = 5 * kSecond;
 
 void set_wait(const model::Template& block, const agentconfig::Template& client, TemplateRules& rules) {
     const auto either = [](const auto& wait) { return wait.has_min() || wait.has_max(); };
     if (!either(block.wait()) && !either(client.wait())) {
-        rules.wait_min_ns = kQuietNs;
+        rules.wait_min_ns = kDebounceNs;
         rules.wait_max_ns = rules.pause_ns = kPauseNs;
         return;
     }
@@ -86,7 +86,7 @@ SourceRetries retries_of(const agentconfig::Template& client) {
 
 // Returns whether the group's update block asks for rolling restarts. A block with only default values does
 // not, because Nomad's CLI sends one for every service job.
-bool restarts_in_turns(const model::TaskGroup& group) {
+bool uses_rolling_restart(const model::TaskGroup& group) {
     static const model::UpdateStrategy kImplied = [] {
         model::Job job;
         job.set_type(std::string(model::kJobTypeService));
@@ -137,16 +137,16 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
           blocks_(context_->task->templates()),
           store_(task_store(control, sources.tokens)),
           timer_(control.strand()),
-          turn_timer_(control.strand()),
+          permit_timer_(control.strand()),
           way_back_(std::make_shared<WayBack>(control.strand())) {}
     ~TemplatesHook() override { way_back_->close(); }
 
     void prestart(Done done) override {
         done_ = std::move(done);
-        if (is_restart_due()) control_.remember(kTemplatesHook, "");  // this start satisfies it
-        turn_ = Turn::None;
-        turn_told_ = false;
-        turn_timer_.cancel();
+        if (is_restart_due()) control_.set_hook_state(kTemplatesHook, "");  // this start satisfies it
+        permit_ = Permit::None;
+        wait_reported_ = false;
+        permit_timer_.cancel();
         const bool first = !watcher_;
         if (first) open();
         const bool force = context_->task->restart_policy().render_templates();
@@ -160,7 +160,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         step(watch_event::Begin{
             .force = force, .written = inherited_, .new_environment = force_ || new_token});
     }
-    void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
+    void cancel() override { finish(make_error(Code::Cancelled, "the task is stopping")); }
     void running() override {
         const bool recovered = !watcher_;
         if (recovered) {
@@ -178,14 +178,14 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     }
     void exited() override { step(watch_event::Ended{}); }
     void stop(Done done) override {
-        follower_.reset();
+        dependencies_.reset();
         scripts_.clear();
         timer_.cancel();
-        turn_timer_.cancel();
+        permit_timer_.cancel();
         ended_ = true;
         ++generation_;
         watcher_.reset();
-        answers_.clear();
+        data_.clear();
         store_.change([](client::TaskSecrets& record) { record.clear_templates(); });  // secrets/ is removed
         done({});
     }
@@ -242,8 +242,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     void perform(const watch_action::Render& action) {
         const TemplateUpdate update{
             .which = action.which, .force = force_, .inherited = inherited_.contains(action.which)};
-        on_pool([block = blocks_[static_cast<int>(action.which)], update, task = task_, answers = answers_,
-                 store = store_] { return update_template(block, update, *task, answers, store); },
+        on_pool([block = blocks_[static_cast<int>(action.which)], update, task = task_, data = data_,
+                 store = store_] { return update_template(block, update, *task, data, store); },
                 [](TemplatesHook& self, const TemplateUpdated& updated) {
                     if (updated.event.missing.empty()) self.inherited_.erase(updated.event.which);
                     if (!updated.warning.empty() &&
@@ -254,27 +254,28 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     }
 
     void perform(const watch_action::Follow& action) {
-        if (!follower_) {
-            auto told = [weak = weak_from_this()](const templates::Dependency& question,
-                                                  Result<templates::DependencyData> answer) {
-                if (const auto self = weak.lock()) self->answered(question, std::move(answer));
+        if (!dependencies_) {
+            auto on_result = [weak = weak_from_this()](const templates::Dependency& dependency,
+                                                       Result<templates::DependencyData> result) {
+                if (const auto self = weak.lock()) self->on_fetched(dependency, std::move(result));
             };
             auto version = [task = task_](const std::string& name) { return file_version(name, *task); };
-            follower_ = follow_for_task(control_, sources_, SourceUse::Templates, std::move(told),
-                                        std::move(version));
+            dependencies_ = make_task_watcher(control_, sources_, SourceUse::Templates, std::move(on_result),
+                                              std::move(version));
         }
-        follower_->follow(action.question);
+        dependencies_->follow(action.question);
     }
     void perform(const watch_action::Forget& action) {
-        answers_.erase(action.question);
-        if (follower_) follower_->forget(action.question);
+        data_.erase(action.question);
+        if (dependencies_) dependencies_->forget(action.question);
     }
-    void answered(const templates::Dependency& question, Result<templates::DependencyData> answer) {
-        if (!answer)
-            return step(watch_event::FetchFailed{question, answer.error().message(), answer.error().retry()});
-        const bool unknown = answer->state == templates::DependencyData::State::Unknown;
-        const watch_event::Fetched event{question, answer->text.size(), unknown ? answer->text : ""};
-        answers_[question] = std::move(*answer);
+    void on_fetched(const templates::Dependency& dependency, Result<templates::DependencyData> result) {
+        if (!result)
+            return step(
+                watch_event::FetchFailed{dependency, result.error().message(), result.error().retry()});
+        const bool unknown = result->state == templates::DependencyData::State::Unknown;
+        const watch_event::Fetched event{dependency, result->text.size(), unknown ? result->text : ""};
+        data_[dependency] = std::move(*result);
         step(event);
     }
 
@@ -307,47 +308,48 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     }
 
     void perform(const watch_action::EmitEvent& action) {
-        control_.show(events::about_template(unix_now(), action.what));
+        control_.emit_event(events::about_template(unix_now(), action.what));
     }
-    bool is_restart_due() const { return !control_.remembered(kTemplatesHook).empty(); }
+    bool is_restart_due() const { return !control_.hook_state(kTemplatesHook).empty(); }
     void note_restart() {
-        if (!is_restart_due()) control_.remember(kTemplatesHook, "restart");
+        if (!is_restart_due()) control_.set_hook_state(kTemplatesHook, "restart");
     }
     void perform(const watch_action::Restart&) {
         if (control_.record().restart_requested()) return;
         note_restart();
-        if (!restarts_in_turns(*context_->group)) return control_.restart(kRestartReason, false);
-        if (turn_ == Turn::None) ask_turn();
+        if (!uses_rolling_restart(*context_->group)) return control_.restart(kRestartReason, false);
+        if (permit_ == Permit::None) request_permit();
     }
     // Polls the servers for permission to restart, until they grant it or the task restarts for another
     // reason.
-    void ask_turn() {
-        turn_ = Turn::Asked;
+    void request_permit() {
+        permit_ = Permit::Requested;
         cluster::TakeTurnRequest request;
         request.set_node_id(context_->node->id());
         request.set_secret_id(context_->node->secret_id());
         request.set_alloc_id(context_->alloc->id());
         std::function<void(Result<cluster::TakeTurnResponse>)> done =
-            [weak = weak_from_this(), way = way_back_](const Result<cluster::TakeTurnResponse>& answer) {
-                way->run([weak, answer] {
+            [weak = weak_from_this(), way = way_back_](const Result<cluster::TakeTurnResponse>& result) {
+                way->run([weak, result] {
                     const auto self = weak.lock();
-                    if (self && !self->ended_ && self->turn_ == Turn::Asked) self->turn_answered(answer);
+                    if (self && !self->ended_ && self->permit_ == Permit::Requested)
+                        self->on_permit_response(result);
                 });
             };
         ports::call<cluster::TakeTurnResponse>(sources_.cluster, "Restarts.TakeTurn", std::move(request),
                                                std::move(done));
     }
-    void turn_answered(const Result<cluster::TakeTurnResponse>& answer) {
-        if (answer && answer->held_by().empty()) return control_.restart(kRestartReason, false);
-        if (answer && !std::exchange(turn_told_, true))
-            control_.show(events::about_template(
+    void on_permit_response(const Result<cluster::TakeTurnResponse>& result) {
+        if (result && result->held_by().empty()) return control_.restart(kRestartReason, false);
+        if (result && !std::exchange(wait_reported_, true))
+            control_.emit_event(events::about_template(
                 unix_now(), fmt::format("Restarts when allocation {} of its group is healthy",
-                                        answer->held_by().substr(0, 8))));
-        turn_ = Turn::Waiting;
-        turn_timer_.expires_after(kAskTurnEvery);
-        turn_timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& error) {
+                                        result->held_by().substr(0, 8))));
+        permit_ = Permit::Waiting;
+        permit_timer_.expires_after(kPermitPollInterval);
+        permit_timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& error) {
             const auto self = weak.lock();
-            if (self && !error && !self->ended_ && self->turn_ == Turn::Waiting) self->ask_turn();
+            if (self && !error && !self->ended_ && self->permit_ == Permit::Waiting) self->request_permit();
         });
     }
     void perform(const watch_action::Signal& action) {
@@ -365,17 +367,17 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         const auto& script = blocks_[static_cast<int>(action.which)].change_script();
         std::vector<std::string> command = {script.command()};
         // Events show the arguments uninterpolated, since the values may be secret.
-        std::vector<std::string> told = command;
-        told.insert(told.end(), script.args().begin(), script.args().end());
+        std::vector<std::string> display = command;
+        display.insert(display.end(), script.args().begin(), script.args().end());
         for (const auto& word : script.args()) command.push_back(interpolate(word, context_->env));
         if (control_.record().phase() != client::RUNNING) return;
         const auto key = template_change_key(action.which);
         store_.set_pending(key);  // run_on_first_render has no pending change yet
-        const auto done = [this, told, key, time = store_.pending(key),
+        const auto done = [this, display, key, time = store_.pending(key),
                            fails = script.fail_on_error()](const Result<int>& code) {
             if (!code && plugin_lost(code.error())) return;  // running() retries the script
             store_.acknowledge(key, time);
-            script_ended(told, fails, code);
+            script_ended(display, fails, code);
         };
         auto session = control_.exec({.command = command, .tty = false});
         if (!session) return done(session.error());
@@ -390,9 +392,9 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         const auto what = fmt::format("{} with arguments: [{}]", command[0],
                                       join({command.begin() + 1, command.end()}, " "));
         if (code && *code == 0)
-            return control_.show(events::hook_message(
+            return control_.emit_event(events::hook_message(
                 unix_now(), fmt::format("Template successfully ran script {}. Exit code: 0", what)));
-        control_.show(events::hook_failed(
+        control_.emit_event(events::hook_failed(
             unix_now(),
             code ? fmt::format("Template ran script {} on change but it exited with code: {}", what, *code)
                  : fmt::format("Template failed to run script {} on change: {}", what,
@@ -431,15 +433,15 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     std::string warned_;
     std::shared_ptr<void> token_listener_;
     boost::asio::steady_timer timer_;
-    boost::asio::steady_timer turn_timer_;
+    boost::asio::steady_timer permit_timer_;
     const std::shared_ptr<WayBack> way_back_;
-    enum class Turn { None, Asked, Waiting } turn_ = Turn::None;  // for a rolling restart
+    enum class Permit { None, Requested, Waiting } permit_ = Permit::None;  // for a rolling restart
     // whether the wait has been reported as a task event
-    bool turn_told_ = false;
+    bool wait_reported_ = false;
     std::shared_ptr<const TemplateTask> task_;
-    std::shared_ptr<DependencyWatcher> follower_;
+    std::shared_ptr<DependencyWatcher> dependencies_;
     std::map<size_t, std::shared_ptr<Script>> scripts_;
-    TemplateAnswers answers_;
+    TemplateAnswers data_;
     std::mt19937_64 random_{std::random_device{}()};
     Done done_;  // completes the prestart in progress
     bool ended_ = false;

@@ -18,9 +18,9 @@ namespace {
 
 struct TokenUse {
     std::string name;      // the token's storage key, such as "vault"
-    std::string shown;     // for messages, such as "Vault"
+    std::string label;     // for messages, such as "Vault"
     std::string identity;  // the workload identity to log in with
-    TokenRenewer::Options plan;
+    TokenRenewer::Options options;
     std::string file;                        // file name in secrets/, or empty
     std::map<std::string, std::string> env;  // additional environment variables
     std::string variable;                    // environment variable for the token, or empty
@@ -32,32 +32,33 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
     TokenHook(TaskControl& control, const CredentialDeps& deps, TokenUse use)
         : control_(control), deps_(deps), store_(task_store(control, deps.tokens)), use_(std::move(use)) {}
     ~TokenHook() override {
-        if (life_) life_->cancel();
+        if (renewer_) renewer_->cancel();
     }
 
     void prestart(Done done) override {
         done_ = std::move(done);
-        life().begin();
+        renewer().begin();
     }
-    void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
+    void cancel() override { finish(make_error(Code::Cancelled, "the task is stopping")); }
     void running() override {
         const auto token = deps_.tokens->find(store_.owner(), use_.name);
-        if (!life_) {  // the agent was restarted
+        if (!renewer_) {  // the agent was restarted
             if (token && store_.read().environment().env().empty()) set_environment(*token);
             // Without its record a Vault token cannot be renewed, so the task needs the new one.
-            if (!token && use_.name == Tokens::kVault && !use_.plan.may_expire) store_.set_pending(use_.name);
-            life().resume();
+            if (!token && use_.name == Tokens::kVault && !use_.options.may_expire)
+                store_.set_pending(use_.name);
+            renewer().resume();
         }
-        if (token && store_.pending(use_.name) != 0) given(*token);
+        if (token && store_.pending(use_.name) != 0) on_token(*token);
     }
     // Keeps renewing the Vault token and its leases: other tasks may use credentials that this one wrote to
     // alloc/.
     void stop(Done done) override {
-        if (life_) life_->cancel();
+        if (renewer_) renewer_->cancel();
         if (use_.name != Tokens::kVault) return done({});
         store_.change([&](client::TaskSecrets& record) {
             if (record.tokens().contains(use_.name))
-                record.mutable_tokens()->at(use_.name).set_unattended(!use_.plan.may_expire);
+                record.mutable_tokens()->at(use_.name).set_unattended(!use_.options.may_expire);
             for (auto& [key, secret] : *record.mutable_held()) secret.set_unattended(true);
         });
         deps_.tokens->renew_unattended(store_.owner());
@@ -65,39 +66,39 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
     }
 
  private:
-    TokenRenewer& life() {
-        if (life_) return *life_;
-        auto plan = use_.plan;
-        plan.use = use_.name;
-        plan.tokens = deps_.tokens;
-        plan.prove = [this](TokenRenewer::Identity answer) {
+    TokenRenewer& renewer() {
+        if (renewer_) return *renewer_;
+        auto options = use_.options;
+        options.use = use_.name;
+        options.tokens = deps_.tokens;
+        options.prove = [this](TokenRenewer::Identity done) {
             sign_task_identity(deps_.cluster, *control_.context(), use_.identity,
-                               token_only(std::move(answer)));
+                               token_only(std::move(done)));
         };
         const auto weak = weak_from_this();
-        life_ = std::make_shared<TokenRenewer>(
-            control_.strand(), std::move(plan),
+        renewer_ = std::make_shared<TokenRenewer>(
+            control_.strand(), std::move(options),
             TokenRenewer::Callbacks{.given =
                                         [weak](const client::Token& token) {
-                                            if (const auto self = weak.lock()) self->given(token);
+                                            if (const auto self = weak.lock()) self->on_token(token);
                                         },
                                     .waits =
                                         [weak](const std::string& why) {
-                                            if (const auto self = weak.lock()) self->waits(why);
+                                            if (const auto self = weak.lock()) self->report_wait(why);
                                         },
                                     .refused =
                                         [weak](Error why) {
                                             if (const auto self = weak.lock())
                                                 self->finish(std::move(why).with_retry(Retry::Yes));
                                         }});
-        return *life_;
+        return *renewer_;
     }
-    void waits(const std::string& why) {
-        control_.show(
-            events::task_setup(unix_now(), fmt::format("Waits for a token of {}: {}", use_.shown, why)));
+    void report_wait(const std::string& why) {
+        control_.emit_event(
+            events::task_setup(unix_now(), fmt::format("Waits for a token of {}: {}", use_.label, why)));
     }
 
-    void given(const client::Token& token) {
+    void on_token(const client::Token& token) {
         // Concurrent writes of one file would collide.
         if (std::exchange(writing_, true)) {
             queued_ = token;
@@ -106,7 +107,7 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
         const std::function<void(Status)> wrote =
             callback_on(control_.strand(), weak_from_this(), [token](TokenHook& self, const Status& status) {
                 self.writing_ = false;
-                if (const auto next = std::exchange(self.queued_, std::nullopt)) return self.given(*next);
+                if (const auto next = std::exchange(self.queued_, std::nullopt)) return self.on_token(*next);
                 self.written(token, status);
             });
         run_on(deps_.pool, [wrote, file = use_.file, secret = token.secret(),
@@ -122,17 +123,17 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
         }
         if (done_) return finish(status);
         if (!status)
-            return control_.show(events::hook_failed(
+            return control_.emit_event(events::hook_failed(
                 unix_now(),
-                fmt::format("{}: cannot write the new token: {}", use_.shown, status.error().message())));
-        const auto why = fmt::format("{0}: new {0} token acquired", use_.shown);
+                fmt::format("{}: cannot write the new token: {}", use_.label, status.error().message())));
+        const auto why = fmt::format("{0}: new {0} token acquired", use_.label);
         if (pending == 0) return;
         notify_task(control_, store_, weak_from_this(),
                     {.pending = {{use_.name, pending}},
                      .mode = use_.change_mode,
                      .signal = use_.change_signal,
                      .reason = why,
-                     .signal_failure = why + ", but the task could not be told"});
+                     .signal_failure = why + ", but signalling the task failed"});
     }
     void set_environment(const client::Token& token) {
         auto& context = *control_.context();
@@ -148,13 +149,13 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
     const CredentialDeps& deps_;
     const TaskStore store_;
     const TokenUse use_;
-    std::shared_ptr<TokenRenewer> life_;
+    std::shared_ptr<TokenRenewer> renewer_;
     bool writing_ = false;
     std::optional<client::Token> queued_;  // to be written next
     Done done_;                            // completes the prestart in progress
 };
 
-TokenRenewer::Options plan_of(const TaskContext& context, const std::string& issuer) {
+TokenRenewer::Options renewer_options(const TaskContext& context, const std::string& issuer) {
     return {.owner = {context.alloc->id(), context.task->name()},
             .issuer = issuer,
             .login = {.purpose = fmt::format("{}/{}/{}", context.alloc->job_id(), context.alloc->id(),
@@ -173,21 +174,21 @@ std::shared_ptr<LifecycleHook> make_vault_hook(TaskControl& control, const Crede
     if (!context.task->has_vault()) return nullptr;
     const auto& block = context.task->vault();
     const auto cluster = block.cluster().empty() ? "default" : block.cluster();
-    auto plan = plan_of(context, "vault/" + cluster);
-    plan.login.role = interpolate(block.role(), context.env);
-    plan.login.space = interpolate(block.namespace_(), context.env);
-    plan.may_expire = block.allow_token_expiration();
+    auto options = renewer_options(context, "vault/" + cluster);
+    options.login.role = interpolate(block.role(), context.env);
+    options.login.space = interpolate(block.namespace_(), context.env);
+    options.may_expire = block.allow_token_expiration();
     const bool env = !block.has_env() || block.env();
     TokenUse use{.name = Tokens::kVault,
-                 .shown = "Vault",
+                 .label = "Vault",
                  .identity = "vault_" + cluster,
-                 .plan = plan,
+                 .options = options,
                  .file = block.disable_file() ? "" : "vault_token",
                  .env = {},
                  .variable = env ? "VAULT_TOKEN" : "",
                  .change_mode = block.change_mode(),
                  .change_signal = block.change_signal()};
-    if (env && !plan.login.space.empty()) use.env["VAULT_NAMESPACE"] = plan.login.space;
+    if (env && !options.login.space.empty()) use.env["VAULT_NAMESPACE"] = options.login.space;
     return std::make_shared<TokenHook>(control, deps, std::move(use));
 }
 
@@ -203,18 +204,18 @@ std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control, const Cred
     const auto identity = "consul_" + cluster;
     const bool own =
         std::ranges::any_of(task.identities(), [&](const auto& one) { return one.name() == identity; });
-    const bool itself =
+    const bool exposed =
         own || task.has_consul() || context.group->has_consul();  // otherwise only templates use the token
-    if (!own && !(consul->has_logins() && (itself || !task.templates().empty()))) return nullptr;
+    if (!own && !(consul->has_logins() && (exposed || !task.templates().empty()))) return nullptr;
     return std::make_shared<TokenHook>(control, deps,
                                        TokenUse{.name = "consul",
-                                                .shown = "Consul",
+                                                .label = "Consul",
                                                 .identity = identity,
-                                                .plan = plan_of(context, consul->issuer()),
-                                                .file = itself ? "consul_token" : "",
+                                                .options = renewer_options(context, consul->issuer()),
+                                                .file = exposed ? "consul_token" : "",
                                                 .env = {},
-                                                .variable = itself ? "CONSUL_HTTP_TOKEN" : "",
-                                                .change_mode = itself ? "restart" : "noop",
+                                                .variable = exposed ? "CONSUL_HTTP_TOKEN" : "",
+                                                .change_mode = exposed ? "restart" : "noop",
                                                 .change_signal = {}});
 }
 

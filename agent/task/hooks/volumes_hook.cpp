@@ -23,7 +23,7 @@ Status check_outside_allocations(const agentconfig::Client& client, const std::s
 
 Status prepare_host_volume(const TaskContext& context, const std::string& id, const std::string& path) {
     const auto& client = *context.client;
-    if (is_made_by_external_plugin(client.state_dir(), id)) return check_made_again(client.state_dir(), id);
+    if (is_made_by_external_plugin(client.state_dir(), id)) return check_restored(client.state_dir(), id);
     if (path != join_path(client.host_volumes_dir(), id)) return check_outside_allocations(client, path);
     if (!context.is_unprivileged_container() && context.dynamic_user == 0) return {};
     DROVER_TRY(const auto volume, Directory::open(path));
