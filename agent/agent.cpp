@@ -147,7 +147,8 @@ Status ClientAgent::Impl::start() {
         DROVER_TRY(auto lock, lock_directory(client_.state_dir()));
         options_.lock = std::make_shared<UniqueFd>(std::move(lock));
     }
-    DROVER_TRY(identity_, load_identity(client_.state_dir()));
+    DROVER_TRY(boot_id_, current_boot_id());
+    DROVER_TRY(identity_, load_identity(client_.state_dir(), boot_id_));
     DROVER_CHECK(open_state());
     give_up_refused_cgroups();
     DROVER_TRY(logd_,
@@ -240,7 +241,6 @@ Status ClientAgent::Impl::open_state() {
     contents_ = store_->take_contents();
     if (!contents_.set_aside.empty())
         log::error(kComponent, "state file cannot be used", {{"error", contents_.set_aside}});
-    DROVER_TRY(boot_id_, current_boot_id());
     return {};
 }
 

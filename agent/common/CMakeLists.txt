@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_common ROOM agent PCH FULL DEPS base model
+drover_room(NAME agent_common ROOM agent PCH FULL DEPS base
   SRCS
     failpoint.cpp
     hook_runner.cpp

@@ -5,7 +5,6 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
-#include "agent/host/record.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -32,8 +31,7 @@ Result<std::string> load_or_make(const std::string& path) {
     return id;
 }
 
-Result<std::string> instance_id_of(const std::string& client_dir) {
-    DROVER_TRY(const auto boot_id, current_boot_id());
+Result<std::string> instance_id_of(const std::string& client_dir, const std::string& boot_id) {
     struct stat st {};
     if (::stat(client_dir.c_str(), &st) != 0) return Error::from_errno(fmt::format("stat {}", client_dir));
     return fmt::format("{}:{}:{}", boot_id, st.st_dev, st.st_ino);
@@ -41,11 +39,11 @@ Result<std::string> instance_id_of(const std::string& client_dir) {
 
 // A copy on the same machine refers to the original's tasks and plugins, also after a reboot. Its agent would
 // take them over or kill them before a server could refuse it.
-Status claim_directory(const std::string& client_dir, const Identity& identity) {
+Status claim_directory(const std::string& client_dir, const std::string& boot_id, const Identity& identity) {
     const std::string path = client_dir + "/last-path";
     const std::string last = read_file(path, 8192).value_or("");
     if (last == client_dir) return {};
-    if (!last.empty() && instance_id_of(last).value_or("") != identity.instance_id &&
+    if (!last.empty() && instance_id_of(last, boot_id).value_or("") != identity.instance_id &&
         load(last + "/client-id").value_or("") == identity.node_id)
         return make_error(Code::FailedPrecondition,
                           "{} is a copy of {} on this machine: give a second client an empty data_dir, or "
@@ -59,13 +57,13 @@ Status claim_directory(const std::string& client_dir, const Identity& identity) 
 
 }  // namespace
 
-Result<Identity> load_identity(const std::string& client_dir) {
+Result<Identity> load_identity(const std::string& client_dir, const std::string& boot_id) {
     Identity identity;
     DROVER_TRY(identity.node_id, load_or_make(client_dir + "/client-id"));
     DROVER_TRY(identity.secret_id, load_or_make(client_dir + "/secret-id"));
     DROVER_TRY(identity.cluster_id, load(client_dir + "/cluster-id"));
-    DROVER_TRY(identity.instance_id, instance_id_of(client_dir));
-    DROVER_CHECK(claim_directory(client_dir, identity));
+    DROVER_TRY(identity.instance_id, instance_id_of(client_dir, boot_id));
+    DROVER_CHECK(claim_directory(client_dir, boot_id, identity));
     return identity;
 }
 

@@ -18,7 +18,7 @@ struct Identity {
 
 // Reads both files, or makes them (durably, 0600). A file without a UUID is an error naming it.
 // FailedPrecondition if the directory is a copy of one that still exists on this machine.
-Result<Identity> load_identity(const std::string& client_dir);
+Result<Identity> load_identity(const std::string& client_dir, const std::string& boot_id);
 Status save_cluster_id(const std::string& client_dir, const std::string& id);
 
 // Held as long as the descriptor is open; FailedPrecondition when another agent has it.
