@@ -78,36 +78,12 @@ bool HookRunner::any() const {
     return false;
 }
 
-void HookRunner::running() {
-    notify(&LifecycleHook::running, "running");
-}
-
-void HookRunner::updated() {
-    notify(&LifecycleHook::updated, "updated");
-}
-
-void HookRunner::before_kill() {
-    notify(&LifecycleHook::before_kill, "before_kill");
-}
-
-void HookRunner::exited() {
-    notify(&LifecycleHook::exited, "exited");
-}
-
-void HookRunner::recovered() {
-    notify(&LifecycleHook::recovered, "recovered");
-}
-
 void HookRunner::notify(void (LifecycleHook::*method)(), const char* name) {
     for (size_t index = 0; index < hooks_.size(); ++index) {
         if (!hooks_[index]) continue;
         failpoint("hook", entries_[index].name, name);
         (hooks_[index].get()->*method)();
     }
-}
-
-void HookRunner::stop(Done done) {
-    call_all(&LifecycleHook::stop, "stop", std::move(done));
 }
 
 void HookRunner::check(Done done) {

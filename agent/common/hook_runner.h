@@ -36,14 +36,14 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
     bool any() const;  // whether any hook exists
 
     // These notify the existing hooks in order.
-    void running();
-    void updated();
-    void before_kill();
-    void exited();
-    void recovered();
+    void running() { notify(&LifecycleHook::running, "running"); }
+    void updated() { notify(&LifecycleHook::updated, "updated"); }
+    void before_kill() { notify(&LifecycleHook::before_kill, "before_kill"); }
+    void exited() { notify(&LifecycleHook::exited, "exited"); }
+    void recovered() { notify(&LifecycleHook::recovered, "recovered"); }
     // These call all existing hooks, wait for them, and pass the first error to `done`. A failed check() is
     // repeated if a prestart() began meanwhile, since its result is stale.
-    void stop(Done done);
+    void stop(Done done) { call_all(&LifecycleHook::stop, "stop", std::move(done)); }
     void check(Done done);
 
  private:

@@ -63,23 +63,22 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
     void attempt(size_t at) {
         if (*cancelled_)
             return std::exchange(done_, nullptr)(make_error(Code::Cancelled, "cancelled by a stop request"));
-        auto on_result =
+        auto done =
             callback_on(control_.strand(), weak_from_this(),
-                        [at](CsiHook& self, Result<std::string> blocked) { self.attempted(at, blocked); });
-        csi_.work.run([&csi = csi_, volume = volumes_[at], cancelled = cancelled_, on_result]() mutable {
-            on_result(csi.mounts.mount(volume, [&] { return *cancelled || csi.work.stopping(); }));
+                        [at](CsiHook& self, Result<std::string> result) { self.attempted(at, result); });
+        csi_.work.run([&csi = csi_, volume = volumes_[at], cancelled = cancelled_, done]() mutable {
+            done(csi.mounts.mount(volume, [&] { return *cancelled || csi.work.stopping(); }));
         });
     }
 
-    void attempted(size_t at, const Result<std::string>& blocked) {
-        if (blocked && blocked->empty()) return mount(at + 1);
+    void attempted(size_t at, const Result<std::string>& result) {
+        if (result && result->empty()) return mount(at + 1);
         const int64_t now = mono_now();
-        failing_since_ = blocked ? 0 : failing_since_ == 0 ? now : failing_since_;
+        failing_since_ = result ? 0 : failing_since_ == 0 ? now : failing_since_;
         const auto what = fmt::format("volume {:?}", volumes_[at].volume_id());
-        if (!blocked && (blocked.error().retry() == Retry::No || now > failing_since_ + kPluginRetryWindowNs))
-            return std::exchange(done_, nullptr)(Error(blocked.error()).context(what));
-        const auto why =
-            fmt::format("Waiting for {}: {}", what, blocked ? *blocked : blocked.error().message());
+        if (!result && (result.error().retry() == Retry::No || now > failing_since_ + kPluginRetryWindowNs))
+            return std::exchange(done_, nullptr)(Error(result.error()).context(what));
+        const auto why = fmt::format("Waiting for {}: {}", what, result ? *result : result.error().message());
         if (now > began_ + kMountQuietNs && std::exchange(reported_, why) != why) control_.report_wait(why);
         timer_.expires_after(
             std::chrono::nanoseconds(*cancelled_ ? 0 : backoff_.next(std::random_device{}())));

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates an allocation's network before its first task starts, and removes it after the last one exits. The
 // agent creates the namespace, unless a task driver must do so itself.
-
 #include <set>
 #include <utility>
 

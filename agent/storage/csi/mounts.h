@@ -35,7 +35,8 @@ class CsiMounts {
     std::vector<client::CSIMount> all() const;
 
  private:
-    std::shared_ptr<void> lock(const client::CSIMount& of);  // plugins allow one call per volume at a time
+    // Locks the volume, since plugins allow only one call per volume at a time.
+    std::shared_ptr<void> lock(const client::CSIMount& of);
     std::string record_path(const client::CSIMount& mount) const;
     std::optional<client::CSIMount> recorded(const client::CSIMount& mount) const;
     Status write(const client::CSIMount& mount) const;

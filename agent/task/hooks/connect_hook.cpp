@@ -32,7 +32,7 @@ void add_envoy_settings(TaskContext& context, const std::string& cluster) {
     auto node = std::make_shared<model::Node>(*context.node);
     const auto version = node->attributes().find(consul_attribute(cluster, "envoy_version"));
     const std::string envoy = version != node->attributes().end() ? version->second : "";
-    context.env.env["NOMAD_envoy_version"] = context.config.env["NOMAD_envoy_version"] = envoy;
+    context.set_env("NOMAD_envoy_version", envoy);
     for (const auto& [key, fallback] :
          {std::pair("connect.sidecar_image", kEnvoyImage), std::pair("connect.gateway_image", kEnvoyImage),
           std::pair("connect.log_level", "info"), std::pair("connect.proxy_concurrency", "1")}) {
@@ -131,11 +131,11 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
         }
         services_->begin({resolved}, since);
         token_owner_ = ConsulLogins::owner_of(resolved);
-        replaced_ = deps_.tokens->on_replaced(token_owner_, ConsulLogins::kUse, control_.strand(),
-                                              [weak = weak_from_this()] {
-                                                  if (const auto self = weak.lock())
-                                                      self->restart_if_pending();
-                                              });
+        const auto on_replaced = [weak = weak_from_this()] {
+            if (const auto self = weak.lock()) self->restart_if_pending();
+        };
+        replaced_ =
+            deps_.tokens->on_replaced(token_owner_, ConsulLogins::kUse, control_.strand(), on_replaced);
         return resolved;
     }
 
@@ -239,7 +239,7 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
 
     void set_variable(const std::string& name, const std::string& value) {
         auto& context = *control_.context();
-        if (!context.task->env().contains(name)) context.env.env[name] = context.config.env[name] = value;
+        if (!context.task->env().contains(name)) context.set_env(name, value);
     }
 
     void report(const Result<ResolvedService>& resolved) {

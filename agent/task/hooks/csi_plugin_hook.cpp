@@ -73,8 +73,8 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
         const bool mounts = block_.type() != "controller";
         if (mounts) DROVER_CHECK(make_dirs(mounts_dir_));  // trusted path: client state
         if (!context.task->env().contains("CSI_ENDPOINT"))
-            context.env.env["CSI_ENDPOINT"] = context.config.env["CSI_ENDPOINT"] =
-                "unix://" + (has_root() ? block_.mount_dir() + "/csi.sock" : socket_);
+            context.set_env("CSI_ENDPOINT",
+                            "unix://" + (has_root() ? block_.mount_dir() + "/csi.sock" : socket_));
         if (!has_root()) return {};
         if (!context.capabilities.accepts_mounts)
             return make_error(Code::FailedPrecondition, "driver {:?} does not support mounts",

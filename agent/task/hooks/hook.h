@@ -73,6 +73,9 @@ struct TaskContext {
     // An exec or java task that runs as `owner` on the host, not as root. Valid after the hook task_dir.
     bool is_unprivileged_container() const;
     std::string consul_cluster() const;  // that its templates ask and its token is from
+    void set_env(const std::string& name, const std::string& value) {
+        env.env[name] = config.env[name] = value;
+    }
     void add_devices(const sdk::DeviceReservation& reserved);
     std::string stream_id(const char* which) const;  // "<alloc id>/<task>/stdout"
     std::string fifo(const char* which) const;

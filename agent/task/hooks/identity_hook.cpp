@@ -185,12 +185,10 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         for (auto& identity : identities)
             if (identity.block.file())
                 files.emplace_back(interpolate(identity.path(), env), std::move(identity.token));
-        auto end = [weak = weak_from_this(), strand = control_.strand(),
-                    then = std::move(then)](const Status& status) {
-            run_on(strand, [weak, then, status] {
-                if (const auto self = weak.lock(); self && !self->ended_) then(*self, status);
-            });
-        };
+        const std::function<void(Status)> end = callback_on(control_.strand(), weak_from_this(),
+                                                            [then](IdentityHook& self, const Status& status) {
+                                                                if (!self.ended_) then(self, status);
+                                                            });
         if (files.empty()) return end({});
         run_on(deps_.pool,
                [files = std::move(files), end, dir = context.dir.path(), task = context.task->name()] {
@@ -206,11 +204,11 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         for (const auto& identity : identities_) {
             if (!identity.block.env()) continue;
             const auto written = identity.variable(), name = env_key(written);
-            context.env.env[name] = context.config.env[name] = identity.token;
+            context.set_env(name, identity.token);
             if (name != written) context.env.as_written[written] = identity.token;
             if (context.api_socket)
-                context.env.env["NOMAD_UNIX_ADDR"] = context.config.env["NOMAD_UNIX_ADDR"] =
-                    fmt::format("unix://{}/api.sock", context.env.env["NOMAD_SECRETS_DIR"]);
+                context.set_env("NOMAD_UNIX_ADDR",
+                                fmt::format("unix://{}/api.sock", context.env.env["NOMAD_SECRETS_DIR"]));
         }
     }
 

@@ -301,8 +301,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
                 if (!all)
                     return self.fail("Template failed to read environment variables: " +
                                      all.error().message());
-                for (const auto& [name, value] : *all)
-                    self.context_->env.env[name] = self.context_->config.env[name] = value;
+                for (const auto& [name, value] : *all) self.context_->set_env(name, value);
                 self.finish({});
             });
     }

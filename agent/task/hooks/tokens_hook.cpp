@@ -139,7 +139,7 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
         auto& context = *control_.context();
         auto all = use_.env;
         if (!use_.variable.empty()) all[use_.variable] = token.secret();
-        for (const auto& [name, value] : all) context.env.env[name] = context.config.env[name] = value;
+        for (const auto& [name, value] : all) context.set_env(name, value);
     }
     void finish(Status status) {
         if (auto done = std::exchange(done_, nullptr)) done(std::move(status));
