@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests disk handover within one node. tests/e2e/handover_test.py covers handover between nodes.
-#include "agent/alloc/hooks/handover_hook.h"
-
 #include "agent/testing/test_agent.h"
 
 namespace drover::agent {

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests when group and task services are registered and deregistered, using an in-memory catalog that
 // survives agent restarts.
-#include "agent/alloc/hooks/services_hook.h"
-
 #include <atomic>
 
 #include "agent/services/node_services.h"
