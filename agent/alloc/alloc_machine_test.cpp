@@ -15,7 +15,7 @@ namespace {
 using namespace alloc_event;
 
 std::string text_of(const TaskInput& input) {
-    if (std::holds_alternative<task_event::Restarted>(input)) return "go on";
+    if (std::holds_alternative<task_event::Restarted>(input)) return "resume";
     if (std::holds_alternative<task_event::ServerContact>(input)) return "contact";
     if (std::holds_alternative<task_event::GateOpened>(input)) return "start";
     if (std::holds_alternative<task_event::Restart>(input)) return "restart";
