@@ -6,10 +6,10 @@
 
 #include "agent/agent_files.h"
 #include "agent/alloc/alloc_registry.h"
-#include "agent/alloc/hooks/network_hook.h"
+#include "agent/alloc/hooks/factories.h"
 #include "agent/allocdir/user_pool.h"
 #include "agent/artifacts/artifacts.h"
-#include "agent/client_options.h"
+#include "agent/common/client_config.h"
 #include "agent/common/strand.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"
@@ -28,8 +28,8 @@
 #include "agent/storage/csi/csi.h"
 #include "agent/storage/volumes/host_volumes.h"
 #include "agent/store/store.h"
-#include "agent/task/shared_cores.h"
-#include "agent/task/start_limiter.h"
+#include "agent/task/sign_identity.h"
+#include "agent/wiring.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -120,7 +120,7 @@ class ClientAgent::Impl {
     std::unique_ptr<Integrations> integrations_;
     std::unique_ptr<NodeServices> services_;
     std::unique_ptr<Csi> csi_;
-    std::unique_ptr<RunnerContext> context_;
+    std::unique_ptr<AllocRunner::Deps> runner_deps_;
     std::unique_ptr<AllocRegistry> registry_;
     std::shared_ptr<HostVolumes> volumes_;
     std::unique_ptr<NodeCredentials> credentials_;
@@ -147,7 +147,8 @@ Status ClientAgent::Impl::start() {
         DROVER_TRY(auto lock, lock_directory(client_.state_dir()));
         options_.lock = std::make_shared<UniqueFd>(std::move(lock));
     }
-    DROVER_TRY(identity_, load_identity(client_.state_dir()));
+    DROVER_TRY(boot_id_, current_boot_id());
+    DROVER_TRY(identity_, load_identity(client_.state_dir(), boot_id_));
     DROVER_CHECK(open_state());
     give_up_refused_cgroups();
     DROVER_TRY(logd_,
@@ -170,51 +171,47 @@ Status ClientAgent::Impl::start() {
     artifacts_ =
         std::make_unique<Artifacts>(client_, *users_, options_.libexec_dir + "/drover-confined", boot_id_);
     integrations_ = std::make_unique<Integrations>(io_, options_, client_.state_dir());
+    const auto sign = [this](const std::string& alloc_id, const model::Service& service, auto done) {
+        sign_service_identity(cluster_, identity_, alloc_id, service, token_only(std::move(done)));
+    };
     services_ = std::make_unique<NodeServices>(
         io_, [this](auto request, auto done) { link_->update_services(std::move(request), std::move(done)); },
-        options_.consuls, identity_.node_id, integrations_->service_logins(cluster_, identity_));
+        options_.consuls, identity_.node_id, ServiceLogins{integrations_->tokens(), sign});
     const auto known = [this](const std::string& alloc) { return contents_.allocs.contains(alloc); };
     integrations_->tokens()->end_unknown(known);
     csi_ = std::make_unique<Csi>(
         client_.state_dir(), boot_id_, CsiServers{cluster_, identity_.node_id, identity_.secret_id},
         [this] { change_node([this](model::Node& own) { csi_->plugins.apply(own); }); });
-    csi_->end_unknown([&, kept = find_instances(client_.state_dir() + "/tasks")](const std::string& alloc) {
+    csi_->end_unknown([&, kept = find_instances(task_state_dir(client_))](const std::string& alloc) {
         return known(alloc) || kept.contains(alloc);
     });
-    context_ = std::make_unique<RunnerContext>(
-        RunnerContext{.io = io_,
+    runner_deps_ =
+        wire_runners({.io = io_,
                       .pool = *pool_,
                       .end_pool = *end_pool_,
                       .removal_pool = *removal_pool_,
                       .store = *store_,
                       .users = *users_,
-                      .logd = logd_.get(),
-                      .networks = networks_.get(),
-                      .artifacts = artifacts_.get(),
-                      .cluster = &cluster_,
-                      .sockets = options_.sockets.get(),
-                      .cores = std::make_shared<SharedCores>(*node_),
-                      .services = services_.get(),
-                      .csi = csi_.get(),
+                      .logs = *logd_,
+                      .networks = *networks_,
+                      .artifacts = *artifacts_,
+                      .cluster = cluster_,
+                      .sockets = *options_.sockets,
+                      .services = *services_,
+                      .csi = *csi_,
                       .consuls = options_.consuls,
                       .vaults = options_.vaults,
                       .tokens = integrations_->tokens(),
-                      .peers = options_.peers,
-                      .turns = std::make_shared<StartLimiter>(io_),
+                      .peers = *options_.peers,
                       .driver = [this](const std::string& name) { return host_->driver(name); },
                       .node = [this] { return this->node(); },
                       .reserve = [this](const auto& given) { return devices_->reserve(given); },
-                      .device_trouble = [this](const auto& given) { return devices_->trouble(given); },
-                      .alloc_root = client_.alloc_dir(),
-                      .mounts_root = client_.alloc_mounts_dir(),
-                      .fifo_root = client_.state_dir() + "/fifos",
-                      .task_root = client_.state_dir() + "/tasks",
-                      .region = options_.config->region(),
-                      .cgroup_parent = client_.cgroup_parent(),
+                      .device_fault = [this](const auto& given) { return devices_->trouble(given); },
                       .client = client_,
+                      .region = options_.config->region(),
                       .boot_id = boot_id_});
     registry_ = std::make_unique<AllocRegistry>(
-        *context_,
+        *runner_deps_,
         CollectRules{static_cast<int32_t>(client_.gc_max_allocs()), client_.gc_disk_usage_threshold(),
                      client_.gc_inode_usage_threshold()},
         [this](std::unique_ptr<model::Allocation> update) {
@@ -244,7 +241,6 @@ Status ClientAgent::Impl::open_state() {
     contents_ = store_->take_contents();
     if (!contents_.set_aside.empty())
         log::error(kComponent, "state file cannot be used", {{"error", contents_.set_aside}});
-    DROVER_TRY(boot_id_, current_boot_id());
     return {};
 }
 
@@ -289,7 +285,7 @@ Status ClientAgent::Impl::start_host() {
 void ClientAgent::Impl::make_networks() {
     networks_ = std::make_unique<AllocNetworks>(client_, boot_id_);
     // Of allocations that no record tells of any more (the state file was lost), unless their tasks may still run.
-    const Instances kept = find_instances(client_.state_dir() + "/tasks");
+    const Instances kept = find_instances(task_state_dir(client_));
     for (const auto& id : networks_->all()) {
         if (contents_.allocs.contains(id) || kept.contains(id)) continue;
         remove_alloc_network(*networks_, [this](const auto& name) { return host_->driver(name); }, id,
@@ -326,7 +322,7 @@ void ClientAgent::Impl::make_link() {
     callbacks.silent = [this](int64_t ns) { registry_->servers_silent(ns); };
     volumes_ = std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_, client_);
     volumes_->restore(boot_id_);
-    callbacks.volumes_wait = [this] { volumes_->look(); };
+    callbacks.volumes_wait = [this] { volumes_->sync(); };
     if (auto* remote = dynamic_cast<RemoteCluster*>(&cluster_))
         callbacks.servers = track_servers(client_.state_dir(), *remote);
     credentials_ = std::make_unique<NodeCredentials>(io_, cluster_, identity_, client_.state_dir(),
@@ -347,6 +343,9 @@ void ClientAgent::Impl::make_service() {
     sources.node_secret = identity_.secret_id;
     sources.credentials = credentials_.get();
     sources.registry = registry_.get();
+    sources.networks = networks_.get();
+    sources.io = &io_;
+    sources.pool = pool_.get();
     sources.alloc_root = client_.alloc_dir();
     sources.disable_remote_exec = client_.disable_remote_exec();
     sources.core_mhz = core_mhz(*options_.node);
@@ -450,7 +449,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     if (kind != StopKind::Orderly && logd_) {
         if (auto status = logd_->shutdown(); !status) log::warn(kComponent, status.error().message());
     }
-    if (metrics_) metrics_->forget_logd();
+    if (metrics_) metrics_->detach_logd();
     logd_.reset();  // its thread asks the registry, so it goes first
     if (kind == StopKind::Orderly) return;
     store_.reset();
@@ -465,7 +464,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
 }
 
 Result<std::unique_ptr<ClientAgent>> ClientAgent::start(ClientOptions options, ports::ClusterPort& cluster) {
-    DROVER_ASSERT(options.node != nullptr);
+    DROVER_ASSERT(options.node && options.sockets && options.peers);
     auto impl = std::make_unique<Impl>(std::move(options), cluster);
     DROVER_CHECK(impl->start().context("start client"));
     return std::unique_ptr<ClientAgent>(new ClientAgent(std::move(impl)));

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: the agent may be killed between any two steps of an allocation's life, and it goes on as if nothing
-// had happened. Method: the real machines of the allocation and of its tasks; what outlives an agent (disk,
-// driver, network, servers) is a World of plain values, and each change of it is a step of its own. One life
-// in full for each step at which the agent may be killed.
+// Tests that an allocation completes normally when the agent is killed between any two steps. The allocation
+// and task state machines are real. World simulates what outlives the agent (disk, driver, network, servers),
+// and each change to it is one step. The whole lifecycle runs once for each crash point.
 #include <gtest/gtest.h>
 
 #include <deque>
@@ -34,19 +33,19 @@ struct World {
         after.mutable_lifecycle()->set_hook("poststop");
     }
 
-    model::Allocation alloc;  // as the servers want it
-    bool wanted = true;       // they list it
-    std::string status;       // what they know of it
+    model::Allocation alloc;  // the servers' desired state
+    bool wanted = true;       // the servers still list the allocation
+    std::string status;       // the last status reported to the servers
     std::optional<client::AllocRecord> record;
     std::map<std::string, client::TaskRecord> records;
-    std::map<std::string, bool> instances;  // by task id: whether it runs
-    std::map<std::string, int> starts;      // by task
+    std::map<std::string, bool> instances;  // whether each task is running, by task ID
+    std::map<std::string, int> starts;      // by task name
     bool network = false;
     bool gone = false;
-    std::string wrong;
+    std::string violations;
 };
 
-// One life of the agent.
+// Simulates one agent process.
 class Agent {
  public:
     explicit Agent(World& world) : world_(world) {
@@ -71,7 +70,7 @@ class Agent {
         if (!world.wanted) input(alloc_event::Destroy{});
     }
 
-    // False when all is done and gone.
+    // Runs one step. Returns false when nothing is left to do.
     bool step() {
         if (jobs_.empty()) serve();
         if (jobs_.empty()) return false;
@@ -89,7 +88,7 @@ class Agent {
         bool storing = false;
     };
 
-    // Everybody waits: the servers have their next wish.
+    // Simulates the servers' next request. Called when the agent is idle.
     void serve() {
         if (world_.gone) return;
         if (world_.status == "running") {
@@ -104,7 +103,7 @@ class Agent {
     const model::TaskGroup& group() const { return world_.alloc.job().task_groups(0); }
     TaskMachine::Tick tick() { return {++now_, static_cast<uint64_t>(now_)}; }
     void later(std::function<void()> job) { jobs_.push_back(std::move(job)); }
-    void answer(AllocInput event) {
+    void post(AllocInput event) {
         later([this, event = std::move(event)] { input(event); });
     }
     std::vector<TaskView> views() const {
@@ -113,7 +112,7 @@ class Agent {
         return out;
     }
 
-    // ---- the allocation
+    // ---- allocation actions
     void input(const AllocInput& event) {
         for (const auto& action : machine_.step(event, views(), ++now_))
             std::visit([this](const auto& a) { perform(a); }, action);
@@ -121,48 +120,48 @@ class Agent {
     void perform(const alloc_action::Persist& a) {
         later([this, record = a.record] {
             world_.record = record;
-            answer(alloc_event::Stored{});
+            post(alloc_event::Stored{});
         });
     }
-    void perform(const alloc_action::BuildDirs&) { answer(alloc_event::DirsBuilt{}); }
+    void perform(const alloc_action::BuildDirs&) { post(alloc_event::DirsBuilt{}); }
     void perform(const alloc_action::PrepareHooks&) {
         later([this] {
             world_.network = true;
-            answer(alloc_event::HooksReady{});
+            post(alloc_event::HooksReady{});
         });
     }
     void perform(const alloc_action::StopHooks&) {
         later([this] {
-            if (!world_.instances.empty()) world_.wrong += "the network went before its tasks; ";
+            if (!world_.instances.empty()) world_.violations += "the network went before its tasks; ";
             world_.network = false;
-            answer(alloc_event::HooksStopped{});
+            post(alloc_event::HooksStopped{});
         });
     }
-    void perform(const alloc_action::Tell& a) { input(tasks_.at(a.task), a.input); }
+    void perform(const alloc_action::SendToTask& a) { input(tasks_.at(a.task), a.input); }
     void perform(const alloc_action::Report&) {
         world_.status = machine_.status(views()).status;
         if (world_.status == "complete" && world_.network)
-            world_.wrong += "its address was not free at the end; ";
-        answer(alloc_event::Acknowledged{world_.status});
+            world_.violations += "its address was not free at the end; ";
+        post(alloc_event::Acknowledged{world_.status});
     }
     void perform(const alloc_action::Remove&) {
         later([this] {
             world_.record.reset();
             world_.records.clear();
-            answer(alloc_event::Removed{});
+            post(alloc_event::Removed{});
         });
     }
-    void perform(const alloc_action::LetGo&) { world_.gone = true; }
+    void perform(const alloc_action::Release&) { world_.gone = true; }
     template <class Other>
     void perform(const Other&) {}
 
-    // ---- its tasks
+    // ---- task actions
     void input(Task& task, const TaskInput& event) {
         for (auto& action : task.machine.step(event, tick())) task.queue.push_back(std::move(action));
         pump(task);
-        answer(alloc_event::TasksChanged{});
+        post(alloc_event::TasksChanged{});
     }
-    void answer(Task& task, TaskInput event) {
+    void post(Task& task, TaskInput event) {
         later([this, &task, event = std::move(event)] { input(task, event); });
     }
     void pump(Task& task) {
@@ -180,34 +179,34 @@ class Agent {
             pump(task);
         });
     }
-    void perform(Task& task, const task_action::RunSetup&) { answer(task, task_event::SetupDone{}); }
+    void perform(Task& task, const task_action::RunSetup&) { post(task, task_event::SetupDone{}); }
     void perform(Task& task, const task_action::StartTask& a) {
         later([this, &task, id = a.task_id] {
-            if (!world_.network) world_.wrong += "a task started without its network; ";
+            if (!world_.network) world_.violations += "a task started without its network; ";
             ++world_.starts[task.task.name()];
-            world_.instances[id] = task.task.name() != "after";  // that one is quick
-            answer(task, task_event::Started{});
+            world_.instances[id] = task.task.name() != "after";  // "after" exits at once
+            post(task, task_event::Started{});
         });
     }
     void perform(Task& task, const task_action::RecoverTask& a) {
         if (world_.instances.contains(a.task_id))
-            answer(task, task_event::Recovered{});
+            post(task, task_event::Recovered{});
         else
-            answer(task, task_event::RecoverFailed{"unknown"});
+            post(task, task_event::RecoverFailed{"unknown"});
     }
     void perform(Task& task, const task_action::WaitTask& a) {
-        if (!world_.instances.at(a.task_id)) answer(task, task_event::Exited{});
+        if (!world_.instances.at(a.task_id)) post(task, task_event::Exited{});
     }
     void perform(Task& task, const task_action::StopTask& a) {
         later([this, &task, id = a.task_id] {
             world_.instances[id] = false;
-            answer(task, task_event::Exited{});
+            post(task, task_event::Exited{});
         });
     }
     void perform(Task& task, const task_action::Destroy& a) {
         later([this, &task, id = a.task_id] {
             world_.instances.erase(id);
-            answer(task, task_event::Destroyed{});
+            post(task, task_event::Destroyed{});
         });
     }
     template <class Other>
@@ -220,18 +219,19 @@ class Agent {
     std::deque<std::function<void()>> jobs_;
 };
 
-// The agent is killed after so many steps; false: all was over before.
-bool live(World& world, int steps) {
+// Kills the agent after `steps` steps and lets a new one finish. Returns false if the first one finished
+// earlier.
+bool run_with_crash(World& world, int steps) {
     {
         Agent agent(world);
         for (int i = 0; i < steps; ++i)
             if (!agent.step()) return false;
     }
-    if (!world.wanted && !world.record) return true;  // nobody would ask for it again
+    if (!world.wanted && !world.record) return true;  // the allocation is fully removed
     Agent next(world);
     for (int i = 0; i < 10'000; ++i)
         if (!next.step()) return true;
-    world.wrong += "it never came to an end; ";
+    world.violations += "it never came to an end; ";
     return true;
 }
 
@@ -239,9 +239,9 @@ TEST(AllocMachineCrash, TheAgentMayBeKilledBetweenAnyTwoSteps) {
     int steps = 0;
     for (bool killed = true; killed; ++steps) {
         World world;
-        killed = live(world, steps);
+        killed = run_with_crash(world, steps);
         SCOPED_TRACE(fmt::format("killed after step {}", steps));
-        EXPECT_EQ(world.wrong, "");
+        EXPECT_EQ(world.violations, "");
         EXPECT_EQ(world.status, "complete");
         EXPECT_EQ(world.starts, (std::map<std::string, int>{{"after", 1}, {"side", 1}, {"web", 1}}));
         EXPECT_TRUE(world.instances.empty());
@@ -249,7 +249,7 @@ TEST(AllocMachineCrash, TheAgentMayBeKilledBetweenAnyTwoSteps) {
         EXPECT_FALSE(world.record);
         if (HasFailure()) return;
     }
-    EXPECT_GT(steps, 50) << "it had a life";
+    EXPECT_GT(steps, 50) << "the lifecycle is too short to be complete";
 }
 
 }  // namespace

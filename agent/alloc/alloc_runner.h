@@ -21,8 +21,24 @@
 
 namespace drover::agent {
 
+struct NodeServices;
+
 class AllocRunner final : public AllocControl, public std::enable_shared_from_this<AllocRunner> {
  public:
+    // Shared by all allocation runners, which it must outlive. Every member is thread-safe.
+    struct Deps {
+        std::vector<AllocHook> hooks;  // in order
+        TaskRunner::Deps tasks;        // passed on to the task runners
+        boost::asio::io_context& io;
+        boost::asio::thread_pool& pool;          // for blocking work
+        boost::asio::thread_pool& removal_pool;  // deleting millions of files must not delay any task
+        Store& store;
+        LogCollector& logs;
+        NodeServices& services;
+        std::shared_ptr<Tokens> tokens;
+        const agentconfig::Client& client;
+        std::string boot_id;
+    };
     struct Callbacks {
         // What a client may write of an allocation: ID, ClientStatus, ClientDescription, TaskStates,
         // DeploymentStatus.
@@ -32,8 +48,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     };
 
     // From any thread; nothing happens before begin_*().
-    AllocRunner(RunnerContext& context, std::shared_ptr<const model::Allocation> alloc, Callbacks callbacks,
-                std::span<const AllocHook> hooks = alloc_hooks());
+    AllocRunner(const Deps& deps, std::shared_ptr<const model::Allocation> alloc, Callbacks callbacks);
     ~AllocRunner() override;
 
     const std::string& id() const { return id_; }       // any thread
@@ -76,37 +91,37 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     const TaskRunner* find(const std::string& task) const;
 
     // For its hooks.
-    RunnerContext& agent() override { return context_; }
     const std::shared_ptr<const model::Allocation>& alloc() const override { return alloc_; }
     void use_network(const AllocNetwork& network) override;
-    void show_wait(const std::string& why) override;  // also before it begins; nothing once a task has begun
-    void show(const model::TaskEvent& event) override;
-    bool taken_over() const override { return earlier_services_ != nullptr; }
+    void report_wait(
+        const std::string& why) override;  // also before it begins; nothing once a task has begun
+    void emit_event(const model::TaskEvent& event) override;
+    bool is_recovering() const override { return earlier_services_ != nullptr; }
     bool has_run() const override { return machine_.has_run(); }
     bool serving() const override { return machine_.serving(views()); }
     void release_disk() override { keeps_disk_ = false; }
     void restart_failed(const std::string& why) override;
-    void health_changed() override { look_soon(); }
+    void health_changed() override { evaluate_soon(); }
 
  private:
     using Done = std::function<void(Status)>;
     using StoredTasks = decltype(Store::StoredAlloc::tasks);
     void make_tasks(const StoredTasks& stored, const Orphans& orphans, const std::string& boot_id);
     void input(const AllocInput& event);
-    void look_soon();
+    void evaluate_soon();
     void perform(const alloc_action::Persist& action);
     void perform(const alloc_action::BuildDirs& action);
     void perform(const alloc_action::PrepareHooks& action);
     void perform(const alloc_action::CancelHooks& action);
-    void perform(const alloc_action::TellHooks& action);
+    void perform(const alloc_action::NotifyHooks& action);
     void perform(const alloc_action::StopHooks& action);
-    void perform(const alloc_action::AnswerStarts& action);
-    void perform(const alloc_action::Tell& action);
+    void perform(const alloc_action::ResumeStarts& action);
+    void perform(const alloc_action::SendToTask& action);
     void perform(const alloc_action::Report& action);
     void perform(const alloc_action::Settled& action);
     void perform(const alloc_action::ArmTimer& action);
     void perform(const alloc_action::Remove& action);
-    void perform(const alloc_action::LetGo& action);
+    void perform(const alloc_action::Release& action);
 
     void check_hooks(Done done);
     void stop_own_hooks();
@@ -125,7 +140,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
                            });
     }
 
-    RunnerContext& context_;
+    const Deps& deps_;
     Strand strand_;
     std::shared_ptr<const model::Allocation> alloc_;
     const std::string id_;
@@ -133,8 +148,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     AllocDir dir_;
     AllocMachine machine_;
     std::map<std::string, std::shared_ptr<TaskRunner>> tasks_;  // from begin_*() on
-    const std::span<const AllocHook> hook_table_;
-    std::shared_ptr<HookRunner> hooks_;  // by its rows; from begin_*() on
+    std::shared_ptr<HookRunner> hooks_;                         // from begin_*() on
     std::vector<Done> starts_;          // of tasks, that wait for what the hooks make anew
     std::optional<model::AllocNetworkStatus> network_status_;
     // Of an agent before this one: they stay known until the hooks have heard which of the tasks still run.
@@ -142,7 +156,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     boost::asio::steady_timer timer_;
     std::atomic<bool> keeps_disk_;
     std::atomic<bool> over_ = false;
-    bool looking_ = false;  // the machine will be told that the tasks have changed
+    bool evaluation_posted_ = false;  // the machine will be told that the tasks have changed
     bool detached_ = false;
 };
 

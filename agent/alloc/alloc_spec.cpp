@@ -8,7 +8,7 @@
 namespace drover::agent {
 namespace {
 
-// Of the group and its tasks: those that have a say.
+// Counts the group and task checks that affect deployment health.
 int count_checks(const model::TaskGroup& group) {
     int64_t count = 0;
     const auto take = [&count](const auto& services) {
@@ -17,7 +17,8 @@ int count_checks(const model::TaskGroup& group) {
                                            [](const auto& check) { return check.on_update() != "ignore"; });
     };
     take(group.services());
-    count += std::ranges::count_if(group.services(), [](const auto& service) {  // that a sidecar listens
+    // the sidecar's default TCP check
+    count += std::ranges::count_if(group.services(), [](const auto& service) {
         return service.connect().has_sidecar_service() &&
                !service.connect().sidecar_service().disable_default_tcp_check();
     });
@@ -25,7 +26,8 @@ int count_checks(const model::TaskGroup& group) {
     return static_cast<int>(count);
 }
 
-// Which block says when this allocation is healthy; none: nobody asks.
+// Reads the health rules from the update or migrate block. Returns nothing if the client does not determine
+// health.
 std::optional<HealthRules> health_rules(const model::Allocation& alloc, const model::TaskGroup& group) {
     const auto& type = alloc.job().type();
     if (type != model::kJobTypeService && type != model::kJobTypeSystem) return std::nullopt;
@@ -51,19 +53,19 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc) {
     AllocSpec spec;
     spec.stop = model::server_terminal(alloc);
     spec.no_shutdown_delay = alloc.desired_transition().no_shutdown_delay();
-    spec.before_servers = alloc.job().type() == model::kJobTypeSystem;
+    spec.starts_offline = alloc.job().type() == model::kJobTypeSystem;
     spec.deployment_id = alloc.deployment_id();
     spec.deployment_status = alloc.deployment_status();
     const auto* group = model::find_group(alloc.job(), alloc.task_group());
     if (group == nullptr || group->tasks_size() == 0) {
-        spec.unusable = fmt::format("job has no task group {:?}", alloc.task_group());
+        spec.error = fmt::format("job has no task group {:?}", alloc.task_group());
         return spec;
     }
     spec.shutdown_delay_ns = group->shutdown_delay();
     spec.max_run_duration_ns = group->max_run_duration();
     spec.health = health_rules(alloc, *group);
     for (const auto& task : group->tasks())
-        if (task.has_schedule()) spec.hours.emplace(task.name(), model::RunSchedule::of(task));
+        if (task.has_schedule()) spec.schedules.emplace(task.name(), model::RunSchedule::of(task));
     return spec;
 }
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Template blocks of a task: its files are there before it starts, and what changes later reaches it as the
-// block says.
+// Tests that templates are rendered before a task starts, and that later changes apply their change_mode.
 #include <sys/stat.h>
 
 #include "agent/testing/test_agent.h"
@@ -14,20 +13,20 @@
 namespace drover::agent {
 namespace {
 
-// Servers that know the instances of one service and one variable; who waits for news gets them.
+// A fake server with one service and one variable. Supports blocking queries.
 class FakeCluster : public ports::ClusterPort {
  public:
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> cancel) override {
         const std::lock_guard lock(mutex_);
         if (method.full_name() == "drover.cluster.Variable.OfTask") {
-            const auto& asked = static_cast<const cluster::TaskVariablesRequest&>(*request);
-            EXPECT_EQ(asked.task(), "server");
-            variables_.wait(asked.query().min_index(), std::move(done), std::move(cancel));
+            const auto& typed = static_cast<const cluster::TaskVariablesRequest&>(*request);
+            EXPECT_EQ(typed.task(), "server");
+            variables_.wait(typed.query().min_index(), std::move(done), std::move(cancel));
         } else if (method.full_name() == "drover.cluster.Restarts.TakeTurn") {
-            auto answer = std::make_unique<cluster::TakeTurnResponse>();
-            answer->set_held_by(before_);
-            done(std::move(answer));
+            auto reply = std::make_unique<cluster::TakeTurnResponse>();
+            reply->set_held_by(blocker_);
+            done(std::move(reply));
         } else {
             EXPECT_EQ(method.full_name(), "drover.cluster.Service.Instances");
             const auto& query = static_cast<const cluster::ServiceInstancesRequest&>(*request).query();
@@ -44,12 +43,12 @@ class FakeCluster : public ports::ClusterPort {
         }
         services_.changed();
     }
-    // Who has to be healthy before a restart; "": nobody.
-    void set_before(const std::string& alloc) {
+    // Sets the allocation that blocks a rolling restart; "" unblocks it.
+    void set_blocker(const std::string& alloc) {
         const std::lock_guard lock(mutex_);
-        before_ = alloc;
+        blocker_ = alloc;
     }
-    // Without a value there is no variable.
+    // Sets the variable, or deletes it if `value` is unset.
     void set_password(const std::optional<std::string>& value) {
         const std::lock_guard lock(mutex_);
         auto& own = variables_.response;
@@ -80,13 +79,13 @@ class FakeCluster : public ports::ClusterPort {
         }
         void changed() {
             response.mutable_meta()->set_index(response.meta().index() + 1);
-            answer();
+            respond();
         }
         void wait(uint64_t index, Done done, std::shared_ptr<ports::CancelToken> cancel) {
             waiting.push_back({index, std::move(done), std::move(cancel)});
-            answer();
+            respond();
         }
-        void answer() {
+        void respond() {
             std::vector<Waiting> later;
             for (auto& one : waiting) {
                 if (one.index >= response.meta().index())
@@ -101,7 +100,7 @@ class FakeCluster : public ports::ClusterPort {
     };
 
     std::mutex mutex_;
-    std::string before_;
+    std::string blocker_;
     Table<cluster::ServiceInstancesResponse> services_;
     Table<cluster::TaskVariablesResponse> variables_;
 };
@@ -112,10 +111,7 @@ class Templates : public AgentTest {
         AgentTest::SetUp();
         cluster_.set_ports({80});
         cluster_.set_password(std::nullopt);
-        boot_with_cluster();
-    }
-    void boot_with_cluster() {
-        before_load_ = [this] { agent_->context().cluster = &cluster_; };
+        overrides_.cluster = &cluster_;
         boot();
     }
     model::Task& task() { return *alloc_.mutable_job()->mutable_task_groups(0)->mutable_tasks(0); }
@@ -169,7 +165,7 @@ TEST_F(Templates, AreWrittenBeforeTheTaskStarts) {
     EXPECT_EQ(env.at("GREETING"), "bye");
 }
 
-TEST_F(Templates, SeveralThatChangeAreOneRestart) {
+TEST_F(Templates, SimultaneousChangesCauseOneRestart) {
     add("local/a", kServers);
     add("local/b", "b " + std::string(kServers));
     start();
@@ -183,32 +179,32 @@ TEST_F(Templates, SeveralThatChangeAreOneRestart) {
     EXPECT_EQ(text("local/b"), "b 10.0.0.1:80 10.0.0.1:81 ");
 }
 
-TEST_F(Templates, ARestartWaitsForItsTurnAlsoInTheNextAgent) {
+TEST_F(Templates, ARollingRestartSurvivesAnAgentRestart) {
     auto& update = *alloc_.mutable_job()->mutable_task_groups(0)->mutable_update();
     update.set_max_parallel(1);
     update.set_min_healthy_time(kSecond);
     add("local/a", kServers);
     start();
-    cluster_.set_before("0a1b2c3d-x");
+    cluster_.set_blocker("0a1b2c3d-x");
     cluster_.set_ports({80, 81});
     ASSERT_TRUE(shows("Restarts when allocation 0a1b2c3d of its group is healthy"));
     EXPECT_EQ(restarts(), 0u);
-    boot_with_cluster();
+    boot();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
     EXPECT_EQ(restarts(), 0u);
-    cluster_.set_before("");
+    cluster_.set_blocker("");
     ASSERT_TRUE(agent_->wait(alloc_.id(), [&](const auto& alloc) {
         const auto& task = alloc.task_states().at("server");
         return task.restarts() == 1 && task.state() == "running";
     }));
 }
 
-TEST_F(Templates, AreTheSameForTheNextAgent) {
+TEST_F(Templates, AreStillWatchedAfterAnAgentRestart) {
     add("local/a", kServers);
     start();
-    boot_with_cluster();
+    boot();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
-    cluster_.set_ports({82});  // and it goes on to follow them
+    cluster_.set_ports({82});  // the new agent still watches the service
     ASSERT_TRUE(shows("Template with change_mode restart re-rendered"));
     EXPECT_EQ(text("local/a"), "10.0.0.1:82 ");
 }
@@ -270,7 +266,7 @@ TEST_F(Templates, RedactionLeavesFixedTextsAlone) {
     EXPECT_TRUE(shows("Task started by client", "Started"));
 }
 
-TEST_F(Templates, NoEventTellsASecret) {
+TEST_F(Templates, EventsDoNotLeakSecrets) {
     cluster_.set_password("hunter2");
     add("local/a", "{{ with nomadVar \"nomad/jobs/web\" }}{{ parseInt .password.Value }}{{ end }}");
     give();
@@ -279,7 +275,7 @@ TEST_F(Templates, NoEventTellsASecret) {
     EXPECT_EQ(agent_->last(alloc_.id()).DebugString().find("hunter2"), std::string::npos);
 }
 
-TEST_F(Templates, AMistakeFailsTheTaskForGood) {
+TEST_F(Templates, ARenderErrorFailsTheTaskPermanently) {
     add("local/a", "{{ parseInt \"x\" }}");
     give();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "failed"));
@@ -298,7 +294,7 @@ TEST_F(Templates, ATaskWaitsForAFile) {
     EXPECT_EQ(text("local/a"), "here");
 }
 
-TEST_F(Templates, AKillEndsTheWaiting) {
+TEST_F(Templates, AKillInterruptsTheWaitForADependency) {
     add("local/a", "{{ file (print (env \"NOMAD_ALLOC_DIR\") \"/never\") }}");
     give();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "pending"));

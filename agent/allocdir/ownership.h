@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gives a task the files that it inherits from a predecessor's disk or from an earlier agent version.
+// Changes the owner of files that a task inherits from a previous allocation's disk or an earlier agent
+// version.
 #pragma once
 #include <functional>
 #include <string>
@@ -8,7 +9,7 @@
 
 namespace drover::agent {
 
-struct Heir {
+struct InheritingTask {
     std::string task;
     Owner owner;
     // Earlier versions wrote this task's files as root, and let it bypass their permissions.
@@ -18,6 +19,6 @@ struct Heir {
 };
 
 // Call before AllocDir::build_task(), which records the new owner so that later calls do nothing. Blocking.
-Status inherit_files(const std::string& alloc_dir, const Heir& heir);
+Status inherit_files(const std::string& alloc_dir, const InheritingTask& target);
 
 }  // namespace drover::agent

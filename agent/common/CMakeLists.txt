@@ -3,4 +3,5 @@ drover_room(NAME agent_common ROOM agent PCH FULL DEPS base
   SRCS
     failpoint.cpp
     hook_runner.cpp
+    identity.cpp
 )

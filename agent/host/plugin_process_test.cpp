@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a plugin is not taken for dead because a wait has ended. Method: two wait on one pipe, and the first
-// to be woken takes the byte away.
+// Tests that a spurious wake-up is not mistaken for a plugin's exit. Two watchers share one pipe, and the
+// first to wake consumes the byte.
 #include "agent/host/plugin_process.h"
 
 #include <fcntl.h>
@@ -10,7 +10,7 @@
 namespace drover::agent {
 namespace {
 
-TEST(PluginProcess, LooksWhetherItHasReallyEnded) {
+TEST(PluginProcess, IgnoresASpuriousWakeUp) {
     std::array<int, 2> ends{};
     ASSERT_EQ(::pipe2(ends.data(), O_CLOEXEC | O_NONBLOCK), 0);
     const UniqueFd in(ends[0]), out(ends[1]);

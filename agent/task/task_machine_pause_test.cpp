@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a pause, in whatever phase it comes, leaves the task waiting at its gate, also over a kill of the
-// agent.
+// Tests that a pause in any phase leaves the task waiting to start, even across an agent restart.
 #include <gtest/gtest.h>
 
 #include "agent/task/task_machine_life.h"
@@ -47,7 +46,7 @@ TEST(TaskPause, DuringTheStartStopsWhatHasStarted) {
     EXPECT_TRUE(life.step(Recovered{}).ends_with("stop SIGINT 5s"));
 }
 
-TEST(TaskPause, WhileTheDriverIsAwayStopsTheTaskWhenItIsBack) {
+TEST(TaskPause, WhileTheDriverIsDownStopsTheTaskAfterRecovery) {
     Life life;
     life.run();
     life.step(DriverLost{});
@@ -65,7 +64,7 @@ TEST(TaskPause, DuringTheDelayOfARestartStartsNothing) {
     EXPECT_EQ(life.step(TimerFired{}), "persist WAITING");
 }
 
-TEST(TaskPause, ThatIsOverBeforeTheTaskHasEndedIsARestart) {
+TEST(TaskPause, ResumedBeforeTheExitIsARestart) {
     Life life;
     life.run();
     life.step(by_operator());

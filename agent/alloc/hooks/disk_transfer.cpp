@@ -2,7 +2,6 @@
 #include "agent/alloc/hooks/disk_transfer.h"
 
 #include "agent/common/failpoint.h"
-#include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/uuid.h"
@@ -11,17 +10,18 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kDiskSilenceNs = 30 * kSecond;  // of the other node, before its disk is given up
-constexpr auto kDiskAskAgain = std::chrono::milliseconds(500);
+constexpr int64_t kDiskIdleTimeoutNs = 30 * kSecond;  // how long the other node may stay silent
+constexpr auto kDiskRetryInterval = std::chrono::milliseconds(500);
 constexpr const char* kIncomingDisk = "alloc/tmp/.incoming";  // a download in progress
-constexpr const char* kReceivedDisk = "alloc/tmp/.received";  // a complete one
+constexpr const char* kReceivedDisk = "alloc/tmp/.received";  // a completed download
 
 }  // namespace
 
-DiskTransfer::DiskTransfer(const RunnerContext& agent, const std::string& alloc_id, DiskParts parts)
-    : peers_(agent.peers),
-      alloc_root_(agent.alloc_root),
-      dir_(join_path(agent.alloc_root, alloc_id)),
+DiskTransfer::DiskTransfer(const http::Client& peers, const std::string& alloc_root,
+                           const std::string& alloc_id, DiskParts parts)
+    : peers_(peers),
+      alloc_root_(alloc_root),
+      dir_(join_path(alloc_root, alloc_id)),
       parts_(std::move(parts)) {}
 
 std::string DiskTransfer::run(const model::Handover& handover) {
@@ -52,7 +52,7 @@ Result<bool> DiskTransfer::take(const Predecessor& from) {
         DROVER_CHECK(move_disk(*local, dir, parts_));
         return true;
     }
-    if (disk_has_data(dir, parts_)) return false;  // resumed: at most the rest of a local move is missing
+    if (disk_has_data(dir, parts_)) return false;  // resuming: only a local move can be incomplete
     if (!from.disk_error().empty()) return Error(Code::Unavailable, from.disk_error());
     if (from.has_disk()) {
         DROVER_CHECK(fetch(from, dir));
@@ -62,13 +62,13 @@ Result<bool> DiskTransfer::take(const Predecessor& from) {
     return false;
 }
 
-// Nothing gets into the tasks' directories before all of it is on the disk.
+// Downloads into a staging directory, and installs the files only after all are synced to disk.
 Status DiskTransfer::fetch(const Predecessor& from, const Directory& dir) {
     DROVER_TRY(const auto response, request_archive(from));
     DROVER_CHECK(dir.remove_all(kIncomingDisk));
     DROVER_TRY(const auto incoming, dir.ensure_dir(kIncomingDisk, {0700}));
     const auto unpacked =
-        unpack_disk([&] { return response->read(mono_now() + kDiskSilenceNs); }, incoming, parts_);
+        unpack_disk([&] { return response->read(mono_now() + kDiskIdleTimeoutNs); }, incoming, parts_);
     if (!unpacked) {
         DROVER_CHECK(dir.remove_all(kIncomingDisk));
         return unpacked.error();
@@ -86,25 +86,25 @@ Status DiskTransfer::install_received(const Directory& dir) {
     return dir.remove_all(kReceivedDisk);
 }
 
-// Waits for as long as the other node says that the tasks there are still ending.
+// Retries for as long as the other node responds with 409, which means that its tasks are still stopping.
 Result<std::unique_ptr<http::Exchange>> DiskTransfer::request_archive(const Predecessor& from) {
-    if (!peers_) return make_error(Code::FailedPrecondition, "this agent asks no others");
     const auto& source = from.disk();
     http::Request request;
     request.url = fmt::format("{}://{}/v1/client/allocation/{}/snapshot?hard_links=true",
                               source.tls() ? "https" : "http", source.http_address(), from.alloc_id());
     request.headers = {{model::kDiskTokenHeader, source.token()}};
     request.canceller = &canceller_;
-    for (int64_t patience = mono_now() + kDiskSilenceNs;;) {
-        auto answer = peers_->begin(request, mono_now() + kDiskSilenceNs);
-        if (answer && (*answer)->status() == 200) return answer;
-        if (answer && (*answer)->status() != 409)
-            return make_error(Code::Unknown, "{} answers {}: {}", source.http_address(), (*answer)->status(),
-                              (*answer)->read_all(mono_now() + kSecond, 1024).value_or(""));
-        if (answer) patience = mono_now() + kDiskSilenceNs;
-        if (!answer && mono_now() > patience) return answer;
-        if (stopped_.wait_for(kDiskAskAgain) == std::future_status::ready)
-            return make_error(Code::Cancelled, "the allocation is to end");
+    for (int64_t deadline = mono_now() + kDiskIdleTimeoutNs;;) {
+        auto response = peers_.begin(request, mono_now() + kDiskIdleTimeoutNs);
+        if (response && (*response)->status() == 200) return response;
+        if (response && (*response)->status() != 409)
+            return make_error(Code::Unknown, "{} responded with {}: {}", source.http_address(),
+                              (*response)->status(),
+                              (*response)->read_all(mono_now() + kSecond, 1024).value_or(""));
+        if (response) deadline = mono_now() + kDiskIdleTimeoutNs;
+        if (!response && mono_now() > deadline) return response;
+        if (stopped_.wait_for(kDiskRetryInterval) == std::future_status::ready)
+            return make_error(Code::Cancelled, "the allocation is stopping");
     }
 }
 

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/hooks/handover_hook.h"
-
+// Before an allocation's first task starts, waits for its predecessors on other nodes (AllocRegistry orders
+// those on this one) and takes over their sticky disk. If the disk is unavailable, an event says why and the
+// tasks start with an empty one. After the allocation has ended, releases its own disk for garbage collection
+// once no replacement needs it.
 #include <thread>
 
 #include "agent/alloc/hooks/disk_transfer.h"
+#include "agent/alloc/hooks/factories.h"
 #include "agent/alloc/hooks/handover_watch.h"
 #include "agent/task/events.h"
-#include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/uuid.h"
@@ -15,11 +17,12 @@
 namespace drover::agent {
 namespace {
 
-// These bound the delay for changes that wake no query, such as a node that becomes disconnected.
+// Timeouts of the blocking queries. Some changes, such as a node disconnecting, do not wake a query.
 constexpr int64_t kPredecessorPollNs = 10 * kSecond;
 constexpr int64_t kKeptDiskPollNs = kMinute;
 
-// Servers list no predecessor that they have collected, and those of feature level 1 none at all.
+// Falls back to previous_allocation if the servers list no predecessor: it was garbage-collected, or the
+// servers are at feature level 1.
 model::Handover with_direct_predecessor(const model::Allocation& alloc) {
     auto handover = alloc.handover();
     if (handover.predecessors().empty() && !alloc.previous_allocation().empty()) {
@@ -32,7 +35,7 @@ model::Handover with_direct_predecessor(const model::Allocation& alloc) {
 
 class HandoverHook final : public LifecycleHook, public std::enable_shared_from_this<HandoverHook> {
  public:
-    explicit HandoverHook(AllocControl& control) : control_(control) {}
+    HandoverHook(AllocControl& control, const HandoverDeps& deps) : control_(control), deps_(deps) {}
     ~HandoverHook() override {
         if (transfer_) transfer_->cancel();
         if (thread_.joinable()) thread_.join();
@@ -61,9 +64,10 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
         return names;
     }
 
-    // A task's tmp/ is made when it is about to start, which covers a state file that is behind or lost.
+    // Also checks for a task's tmp/, which is created just before its start, in case the state file is stale
+    // or lost.
     bool has_begun() const {
-        const auto dir = Directory::open(join_path(control_.agent().alloc_root, control_.alloc()->id()));
+        const auto dir = Directory::open(join_path(deps_.alloc_root, control_.alloc()->id()));
         return control_.has_run() || std::ranges::any_of(task_names(), [&](const std::string& task) {
                    return dir && dir->exists(task + "/tmp");
                });
@@ -74,30 +78,31 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
             if (!predecessor.stopping()) continue;
             const auto& id = predecessor.alloc_id();
             if (std::exchange(awaited_, id) != id)
-                show(fmt::format("Waiting for allocation {}, which this one replaces, to end", short_id(id)));
+                emit_event(
+                    fmt::format("Waiting for allocation {}, which this one replaces, to end", short_id(id)));
             return watch().next(id, kPredecessorPollNs, [this](const auto& now) { await_predecessors(now); });
         }
         if (!has_sticky_disk(alloc)) return finish();
         if (!alloc.previous_allocation().empty()) return take_disk(with_direct_predecessor(alloc));
-        show(alloc.deployment_status().canary()
-                 ? "Begins with an empty disk: a canary runs beside the allocation that has the data"
-                 : "Begins with an empty disk: this allocation replaces no other");
+        emit_event(alloc.deployment_status().canary()
+                       ? "Begins with an empty disk: a canary runs beside the allocation that has the data"
+                       : "Begins with an empty disk: this allocation replaces no other");
         finish();
     }
 
-    // On its own thread, so that no other allocation waits for a large disk.
+    // Transfers the disk on a dedicated thread, so that a large one does not block other allocations.
     void take_disk(const model::Handover& handover) {
         for (const auto& predecessor : handover.predecessors()) {
             if (!predecessor.has_disk()) continue;
-            show(fmt::format("Waiting for the disk of allocation {} from {}",
-                             short_id(predecessor.alloc_id()), predecessor.disk().http_address()));
+            emit_event(fmt::format("Waiting for the disk of allocation {} from {}",
+                                   short_id(predecessor.alloc_id()), predecessor.disk().http_address()));
             break;
         }
-        transfer_ = std::make_unique<DiskTransfer>(control_.agent(), control_.alloc()->id(),
+        transfer_ = std::make_unique<DiskTransfer>(deps_.peers, deps_.alloc_root, control_.alloc()->id(),
                                                    disk_parts(task_names()));
         auto taken = callback_on(control_.strand(), weak_from_this(),
                                  [](HandoverHook& self, const std::string& outcome) {
-                                     self.show(outcome);
+                                     self.emit_event(outcome);
                                      self.finish();
                                  });
         thread_ = std::thread(
@@ -105,7 +110,6 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     }
 
     void await_successor(const std::string& successor) {
-        if (control_.agent().cluster == nullptr) return control_.release_disk();
         watch().next(successor, kKeptDiskPollNs, [this](const model::Allocation& alloc) {
             if (model::terminal(alloc) && !alloc.handover().keep_disk()) return control_.release_disk();
             await_successor(alloc.next_allocation());
@@ -113,17 +117,18 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
     }
 
     HandoverWatch& watch() {
-        if (!watch_) watch_ = std::make_shared<HandoverWatch>(control_);
+        if (!watch_) watch_ = std::make_shared<HandoverWatch>(control_, deps_.cluster, deps_.node_secret);
         return *watch_;
     }
-    void show(const std::string& text) { control_.show(events::task_setup(unix_now(), text)); }
+    void emit_event(const std::string& text) { control_.emit_event(events::task_setup(unix_now(), text)); }
     void finish() {
         watch_.reset();
         if (done_) std::exchange(done_, nullptr)({});
     }
 
     AllocControl& control_;
-    Done done_;  // of the prestart in progress
+    const HandoverDeps& deps_;
+    Done done_;  // completes the prestart in progress
     std::string awaited_;
     std::shared_ptr<HandoverWatch> watch_;
     std::unique_ptr<DiskTransfer> transfer_;
@@ -137,11 +142,11 @@ bool has_sticky_disk(const model::Allocation& alloc) {
     return group && (group->ephemeral_disk().sticky() || group->ephemeral_disk().migrate());
 }
 
-std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control, const HandoverDeps& deps) {
     const auto& alloc = *control.alloc();
     if (!model::find_group(alloc.job(), alloc.task_group())) return nullptr;
     if (!has_sticky_disk(alloc) && alloc.previous_allocation().empty()) return nullptr;
-    return std::make_shared<HandoverHook>(control);
+    return std::make_shared<HandoverHook>(control, deps);
 }
 
 }  // namespace drover::agent

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Replacements on one node. tests/e2e/handover_test.py covers those between nodes.
-#include "agent/alloc/hooks/handover_hook.h"
-
+// Tests disk handover within one node. tests/e2e/handover_test.py covers handover between nodes.
 #include "agent/testing/test_agent.h"
 
 namespace drover::agent {

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/hooks/services_hook.h"
-
+// Registers the group's services before its first task starts, and deregisters them before its main tasks are
+// stopped. check_restart applies only once all main tasks have started.
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/alloc/hooks/hooks.h"
+#include "agent/alloc/hooks/factories.h"
 #include "agent/integrations/common/tokens.h"
 #include "agent/services/service_set.h"
 #include "agent/task/env.h"
 #include "agent/task/events.h"
-#include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "model/status.h"
 #include "ports/exec_session.h"
@@ -16,13 +15,14 @@
 namespace drover::agent {
 namespace {
 
-constexpr auto kRegistrationWaitMax = std::chrono::seconds(10);  // then the tasks start without it
+constexpr auto kRegistrationWaitMax = std::chrono::seconds(10);  // after this, tasks start anyway
 
 class GroupServicesHook final : public LifecycleHook, public std::enable_shared_from_this<GroupServicesHook> {
  public:
-    explicit GroupServicesHook(AllocControl& control) : control_(control), timer_(control.strand()) {
+    GroupServicesHook(AllocControl& control, const GroupServiceDeps& deps)
+        : control_(control), deps_(deps), timer_(control.strand()) {
         services_ = std::make_shared<ServiceSet>(
-            control.strand(), *control.agent().services,
+            control.strand(), deps.services,
             ServiceOwner{
                 .alloc_id = control.alloc()->id(),
                 .alloc_name = control.alloc()->name(),
@@ -33,14 +33,15 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
                         if (running_) control_.restart_failed(why);
                     },
                 .health_changed = [&control] { control.health_changed(); },
-                .redact = alloc_redactor(control.agent().tokens, control.alloc()->id())});
+                .redact = alloc_redactor(deps.tokens, control.alloc()->id())});
     }
 
     void prestart(Done done) override {
-        updated();  // a network that was made anew has another address
+        updated();  // a recreated network has a new address
         done({});
     }
-    // A task's templates must find the services at their first rendering.
+    // Delays task starts until the services are registered, so that templates find them on their first
+    // render.
     void check(Done done) override {
         if (!starts_.empty()) return starts_.push_back(std::move(done));
         if (!begin()) return done({});
@@ -60,7 +61,7 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
     }
     void updated() override {
         if (!control_.serving()) return end();
-        if (services_->begun()) services_->change(offers());
+        if (services_->begun()) services_->change(resolve());
     }
     void before_kill() override { end(); }
     // While the tasks restart, the services stay, but their checks return to the initial status.
@@ -79,8 +80,8 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
     // Returns false if the services are registered already, or should not be.
     bool begin() {
         if (services_->begun() || !control_.serving()) return false;
-        services_->begin(offers(),
-                         control_.taken_over() ? ServiceSet::Since::Before : ServiceSet::Since::Now);
+        services_->begin(resolve(),
+                         control_.is_recovering() ? ServiceSet::Since::Before : ServiceSet::Since::Now);
         return true;
     }
     void end() {
@@ -93,35 +94,35 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
         for (const auto& done : std::exchange(starts_, {})) done({});
     }
 
-    std::vector<ResolvedService> offers() {
+    std::vector<ResolvedService> resolve() {
         const auto alloc = control_.alloc();
-        const auto node = control_.agent().node();
+        const auto node = deps_.node();
         const auto& group = *model::find_group(alloc->job(), alloc->task_group());
-        const TaskEnv env = group_env(*alloc, group, *node, control_.agent().region);
+        const TaskEnv env = group_env(*alloc, group, *node, deps_.region);
         const Workload workload{
             .alloc = *alloc, .group = group, .node = *node, .fill = [&env](std::string_view text) {
                 return interpolate(text, env);
             }};
         return resolve_services(group.services(), workload, [this](const std::string& error) {
-            control_.show(events::hook_failed(unix_now(), error));
+            control_.emit_event(events::hook_failed(unix_now(), error));
         });
     }
 
     AllocControl& control_;
+    const GroupServiceDeps& deps_;
     std::shared_ptr<ServiceSet> services_;
     bool running_ = false;
-    std::vector<Done> starts_;  // tasks that wait for the registration
+    std::vector<Done> starts_;  // task starts that are waiting for registration
     boost::asio::steady_timer timer_;
 };
 
 }  // namespace
 
-// Also for a group without services: the job may get some while its tasks run.
-std::shared_ptr<LifecycleHook> make_group_services_hook(AllocControl& control) {
+// A group without services gets the hook too, since an in-place update may add some.
+std::shared_ptr<LifecycleHook> make_group_services_hook(AllocControl& control, const GroupServiceDeps& deps) {
     const auto& alloc = *control.alloc();
-    if (control.agent().services == nullptr || !model::find_group(alloc.job(), alloc.task_group()))
-        return nullptr;
-    return std::make_shared<GroupServicesHook>(control);
+    if (!model::find_group(alloc.job(), alloc.task_group())) return nullptr;
+    return std::make_shared<GroupServicesHook>(control, deps);
 }
 
 }  // namespace drover::agent

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: the services of a group and of its tasks are registered and removed in time. Method: a catalogue in
-// memory that outlives the agents.
-#include "agent/alloc/hooks/services_hook.h"
-
+// Tests when group and task services are registered and deregistered, using an in-memory catalog that
+// survives agent restarts.
 #include <atomic>
 
 #include "agent/services/node_services.h"
@@ -12,7 +10,7 @@
 namespace drover::agent {
 namespace {
 
-struct Table : Catalog {
+struct FakeCatalog : Catalog {
     void put(std::shared_ptr<const ResolvedService> service, Found) override {
         const std::lock_guard lock(mutex);
         const auto& row = service->row;
@@ -57,8 +55,8 @@ class ServicesHookTest : public AgentTest {
  protected:
     void SetUp() override {
         AgentTest::SetUp();
-        known_.catalogs["nomad"] = table_;
-        services_ = &known_;
+        services_.catalogs["nomad"] = catalog_;
+        overrides_.services = &services_;
         auto& port = *alloc_.mutable_allocated_resources()->mutable_shared()->add_ports();
         port.set_label("http");
         port.set_value(24001);
@@ -77,35 +75,35 @@ class ServicesHookTest : public AgentTest {
         give();
     }
 
-    const std::shared_ptr<Table> table_ = std::make_shared<Table>();
-    NodeServices known_;
+    const std::shared_ptr<FakeCatalog> catalog_ = std::make_shared<FakeCatalog>();
+    NodeServices services_;
 };
 
-TEST_F(ServicesHookTest, AreKnownWhileTheirTasksRun) {
+TEST_F(ServicesHookTest, AreRegisteredWhileTheirTasksRun) {
     add(*group().mutable_services(), "front");
     add(*group().mutable_tasks(0)->mutable_services(), "back");
     give();
-    EXPECT_TRUE(table_->shows({"front:24001", "back:24001"}));
+    EXPECT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
     alloc_.set_desired_status("stop");
     change();
     EXPECT_TRUE(agent_->wait_status(alloc_.id(), "complete"));
-    EXPECT_TRUE(table_->shows({}));
+    EXPECT_TRUE(catalog_->shows({}));
 }
 
-TEST_F(ServicesHookTest, ThoseOfAGroupDoNotWaitForItsMainTasks) {
+TEST_F(ServicesHookTest, GroupServicesDoNotWaitForMainTasks) {
     add(*group().mutable_services(), "front");
     add_task(alloc_, "init").mutable_lifecycle()->set_hook("prestart");
     group().set_shutdown_delay(kHour);
     give();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
-    ASSERT_TRUE(table_->shows({"front:24001"}));
+    ASSERT_TRUE(catalog_->shows({"front:24001"}));
     agent_.reset();
-    table_->rows.clear();
+    catalog_->rows.clear();
     boot();
-    EXPECT_TRUE(table_->shows({"front:24001"}));
+    EXPECT_TRUE(catalog_->shows({"front:24001"}));
     alloc_.set_desired_status("stop");
     change();
-    EXPECT_TRUE(table_->shows({}));
+    EXPECT_TRUE(catalog_->shows({}));
 }
 
 TEST_F(ServicesHookTest, AJobMayGetItsFirstServiceWhileItRuns) {
@@ -114,59 +112,59 @@ TEST_F(ServicesHookTest, AJobMayGetItsFirstServiceWhileItRuns) {
     add(*group().mutable_services(), "front");
     add(*group().mutable_tasks(0)->mutable_services(), "back");
     change();
-    EXPECT_TRUE(table_->shows({"front:24001", "back:24001"}));
+    EXPECT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
     group().clear_services();
     change();
-    EXPECT_TRUE(table_->shows({"back:24001"}));
+    EXPECT_TRUE(catalog_->shows({"back:24001"}));
     EXPECT_EQ(driver_->started.size(), 1u);
 }
 
-TEST_F(ServicesHookTest, APortThatDoesNotExistIsToldByAnEvent) {
+TEST_F(ServicesHookTest, AnUnknownPortEmitsAnEvent) {
     add(*group().mutable_services(), "front", "htpt");
     add(*group().mutable_services(), "fine");
     give();
     EXPECT_TRUE(shows("service \"front\": port \"htpt\"", "Task hook failed"));
-    EXPECT_TRUE(table_->shows({"fine:24001"}));
+    EXPECT_TRUE(catalog_->shows({"fine:24001"}));
 }
 
-TEST_F(ServicesHookTest, AnotherAgentKeepsThemUntilItKnowsWhatRuns) {
+TEST_F(ServicesHookTest, StayRegisteredUntilTheirTasksAreRecovered) {
     add(*group().mutable_services(), "front");
     add(*group().mutable_tasks(0)->mutable_services(), "back");
     give();
-    ASSERT_TRUE(table_->shows({"front:24001", "back:24001"}));
+    ASSERT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
     agent_.reset();
     driver_->die();
-    const int before = table_->puts;
+    const int before = catalog_->puts;
     boot();
-    EXPECT_GT(table_->holds, 0);
+    EXPECT_GT(catalog_->holds, 0);
     driver_->come_back();
-    EXPECT_TRUE(table_->wait([&] { return table_->puts >= before + 2 && table_->holds == 0; }));
-    EXPECT_TRUE(table_->shows({"front:24001", "back:24001"}));
+    EXPECT_TRUE(catalog_->wait([&] { return catalog_->puts >= before + 2 && catalog_->holds == 0; }));
+    EXPECT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
 }
 
-// The task may run on until its driver is back. Nobody is to be sent to it any more.
-TEST_F(ServicesHookTest, AreGoneWhenTheJobIsStoppedWhileTheDriverIsAway) {
+// The task may keep running until its driver returns, but must receive no more traffic.
+TEST_F(ServicesHookTest, AreDeregisteredOnStopWhileTheDriverIsDown) {
     add(*group().mutable_services(), "front");
     add(*group().mutable_tasks(0)->mutable_services(), "back");
     give();
-    ASSERT_TRUE(table_->shows({"front:24001", "back:24001"}));
+    ASSERT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
     driver_->die();
     alloc_.set_desired_status("stop");
     change();
-    EXPECT_TRUE(table_->shows({}));
+    EXPECT_TRUE(catalog_->shows({}));
 }
 
-TEST_F(ServicesHookTest, AnotherAgentDoesNotKeepThoseOfAStoppedJobWhoseDriverIsAway) {
+TEST_F(ServicesHookTest, AreReleasedOnStopDuringRecoveryWhileTheDriverIsDown) {
     add(*group().mutable_tasks(0)->mutable_services(), "back");
     give();
-    ASSERT_TRUE(table_->shows({"back:24001"}));
+    ASSERT_TRUE(catalog_->shows({"back:24001"}));
     agent_.reset();
     driver_->die();
     boot();
-    ASSERT_GT(table_->holds, 0);
+    ASSERT_GT(catalog_->holds, 0);
     alloc_.set_desired_status("stop");
     change();
-    EXPECT_TRUE(table_->wait([&] { return table_->holds == 0; }));
+    EXPECT_TRUE(catalog_->wait([&] { return catalog_->holds == 0; }));
 }
 
 TEST_F(ServicesHookTest, AFailingCheckRestartsAllTasksOfTheGroupAsOftenAsThePolicyAllows) {
@@ -178,7 +176,7 @@ TEST_F(ServicesHookTest, AFailingCheckRestartsAllTasksOfTheGroupAsOftenAsThePoli
     for (auto& task : *group().mutable_tasks()) *task.mutable_restart_policy() = policy;
     auto& port = *alloc_.mutable_allocated_resources()->mutable_shared()->mutable_ports(0);
     port.set_host_ip("127.0.0.1");
-    port.set_value(1);  // where nobody listens
+    port.set_value(1);  // a closed port
     add(*group().mutable_services(), "front");
     auto& check = *group().mutable_services(0)->add_checks();
     check.set_name("alive");
@@ -190,7 +188,7 @@ TEST_F(ServicesHookTest, AFailingCheckRestartsAllTasksOfTheGroupAsOftenAsThePoli
     EXPECT_TRUE(shows("service \"front\" is critical", "Restart Signaled"));
     EXPECT_TRUE(agent_->wait_status(alloc_.id(), "failed"));
     EXPECT_EQ(driver_->started.size(), 4u);
-    EXPECT_TRUE(table_->shows({}));
+    EXPECT_TRUE(catalog_->shows({}));
 }
 
 }  // namespace

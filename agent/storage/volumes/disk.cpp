@@ -18,9 +18,10 @@
 namespace drover::agent {
 namespace {
 
-constexpr size_t kDiskPieceBytes = 256 << 10;
+constexpr size_t kDiskChunkBytes = 256 << 10;
 constexpr size_t kDiskBlockBytes = 4096;
-constexpr size_t kLinkNameBytesMax = 32 << 20;  // remembered per part; further files are sent as copies
+// Memory limit for tracking hard links in one part. Further links are sent as copies.
+constexpr size_t kLinkNameBytesMax = 32 << 20;
 
 using Archive = std::unique_ptr<archive, int (*)(archive*)>;
 using ArchiveEntry = std::unique_ptr<archive_entry, void (*)(archive_entry*)>;
@@ -43,10 +44,10 @@ class Packer {
  public:
     Packer(Directory root, DiskParts parts, bool hard_links)
         : root_(std::move(root)), hard_links_(hard_links), left_(std::move(parts)) {}
-    ~Packer() { archive_write_fail(tar_.get()); }  // else it would pad the file that it is in the middle of
+    ~Packer() { archive_write_fail(tar_.get()); }  // prevents padding of an unfinished file
 
     Status open() {
-        archive_write_set_format_gnutar(tar_.get());  // names stay bytes, whatever the locale
+        archive_write_set_format_gnutar(tar_.get());  // stores names as raw bytes, whatever the locale
         archive_write_set_bytes_per_block(tar_.get(), 0);
         const auto keep = [](archive*, void* out, const void* bytes, size_t size) {
             static_cast<std::string*>(out)->append(static_cast<const char*>(bytes), size);
@@ -58,7 +59,7 @@ class Packer {
     }
 
     Result<std::string> next() {
-        while (out_.size() < kDiskPieceBytes && !closed_)
+        while (out_.size() < kDiskChunkBytes && !closed_)
             DROVER_CHECK(unread_ > 0 ? add_bytes() : add_entry());
         return std::exchange(out_, {});
     }
@@ -106,7 +107,7 @@ class Packer {
     }
 
     Status open_part() {
-        first_names_.clear();  // the receiver may skip a part, so no link leads into another
+        first_names_.clear();  // hard links must not cross parts, since the receiver may skip one
         name_bytes_ = 0;
         if (left_.empty()) {
             closed_ = true;
@@ -124,7 +125,7 @@ class Packer {
     }
 
     Status add_bytes() {
-        buffer_.resize(std::min(kDiskPieceBytes, unread_));
+        buffer_.resize(std::min(kDiskChunkBytes, unread_));
         const auto got = ::read(file_.get(), buffer_.data(), buffer_.size());
         if (got < 0) return Error::from_errno("read a file in " + part_);
         if (got == 0) return make_error(Code::Aborted, "a file in {} shrank while it was being sent", part_);
@@ -145,15 +146,15 @@ class Packer {
     size_t part_path_size_ = 0;
     TreeWalk walk_;
     UniqueFd file_;
-    size_t unread_ = 0;  // of file_
+    size_t unread_ = 0;  // bytes left in file_
     bool closed_ = false;
 };
 
-// The directory that holds the last of the names; missing ones are made.
+// Opens the parent directory of the path `names`, creating it if necessary.
 Result<Directory> enter_parent(const Directory& root, std::vector<std::string> names) {
     if (names.empty() ||
         std::ranges::any_of(names, [](const auto& name) { return name.empty() || name == ".."; }))
-        return make_error(Code::InvalidArgument, "{:?} is no path inside the disk", join(names, "/"));
+        return make_error(Code::InvalidArgument, "{:?} is not a path inside the disk", join(names, "/"));
     names.pop_back();
     return root.ensure_dir(join(names, "/"), {0700});
 }
@@ -234,24 +235,24 @@ Status move_disk(const Directory& from, const Directory& to, const DiskParts& pa
     return {};
 }
 
-Result<DiskPieces> pack_disk(Directory alloc_dir, DiskParts parts, bool hard_links) {
+Result<DiskChunks> pack_disk(Directory alloc_dir, DiskParts parts, bool hard_links) {
     auto packer = std::make_shared<Packer>(std::move(alloc_dir), std::move(parts), hard_links);
     DROVER_CHECK(packer->open());
-    return DiskPieces([packer] { return packer->next(); });
+    return DiskChunks([packer] { return packer->next(); });
 }
 
-Result<uint64_t> unpack_disk(const DiskPieces& pieces, const Directory& dir, const DiskParts& parts) {
+Result<uint64_t> unpack_disk(const DiskChunks& chunks, const Directory& dir, const DiskParts& parts) {
     struct Source {
-        const DiskPieces& pieces;
-        std::string piece;
-    } source{pieces, {}};
+        const DiskChunks& chunks;
+        std::string chunk;
+    } source{chunks, {}};
     const auto read = [](archive* tar, void* from, const void** bytes) -> la_ssize_t {
         auto& self = *static_cast<Source*>(from);
-        auto more = self.pieces();
+        auto more = self.chunks();
         if (!more) return archive_set_error(tar, EIO, "%s", more.error().message().c_str()), -1;
-        self.piece = std::move(*more);
-        *bytes = self.piece.data();
-        return std::ssize(self.piece);
+        self.chunk = std::move(*more);
+        *bytes = self.chunk.data();
+        return std::ssize(self.chunk);
     };
     const Archive tar(archive_read_new(), archive_read_free);
     archive_read_support_format_tar(tar.get());

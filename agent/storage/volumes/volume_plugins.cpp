@@ -23,12 +23,13 @@ std::string volume_records(const std::string& state_dir) {
 Result<model::HostVolume> read_volume_record(const std::string& file) {
     DROVER_TRY(const auto bytes, read_file(file));
     model::HostVolume volume;
-    if (!volume.ParseFromString(bytes)) return make_error(Code::DataLoss, "{} holds no volume", file);
+    if (!volume.ParseFromString(bytes))
+        return make_error(Code::DataLoss, "{} is not a valid volume record", file);
     return volume;
 }
 
-// Waits for the plugin that a killed agent has left running, as long as one may take. Who holds the lock
-// after that hangs, or is a daemon that the plugin has started, and gets to keep that file.
+// Waits up to the plugin timeout for a plugin left over from a killed agent. After that, the holder is hung
+// or is a daemon that inherited the lock, so the lock file is replaced.
 Result<UniqueFd> lock_volume(const std::string& file, const std::function<bool()>& given_up) {
     const int64_t end = mono_now() + oneshot::kDefaultTimeoutNs;
     while (!given_up || !given_up()) {
@@ -39,7 +40,7 @@ Result<UniqueFd> lock_volume(const std::string& file, const std::function<bool()
         if (mono_now() > end) DROVER_CHECK(remove_tree(file));
         std::this_thread::sleep_for(std::chrono::milliseconds(100));
     }
-    return make_error(Code::Cancelled, "the agent ends");
+    return make_error(Code::Cancelled, "the agent is shutting down");
 }
 
 oneshot::StringMap volume_environment(const VolumePlugins& plugins, const model::HostVolume& volume) {
@@ -52,7 +53,7 @@ oneshot::StringMap volume_environment(const VolumePlugins& plugins, const model:
         {"DHV_VOLUME_ID", volume.id()},           {"DHV_NODE_ID", volume.node_id()},
         {"DHV_NODE_POOL", volume.node_pool()},    {"DHV_PARAMETERS", model::json::encode_value(parameters)}};
     if (volume.state() == model::kVolumeDeleted) {
-        // Also when `create` has failed it is never empty: scripts remove what is below it.
+        // Never empty, even if `create` failed: scripts recursively delete this path.
         out["DHV_CREATED_PATH"] =
             volume.host_path().empty() ? join_path(plugins.volumes_dir, volume.id()) : volume.host_path();
     } else {
@@ -64,7 +65,7 @@ oneshot::StringMap volume_environment(const VolumePlugins& plugins, const model:
 
 Status make_by_plugin(const oneshot::Call& call, const std::string& record, model::HostVolume& volume) {
     const auto made = oneshot::create_volume(call);
-    // A change that has failed leaves the volume as it was.
+    // A failed update leaves the record unchanged.
     if (!made && (volume.modify_index() != 0 || made.error().code() == Code::Cancelled)) return made.error();
     if (made) {
         volume.set_host_path(made->path);
@@ -77,15 +78,15 @@ Status make_by_plugin(const oneshot::Call& call, const std::string& record, mode
 
 }  // namespace
 
-Status VolumePlugins::tend(model::HostVolume& volume) const {
+Status VolumePlugins::reconcile(model::HostVolume& volume) const {
     if (!is_uuid(volume.id()))
-        return make_error(Code::InvalidArgument, "the volume's id {:?} is no UUID", volume.id());
+        return make_error(Code::InvalidArgument, "the volume's id {:?} is not a UUID", volume.id());
     DROVER_CHECK(make_dirs(volume_records(state_dir), 0700));
     DROVER_CHECK(make_dirs(volumes_dir, 0700));
     const auto record = join_path(volume_records(state_dir), volume.id());
     const bool deletes = volume.state() == model::kVolumeDeleted;
     if (deletes) {
-        // The servers may not have heard where it was made.
+        // The servers may never have received the volume's path.
         if (const auto known = read_volume_record(record)) volume.set_host_path(known->host_path());
         DROVER_CHECK(remove_tree(record));
     }
@@ -96,18 +97,18 @@ Status VolumePlugins::tend(model::HostVolume& volume) const {
                              .given_up = given_up,
                              .lock_fd = lock.get()};
     auto done = deletes ? oneshot::delete_volume(call) : make_by_plugin(call, record, volume);
-    ::unlink((record + ".lock").c_str());  // a daemon that the plugin has started may hold it for ever
+    ::unlink((record + ".lock").c_str());  // a daemon started by the plugin may hold the lock forever
     return done;
 }
 
-std::vector<model::HostVolume> VolumePlugins::made() const {
+std::vector<model::HostVolume> VolumePlugins::recorded() const {
     std::vector<model::HostVolume> out;
     const auto names = list_dir(volume_records(state_dir)).value_or(std::vector<std::string>());
     for (const auto& name : names) {
         if (!is_uuid(name)) continue;
         auto volume = read_volume_record(join_path(volume_records(state_dir), name));
         if (!volume) {
-            log::error("client", "cannot make a volume again", {{"error", volume.error().message()}});
+            log::error("client", "cannot restore a host volume", {{"error", volume.error().message()}});
             continue;
         }
         volume->clear_modify_index();
@@ -120,7 +121,7 @@ bool is_made_by_external_plugin(const std::string& state_dir, const std::string&
     return path_exists(join_path(volume_records(state_dir), volume_id));
 }
 
-Status check_made_again(const std::string& state_dir, const std::string& volume_id) {
+Status check_restored(const std::string& state_dir, const std::string& volume_id) {
     const auto volume = read_volume_record(join_path(volume_records(state_dir), volume_id));
     if (!volume || volume->error().empty()) return {};
     return make_error(Code::FailedPrecondition, "volume {:?} could not be made again: {}", volume->name(),

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fetches the task's artifacts before its first start. Which are in place is remembered: neither a restart of
-// the task nor one of the agent fetches them again. Only those in secrets/ are forgotten with the agent: they
-// are in memory, and the machine may have been restarted.
+// Downloads the task's artifacts before its first start. Completed ones are recorded, so that neither a task
+// restart nor an agent restart downloads them again. Artifacts in secrets/ are not recorded on disk, because
+// a reboot empties that tmpfs.
 #include "agent/allocdir/task_files.h"
 #include "agent/artifacts/artifacts.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
-#include "agent/task/runner_context.h"
+#include "agent/task/hooks/factories.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "proto/client/state.pb.h"
@@ -15,15 +14,10 @@ namespace drover::agent {
 namespace {
 
 constexpr const char* kName = "artifacts";
-constexpr int64_t kShowNs = 10 * kSecond;
+constexpr int64_t kProgressIntervalNs = 10 * kSecond;
 
-// The directories as they are here, whatever the task sees of them: a destination is on this side.
 std::string destination_of(const model::TaskArtifact& artifact, const TaskEnv& env) {
-    TaskEnv here = env;
-    here.env["NOMAD_TASK_DIR"] = "local";
-    here.env["NOMAD_SECRETS_DIR"] = "secrets";
-    here.env["NOMAD_ALLOC_DIR"] = "../alloc";
-    return interpolate(artifact.relative_dest(), here);
+    return interpolate(artifact.relative_dest(), with_relative_dirs(env));
 }
 
 bool in_secrets(const TaskContext& context, size_t number) {
@@ -32,8 +26,8 @@ bool in_secrets(const TaskContext& context, size_t number) {
     return path && starts_with(*path + "/", context.task->name() + "/secrets/");
 }
 
-// Without what may be secret: passwords and options.
-std::string shown(const std::string& source) {
+// Strips credentials and query parameters from a source URL, for error messages.
+std::string display_source(const std::string& source) {
     std::string text = source.substr(0, source.find('?'));
     const size_t scheme = text.find("://");
     if (scheme == std::string::npos) return text;
@@ -42,7 +36,8 @@ std::string shown(const std::string& source) {
     return text;
 }
 
-// These tasks cannot use root's files. They do not see the top of a task directory, which must stay root's.
+// Unprivileged tasks cannot use root's files. The task directory itself is hidden from them, and must stay
+// owned by root.
 bool needs_chown(const TaskContext& context, const std::string& path) {
     return (context.is_unprivileged_container() || context.dynamic_user != 0) &&
            (path == "alloc" || path.find('/') != path.npos);
@@ -56,7 +51,8 @@ Result<std::vector<Artifact>> read_artifacts(const TaskContext& context) {
     };
     for (const auto& block : context.task->artifacts()) {
         Artifact& artifact = out.emplace_back();
-        artifact.name = fmt::format("failed to download artifact \"{}\"", shown(block.getter_source()));
+        artifact.name =
+            fmt::format("failed to download artifact \"{}\"", display_source(block.getter_source()));
         artifact.source = interpolate(block.getter_source(), context.env);
         fill(block.getter_options(), artifact.options);
         fill(block.getter_headers(), artifact.headers);
@@ -70,16 +66,16 @@ Result<std::vector<Artifact>> read_artifacts(const TaskContext& context) {
     return out;
 }
 
-// Many allocations come at once, and not all can fetch at once.
-int64_t turn_came_ns(const client::TaskRecord& record) {
+// Returns when the task became ready to start, which is earlier than now if it was queued behind others.
+int64_t ready_since_ns(const client::TaskRecord& record) {
     const auto& events = record.state().events();
     return std::max(record.resume_at_ns(), events.empty() ? INT64_MAX : events.begin()->time());
 }
 
 class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from_this<ArtifactsHook> {
  public:
-    explicit ArtifactsHook(TaskControl& control) : control_(control) {
-        for (const std::string& number : split(control_.remembered(kName), ','))
+    ArtifactsHook(TaskControl& control, Artifacts& artifacts) : control_(control), artifacts_(artifacts) {
+        for (const std::string& number : split(control_.hook_state(kName), ','))
             if (const auto found = parse_uint(number)) placed_.insert(*found);
     }
     ~ArtifactsHook() override { cancel(); }
@@ -89,22 +85,23 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
         if (placed_.size() >= static_cast<size_t>(context.task->artifacts_size())) return done({});
         auto artifacts = read_artifacts(context);
         if (!artifacts) return done(std::move(artifacts).error());
-        control_.show(events::downloading_artifacts(unix_now(), ""));
-        shown_ns_ = mono_now();
+        control_.emit_event(events::downloading_artifacts(unix_now(), ""));
+        reported_ns_ = mono_now();
         TaskArtifacts wanted{.alloc_dir = context.dir.path(),
                              .owner = context.owner,
                              .artifacts = std::move(*artifacts),
                              .placed = placed_,
-                             .since_ns = turn_came_ns(control_.record())};
-        wanted.on_placed = on_strand<size_t>([](ArtifactsHook& self, size_t number) { self.keep(number); });
-        wanted.on_progress = on_strand<const std::string&>(
-            [](ArtifactsHook& self, const std::string& text) { self.tell(text); });
-        fetch_ = control_.agent().artifacts->fetch(std::move(wanted), [done](Status status) {
+                             .since_ns = ready_since_ns(control_.record())};
+        wanted.on_placed =
+            callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::record_placed));
+        wanted.on_progress =
+            callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::report_progress));
+        fetch_ = artifacts_.fetch(std::move(wanted), [done](Status status) {
             if (status) return done({});
-            // It may be there or right the next time; what the job says may not.
+            // A download may succeed on retry, but an invalid artifact block will not.
             const Code code = status.error().code();
-            const bool hopeless = code == Code::InvalidArgument || code == Code::Unimplemented;
-            done(std::move(status).error().with_retry(hopeless ? Retry::No : Retry::Yes));
+            const bool permanent = code == Code::InvalidArgument || code == Code::Unimplemented;
+            done(std::move(status).error().with_retry(permanent ? Retry::No : Retry::Yes));
         });
     }
     void cancel() override {
@@ -112,38 +109,31 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
     }
 
  private:
-    template <class Argument, class Act>
-    std::function<void(Argument)> on_strand(Act act) {
-        return [weak = weak_from_this(), strand = control_.strand(), act](Argument argument) {
-            run_on(strand, [weak, act, argument = std::decay_t<Argument>(argument)] {
-                if (const auto self = weak.lock()) act(*self, argument);
-            });
-        };
-    }
-    void keep(size_t number) {
+    void record_placed(size_t number) {
         placed_.insert(number);
         std::vector<std::string> numbers;
         for (const size_t placed : placed_)
             if (!in_secrets(*control_.context(), placed)) numbers.push_back(std::to_string(placed));
-        control_.remember(kName, join(numbers, ","));
+        control_.set_hook_state(kName, join(numbers, ","));
     }
-    void tell(const std::string& progress) {
-        if (mono_now() - shown_ns_ < kShowNs) return;
-        shown_ns_ = mono_now();
-        control_.show(events::downloading_artifacts(unix_now(), progress));
+    void report_progress(const std::string& progress) {
+        if (mono_now() - reported_ns_ < kProgressIntervalNs) return;
+        reported_ns_ = mono_now();
+        control_.emit_event(events::downloading_artifacts(unix_now(), progress));
     }
 
     TaskControl& control_;
+    Artifacts& artifacts_;
     std::set<size_t> placed_;
     std::shared_ptr<ArtifactFetch> fetch_;
-    int64_t shown_ns_ = 0;
+    int64_t reported_ns_ = 0;
 };
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_artifacts_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_artifacts_hook(TaskControl& control, Artifacts& artifacts) {
     if (control.context()->task->artifacts_size() == 0) return nullptr;
-    return std::make_shared<ArtifactsHook>(control);
+    return std::make_shared<ArtifactsHook>(control, artifacts);
 }
 
 }  // namespace drover::agent

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A task of Consul's mesh: a sidecar, a gateway, or one that speaks the mesh itself. Consul has the task's
-// service before it starts, since Envoy's configuration is made from that, and until it is told to end.
+// Prepares a Consul service mesh task: a sidecar, a gateway or a Connect-native task. Its service is
+// registered before the start, because Envoy's bootstrap configuration depends on it, and deregistered before
+// the kill.
 #include <sys/un.h>
 
 #include <boost/asio/thread_pool.hpp>
@@ -11,11 +12,10 @@
 #include "agent/integrations/consul/mesh_access.h"
 #include "agent/integrations/consul/relay.h"
 #include "agent/services/mesh_service.h"
+#include "agent/services/service_set.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
-#include "agent/task/hooks/services_hook.h"
-#include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/connect.h"
@@ -24,29 +24,29 @@ namespace drover::agent {
 namespace {
 
 constexpr const char* kEnvoyImage = "docker.io/envoyproxy/envoy:v${NOMAD_envoy_version}";
-constexpr int kAdminPortFirst = 19000;  // the task's place in its group is added to both
+constexpr int kAdminPortFirst = 19000;  // the task's index in its group is added to both ports
 constexpr int kReadyPortFirst = 19100;
 
-// What the proxy's config block asks of the node, where its operator has said nothing.
+// Sets defaults for the `connect.*` node metadata that the Envoy task's config uses.
 void add_envoy_settings(TaskContext& context, const std::string& cluster) {
     auto node = std::make_shared<model::Node>(*context.node);
     const auto version = node->attributes().find(consul_attribute(cluster, "envoy_version"));
     const std::string envoy = version != node->attributes().end() ? version->second : "";
-    context.env.env["NOMAD_envoy_version"] = context.config.env["NOMAD_envoy_version"] = envoy;
-    for (const auto& [key, usual] :
+    context.set_env("NOMAD_envoy_version", envoy);
+    for (const auto& [key, fallback] :
          {std::pair("connect.sidecar_image", kEnvoyImage), std::pair("connect.gateway_image", kEnvoyImage),
           std::pair("connect.log_level", "info"), std::pair("connect.proxy_concurrency", "1")}) {
         auto& value = (*node->mutable_meta())[key];
-        value = replace_all(value.empty() ? usual : value, "${NOMAD_envoy_version}", envoy);
+        value = replace_all(value.empty() ? fallback : value, "${NOMAD_envoy_version}", envoy);
     }
     context.env.node = node.get();
     context.node = std::move(node);
 }
 
 class ConnectHook final : public LifecycleHook, public std::enable_shared_from_this<ConnectHook> {
-    // A callback for any thread, heard only while this prestart is under way.
+    // Wraps `f` to run on the strand, and only if the current prestart is still in progress.
     template <class F>
-    auto later(F f) {
+    auto during_prestart(F f) {
         return callback_on(control_.strand(), weak_from_this(),
                            [f, run = run_](ConnectHook& self, auto value) {
                                if (self.done_ && self.run_ == run) f(self, std::move(value));
@@ -54,42 +54,44 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     }
 
  public:
-    ConnectHook(TaskControl& control, const model::Service& service)
+    ConnectHook(TaskControl& control, const ConnectDeps& deps, const model::Service& service)
         : control_(control),
+          deps_(deps),
           role_(model::connect_role(service)),
-          consul_(find_consul(control.agent().consuls, service.cluster())),
-          services_(services_of_task(control)) {}
+          consul_(find_consul(deps.consuls, service.cluster())),
+          services_(make_task_services(control, deps.services, deps.tokens)) {}
 
     void prestart(Done done) override {
         done_ = std::move(done);
         ++run_;
-        auto made = offer(ServiceSet::Since::Now);
-        if (!made) return finish(std::move(made).error());
-        control_.show(events::task_setup(
-            unix_now(), fmt::format("Waits for Consul to know the service {}", made->row.service_name())));
-        control_.agent()
-            .services->consuls.at(consul_->cluster())
+        auto resolved = register_service(ServiceSet::Since::Now);
+        if (!resolved) return finish(std::move(resolved).error());
+        control_.emit_event(events::task_setup(
+            unix_now(),
+            fmt::format("Waiting for Consul to register the service {}", resolved->row.service_name())));
+        deps_.services.consuls.at(consul_->cluster())
             ->when_registered(
-                made->row.id(), later([offer = *made](ConnectHook& self, Result<std::string> token) {
+                resolved->row.id(),
+                during_prestart([service = *resolved](ConnectHook& self, Result<std::string> token) {
                     if (!token)
                         return self.finish(std::move(token).error().context("Consul refuses the service"));
                     self.acknowledge_token(*token);
-                    self.write_entry(offer, *token);
+                    self.write_entry(service, *token);
                 }));
     }
-    void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
+    void cancel() override { finish(make_error(Code::Cancelled, "the task is stopping")); }
     void running() override {
-        if (!offered_) report(offer(ServiceSet::Since::Before));
+        if (!registered_) report(register_service(ServiceSet::Since::Before));
         // Posted, so that later hooks get running() before the restart's before_kill().
         run_on(control_.strand(), [weak = weak_from_this()] {
             if (const auto self = weak.lock()) self->restart_if_pending();
         });
     }
     void updated() override {
-        if (offered_) report(offer(ServiceSet::Since::Before));
+        if (registered_) report(register_service(ServiceSet::Since::Before));
     }
     void before_kill() override {
-        offered_ = false;
+        registered_ = false;
         replaced_.reset();
         services_->end();
     }
@@ -106,7 +108,7 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     bool is_native() const { return role_ == "native"; }
     const char* socket_name() const { return is_native() ? "consul_http.sock" : "consul_grpc.sock"; }
 
-    Result<ResolvedService> offer(ServiceSet::Since since) {
+    Result<ResolvedService> register_service(ServiceSet::Since since) {
         const auto context = control_.context();
         const auto* service = model::connect_service_of(*context->group, *context->task);
         if (service == nullptr || !consul_)
@@ -117,32 +119,32 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
                                 .group = *context->group,
                                 .node = *context->node,
                                 .fill = [&env](std::string_view text) { return interpolate(text, env); }};
-        DROVER_TRY(auto made, resolve_mesh_service(*service, workload));
+        DROVER_TRY(auto resolved, resolve_mesh_service(*service, workload));
         if (context->network && !relay_) {
             DROVER_TRY(auto listening,
                        listen_in(context->dir.task(context->task->name()) + "/secrets", socket_name()));
             relay_ = relay_to_consul(control_.strand(), std::move(listening), [this] { return target(); });
         }
-        if (std::exchange(offered_, true)) {
-            services_->change({made});
-            return made;
+        if (std::exchange(registered_, true)) {
+            services_->change({resolved});
+            return resolved;
         }
-        services_->begin({made}, since);
-        token_owner_ = ConsulLogins::owner_of(made);
-        replaced_ = control_.agent().tokens->on_replaced(token_owner_, ConsulLogins::kUse, control_.strand(),
-                                                         [weak = weak_from_this()] {
-                                                             if (const auto self = weak.lock())
-                                                                 self->restart_if_pending();
-                                                         });
-        return made;
+        services_->begin({resolved}, since);
+        token_owner_ = ConsulLogins::owner_of(resolved);
+        const auto on_replaced = [weak = weak_from_this()] {
+            if (const auto self = weak.lock()) self->restart_if_pending();
+        };
+        replaced_ =
+            deps_.tokens->on_replaced(token_owner_, ConsulLogins::kUse, control_.strand(), on_replaced);
+        return resolved;
     }
 
-    TaskStore service_store() const { return {control_.agent().tokens, token_owner_}; }
+    TaskStore service_store() const { return {deps_.tokens, token_owner_}; }
 
-    // The task has the token in a file or in its environment, which it reads once.
+    // Restarts the task if its Consul token was replaced, since the task reads it only at startup.
     void restart_if_pending() {
-        if (!offered_ || service_store().pending(ConsulLogins::kUse) == 0) return;
-        notify_task(control_, weak_from_this(),
+        if (!registered_ || service_store().pending(ConsulLogins::kUse) == 0) return;
+        notify_task(control_, service_store(), weak_from_this(),
                     {.pending = {},
                      .mode = "restart",
                      .signal = {},
@@ -153,16 +155,16 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     // The next start uses `token`. If that has been replaced already, the restart stays pending.
     void acknowledge_token(const std::string& token) const {
         const int64_t pending = service_store().pending(ConsulLogins::kUse);
-        const auto current = control_.agent().tokens->find(token_owner_, ConsulLogins::kUse);
+        const auto current = deps_.tokens->find(token_owner_, ConsulLogins::kUse);
         if (!current || current->secret() == token) service_store().acknowledge(ConsulLogins::kUse, pending);
     }
 
     std::string target() const {
-        return is_native() ? consul_http_target(*consul_)
-                           : consul_grpc_target(*consul_, *control_.agent().node());
+        return is_native() ? consul_http_target(*consul_) : consul_grpc_target(*consul_, *deps_.node());
     }
 
-    // The same, as the task reaches it. One without a root of its own starts in its directory.
+    // Returns Consul's address as the task sees it. An overlong socket path becomes relative to the task
+    // directory, which is the working directory of a task without file system isolation.
     std::string target_of_task() const {
         const auto& context = *control_.context();
         if (!context.network) return target();
@@ -171,22 +173,22 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
                                                            : fmt::format("unix://secrets/{}", socket_name());
     }
 
-    // Only at the task's first start: one of an older job that starts again must not bring back its
-    // listeners.
-    void write_entry(const ResolvedService& offer, const std::string& token) {
-        auto entry = gateway_entry(offer.spec);
-        if (entry.empty() || !control_.remembered("connect").empty()) return prepare(offer, token);
+    // Writes a gateway's config entry to Consul, but only on the first start: a restarting task of an older
+    // job version must not restore its old listeners.
+    void write_entry(const ResolvedService& service, const std::string& token) {
+        auto entry = gateway_entry(service.spec);
+        if (entry.empty() || !control_.hook_state("connect").empty()) return prepare(service, token);
         consul_->call(
             control_.strand(), {.method = "PUT", .path = "/v1/config", .body = std::move(entry)},
-            later([offer, token](ConnectHook& self, Result<http::Response> answer) {
-                if (!answer)
-                    return self.finish(std::move(answer).error().context("the gateway's entry in Consul"));
-                self.control_.remember("connect", "entry");
-                self.prepare(offer, token);
+            during_prestart([service, token](ConnectHook& self, Result<http::Response> response) {
+                if (!response)
+                    return self.finish(std::move(response).error().context("the gateway's entry in Consul"));
+                self.control_.set_hook_state("connect", "entry");
+                self.prepare(service, token);
             }));
     }
 
-    void prepare(const ResolvedService& offer, const std::string& token) {
+    void prepare(const ResolvedService& service, const std::string& token) {
         auto& context = *control_.context();
         std::function<Result<MeshAccess>()> make;
         if (is_native()) {
@@ -197,18 +199,18 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
             };
         } else {
             add_envoy_settings(context, consul_->cluster());
-            make = [consul = consul_, node = context.node, start = envoy_start(offer, token)] {
+            make = [consul = consul_, node = context.node, start = envoy_start(service, token)] {
                 return envoy_bootstrap(*consul, *node, start);
             };
         }
-        auto back = later([](ConnectHook& self, Result<MeshAccess> access) {
+        auto on_result = during_prestart([](ConnectHook& self, Result<MeshAccess> access) {
             if (!access) return self.finish(std::move(access).error());
             for (const auto& [name, value] : access->env) self.set_variable(name, value);
             self.finish({});
         });
-        run_on(control_.agent().pool,
-               [make, back, dir = context.dir.path(), task = context.task->name()]() mutable {
-                   back([&]() -> Result<MeshAccess> {
+        run_on(deps_.pool,
+               [make, on_result, dir = context.dir.path(), task = context.task->name()]() mutable {
+                   on_result([&]() -> Result<MeshAccess> {
                        DROVER_TRY(auto access, make());
                        for (const auto& [name, text] : access.files)
                            DROVER_CHECK(write_secret(dir, task, "secrets/" + name, text));
@@ -217,33 +219,35 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
                });
     }
 
-    EnvoyStart envoy_start(const ResolvedService& offer, const std::string& token) {
+    EnvoyStart envoy_start(const ResolvedService& service, const std::string& token) {
         const auto& context = *control_.context();
         const auto& tasks = context.group->tasks();
-        const auto place = std::ranges::find(tasks, context.task->name(), &model::Task::name) - tasks.begin();
-        // Not at 127.0.0.1, where the proxy itself sends what comes from the mesh.
+        const auto index = std::ranges::find(tasks, context.task->name(), &model::Task::name) - tasks.begin();
+        // In a network namespace, the admin API avoids 127.0.0.1, where the proxy forwards inbound mesh
+        // traffic.
         EnvoyStart start{
-            .proxy_id = offer.row.id(),
+            .proxy_id = service.row.id(),
             .gateway = role_ == "proxy" ? "" : role_,
             .grpc = target_of_task(),
-            .admin = fmt::format("127.0.0.{}:{}", context.network ? 2 : 1, kAdminPortFirst + place),
-            .ready = fmt::format("127.0.0.1:{}", kReadyPortFirst + place),
+            .admin = fmt::format("127.0.0.{}:{}", context.network ? 2 : 1, kAdminPortFirst + index),
+            .ready = fmt::format("127.0.0.1:{}", kReadyPortFirst + index),
             .token = token};
-        set_variable("NOMAD_ENVOY_ADMIN_ADDR_" + env_key(offer.spec.name()), start.admin);
-        set_variable("NOMAD_ENVOY_READY_ADDR_" + env_key(offer.spec.name()), start.ready);
+        set_variable("NOMAD_ENVOY_ADMIN_ADDR_" + env_key(service.spec.name()), start.admin);
+        set_variable("NOMAD_ENVOY_READY_ADDR_" + env_key(service.spec.name()), start.ready);
         return start;
     }
 
     void set_variable(const std::string& name, const std::string& value) {
         auto& context = *control_.context();
-        if (!context.task->env().contains(name)) context.env.env[name] = context.config.env[name] = value;
+        if (!context.task->env().contains(name)) context.set_env(name, value);
     }
 
-    void report(const Result<ResolvedService>& made) {
-        if (!made) control_.show(events::hook_failed(unix_now(), "connect: " + made.error().message()));
+    void report(const Result<ResolvedService>& resolved) {
+        if (!resolved)
+            control_.emit_event(events::hook_failed(unix_now(), "connect: " + resolved.error().message()));
     }
 
-    // Consul may be back, or an operator have mended the node, by the next start.
+    // All errors are retryable: Consul or the node's configuration may be fixed by the next start.
     void finish(Status status) {
         if (auto done = std::exchange(done_, nullptr))
             done(status ? Status()
@@ -251,23 +255,24 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     }
 
     TaskControl& control_;
+    const ConnectDeps& deps_;
     const std::string role_;
     const std::shared_ptr<const ConsulClient> consul_;
     const std::shared_ptr<ServiceSet> services_;
     std::shared_ptr<void> relay_, replaced_;
-    Tokens::Owner token_owner_;  // the service
-    bool offered_ = false;
-    Done done_;         // of the prestart under way
-    uint64_t run_ = 0;  // which one that is
+    Tokens::Owner token_owner_;  // identifies the service's token
+    bool registered_ = false;
+    Done done_;         // completes the prestart in progress
+    uint64_t run_ = 0;  // counts prestart() calls, to discard stale callbacks
 };
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_connect_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_connect_hook(TaskControl& control, const ConnectDeps& deps) {
     const auto& context = *control.context();
     const auto* service = model::connect_service_of(*context.group, *context.task);
-    if (service == nullptr || control.agent().services == nullptr) return nullptr;
-    return std::make_shared<ConnectHook>(control, *service);
+    if (service == nullptr) return nullptr;
+    return std::make_shared<ConnectHook>(control, deps, *service);
 }
 
 }  // namespace drover::agent

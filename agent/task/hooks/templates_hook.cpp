@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// The task's templates: its start waits for their files, and later it is told of changes as each block says.
-// Performs what the TemplateWatcher decides; reading, rendering and writing is done on the blocking pool.
+// Renders the task's templates before it starts, and applies their change_mode when they change later.
+// Performs the actions of TemplateWatcher; rendering and file I/O run on the blocking pool.
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <random>
 
+#include "agent/host/driver.h"
 #include "agent/task/events.h"
-#include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
 #include "agent/task/hooks/task_sources.h"
-#include "agent/task/runner_context.h"
 #include "agent/templates/script.h"
 #include "agent/templates/update.h"
 #include "base/clock.h"
@@ -25,21 +25,21 @@
 namespace drover::agent {
 namespace {
 
-constexpr const char* kTemplatesHook = "templates";  // what it remembers: that the task is to restart
-constexpr auto kAskTurnEvery = std::chrono::seconds(2);
+constexpr const char* kTemplatesHook = "templates";  // key of the stored flag for a pending restart
+constexpr auto kPermitPollInterval = std::chrono::seconds(2);
 constexpr const char* kRestartReason = "Template with change_mode restart re-rendered";
 constexpr std::string_view kDeniedFunctions[] = {"executeTemplate", "plugin", "writeToFile"};
 
-// Nomad's, for who sets only one of the two.
+// Nomad's defaults, for a `wait` block that sets only min or max.
 constexpr int64_t kWaitMinNs = 5 * kSecond, kWaitMaxNs = 4 * kMinute;
-// Where nobody says how long to wait, a change counts as soon as what comes together has come; but of changes
-// that go on, as when a service is being rolled out, a task hears no more often than with Nomad.
-constexpr int64_t kQuietNs = 100 * kMillisecond, kPauseNs = 5 * kSecond;
+// Without a `wait` block, a change is rendered after a short debounce. Continuous changes, as during a
+// rollout, reach the task at most every five seconds, as in Nomad.
+constexpr int64_t kDebounceNs = 100 * kMillisecond, kPauseNs = 5 * kSecond;
 
 void set_wait(const model::Template& block, const agentconfig::Template& client, TemplateRules& rules) {
     const auto either = [](const auto& wait) { return wait.has_min() || wait.has_max(); };
     if (!either(block.wait()) && !either(client.wait())) {
-        rules.wait_min_ns = kQuietNs;
+        rules.wait_min_ns = kDebounceNs;
         rules.wait_max_ns = rules.pause_ns = kPauseNs;
         return;
     }
@@ -49,7 +49,7 @@ void set_wait(const model::Template& block, const agentconfig::Template& client,
     rules.wait_max_ns = block.wait().has_max() ? block.wait().max() : client_max;
 }
 
-// The client's configuration says what a block leaves open, and how far the others may go.
+// Combines a template block with the defaults and bounds from the client's configuration.
 TemplateRules rules_of(const model::Template& block, const agentconfig::Template& client) {
     TemplateRules rules;
     const auto& mode = block.change_mode();
@@ -84,9 +84,9 @@ SourceRetries retries_of(const agentconfig::Template& client) {
     return {nomad, read(client.consul_retry(), nomad), read(client.vault_retry(), nomad)};
 }
 
-// Whether the group's update block says how its allocations restart. One that says nothing but the defaults
-// is no such block: Nomad's command line sends it for every service.
-bool restarts_in_turns(const model::TaskGroup& group) {
+// Returns whether the group's update block asks for rolling restarts. A block with only default values does
+// not, because Nomad's CLI sends one for every service job.
+bool uses_rolling_restart(const model::TaskGroup& group) {
     static const model::UpdateStrategy kImplied = [] {
         model::Job job;
         job.set_type(std::string(model::kJobTypeService));
@@ -97,13 +97,10 @@ bool restarts_in_turns(const model::TaskGroup& group) {
     return group.update().max_parallel() > 0 && !model::same_message(group.update(), kImplied);
 }
 
-// Copies, since the pool reads it while the strand goes on.
+// Copies the data that rendering needs, since the pool reads it concurrently with the strand.
 TemplateTask task_of(const TaskContext& context) {
     const auto env = std::make_shared<const TaskEnv>(context.env);
-    const auto on_host = std::make_shared<TaskEnv>(context.env);
-    on_host->env["NOMAD_TASK_DIR"] = "local";
-    on_host->env["NOMAD_SECRETS_DIR"] = "secrets";
-    on_host->env["NOMAD_ALLOC_DIR"] = "../alloc";
+    const auto on_host = std::make_shared<const TaskEnv>(with_relative_dirs(context.env));
     const auto& client = context.client->template_();
     TemplateTask task{
         .alloc_dir = context.dir.path(),
@@ -132,22 +129,24 @@ TemplateTask task_of(const TaskContext& context) {
 
 class TemplatesHook final : public LifecycleHook, public std::enable_shared_from_this<TemplatesHook> {
  public:
-    explicit TemplatesHook(TaskControl& control)
+    TemplatesHook(TaskControl& control, const TaskSources& sources, const std::string& boot_id)
         : control_(control),
+          sources_(sources),
+          boot_id_(boot_id),
           context_(control.context()),
           blocks_(context_->task->templates()),
-          store_(task_store(control)),
+          store_(task_store(control, sources.tokens)),
           timer_(control.strand()),
-          turn_timer_(control.strand()),
+          permit_timer_(control.strand()),
           way_back_(std::make_shared<WayBack>(control.strand())) {}
     ~TemplatesHook() override { way_back_->close(); }
 
     void prestart(Done done) override {
         done_ = std::move(done);
-        if (is_restart_due()) control_.remember(kTemplatesHook, "");  // this is one
-        turn_ = Turn::None;
-        turn_told_ = false;
-        turn_timer_.cancel();
+        if (is_restart_due()) control_.set_hook_state(kTemplatesHook, "");  // this start satisfies it
+        permit_ = Permit::None;
+        wait_reported_ = false;
+        permit_timer_.cancel();
         const bool first = !watcher_;
         if (first) open();
         const bool force = context_->task->restart_policy().render_templates();
@@ -161,13 +160,14 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         step(watch_event::Begin{
             .force = force, .written = inherited_, .new_environment = force_ || new_token});
     }
-    void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
+    void cancel() override { finish(make_error(Code::Cancelled, "the task is stopping")); }
     void running() override {
         const bool recovered = !watcher_;
         if (recovered) {
             open();
             environment_lost_ = store_.read().environment().env().empty();
-            for (int i = 0; i < blocks_.size(); ++i) inherited_.insert(i);  // also those without digests
+            // including templates without a stored digest
+            for (int i = 0; i < blocks_.size(); ++i) inherited_.insert(i);
             task_ = std::make_shared<const TemplateTask>(task_of(*control_.context()));
             step(watch_event::Begin{.written = inherited_});
         }
@@ -178,14 +178,14 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     }
     void exited() override { step(watch_event::Ended{}); }
     void stop(Done done) override {
-        follower_.reset();
+        dependencies_.reset();
         scripts_.clear();
         timer_.cancel();
-        turn_timer_.cancel();
+        permit_timer_.cancel();
         ended_ = true;
         ++generation_;
         watcher_.reset();
-        answers_.clear();
+        data_.clear();
         store_.change([](client::TaskSecrets& record) { record.clear_templates(); });  // secrets/ is removed
         done({});
     }
@@ -201,12 +201,13 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     void open() {
         ended_ = false;
         watcher_.emplace(all_rules(), retries_of(context_->client->template_()));
-        inherited_ = open_template_digests(store_, control_.agent().boot_id);
+        inherited_ = open_template_digests(store_, boot_id_);
         if (!context_->task->has_vault()) return;
-        token_listener_ = control_.agent().tokens->on_replaced(
-            store_.owner(), Tokens::kVault, control_.strand(), [weak = weak_from_this()] {
-                if (const auto self = weak.lock()) self->step(watch_event::VaultTokenReplaced{});
-            });
+        token_listener_ = sources_.tokens->on_replaced(store_.owner(), Tokens::kVault, control_.strand(),
+                                                       [weak = weak_from_this()] {
+                                                           if (const auto self = weak.lock())
+                                                               self->step(watch_event::VaultTokenReplaced{});
+                                                       });
     }
 
     // Returns the time of each template's undelivered change.
@@ -226,10 +227,10 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
             std::visit([this](const auto& one) { perform(one); }, action);
     }
 
-    // Runs `work` on the pool and `then` with what it gave on the strand, if this hook is still there.
+    // Runs `work` on the pool, then passes its result to `then` on the strand, unless the hook has stopped.
     template <class Work, class Then>
     void on_pool(Work work, Then then) {
-        run_on(control_.agent().pool,
+        run_on(sources_.pool,
                [weak = weak_from_this(), strand = control_.strand(), generation = generation_, work, then] {
                    run_on(strand, [weak, generation, then, result = work()]() mutable {
                        if (const auto self = weak.lock(); self && self->generation_ == generation)
@@ -241,8 +242,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     void perform(const watch_action::Render& action) {
         const TemplateUpdate update{
             .which = action.which, .force = force_, .inherited = inherited_.contains(action.which)};
-        on_pool([block = blocks_[static_cast<int>(action.which)], update, task = task_, answers = answers_,
-                 store = store_] { return update_template(block, update, *task, answers, store); },
+        on_pool([block = blocks_[static_cast<int>(action.which)], update, task = task_, data = data_,
+                 store = store_] { return update_template(block, update, *task, data, store); },
                 [](TemplatesHook& self, const TemplateUpdated& updated) {
                     if (updated.event.missing.empty()) self.inherited_.erase(updated.event.which);
                     if (!updated.warning.empty() &&
@@ -253,30 +254,32 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     }
 
     void perform(const watch_action::Follow& action) {
-        if (!follower_) {
-            auto told = [weak = weak_from_this()](const templates::Dependency& question,
-                                                  Result<templates::DependencyData> answer) {
-                if (const auto self = weak.lock()) self->answered(question, std::move(answer));
+        if (!dependencies_) {
+            auto on_result = [weak = weak_from_this()](const templates::Dependency& dependency,
+                                                       Result<templates::DependencyData> result) {
+                if (const auto self = weak.lock()) self->on_fetched(dependency, std::move(result));
             };
             auto version = [task = task_](const std::string& name) { return file_version(name, *task); };
-            follower_ = follow_for_task(control_, SourceUse::Templates, std::move(told), std::move(version));
+            dependencies_ = make_task_watcher(control_, sources_, SourceUse::Templates, std::move(on_result),
+                                              std::move(version));
         }
-        follower_->follow(action.question);
+        dependencies_->follow(action.question);
     }
     void perform(const watch_action::Forget& action) {
-        answers_.erase(action.question);
-        if (follower_) follower_->forget(action.question);
+        data_.erase(action.question);
+        if (dependencies_) dependencies_->forget(action.question);
     }
-    void answered(const templates::Dependency& question, Result<templates::DependencyData> answer) {
-        if (!answer)
-            return step(watch_event::FetchFailed{question, answer.error().message(), answer.error().retry()});
-        const bool unknown = answer->state == templates::DependencyData::State::Unknown;
-        const watch_event::Fetched event{question, answer->text.size(), unknown ? answer->text : ""};
-        answers_[question] = std::move(*answer);
+    void on_fetched(const templates::Dependency& dependency, Result<templates::DependencyData> result) {
+        if (!result)
+            return step(
+                watch_event::FetchFailed{dependency, result.error().message(), result.error().retry()});
+        const bool unknown = result->state == templates::DependencyData::State::Unknown;
+        const watch_event::Fetched event{dependency, result->text.size(), unknown ? result->text : ""};
+        data_[dependency] = std::move(*result);
         step(event);
     }
 
-    // Variables of env templates come last, so that they win over the env block.
+    // Loads the variables of `env = true` templates last, so that they override the env block.
     void perform(const watch_action::Ready&) {
         force_ = false;
         if (!done_) return;
@@ -298,54 +301,54 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
                 if (!all)
                     return self.fail("Template failed to read environment variables: " +
                                      all.error().message());
-                for (const auto& [name, value] : *all)
-                    self.context_->env.env[name] = self.context_->config.env[name] = value;
+                for (const auto& [name, value] : *all) self.context_->set_env(name, value);
                 self.finish({});
             });
     }
 
     void perform(const watch_action::EmitEvent& action) {
-        control_.show(events::about_template(unix_now(), action.what));
+        control_.emit_event(events::about_template(unix_now(), action.what));
     }
-    bool is_restart_due() const { return !control_.remembered(kTemplatesHook).empty(); }
+    bool is_restart_due() const { return !control_.hook_state(kTemplatesHook).empty(); }
     void note_restart() {
-        if (!is_restart_due()) control_.remember(kTemplatesHook, "restart");
+        if (!is_restart_due()) control_.set_hook_state(kTemplatesHook, "restart");
     }
     void perform(const watch_action::Restart&) {
         if (control_.record().restart_requested()) return;
         note_restart();
-        if (control_.agent().cluster == nullptr || !restarts_in_turns(*context_->group))
-            return control_.restart(kRestartReason, false);
-        if (turn_ == Turn::None) ask_turn();
+        if (!uses_rolling_restart(*context_->group)) return control_.restart(kRestartReason, false);
+        if (permit_ == Permit::None) request_permit();
     }
-    // Until the answer is yes, or the task restarts for another reason.
-    void ask_turn() {
-        turn_ = Turn::Asked;
+    // Polls the servers for permission to restart, until they grant it or the task restarts for another
+    // reason.
+    void request_permit() {
+        permit_ = Permit::Requested;
         cluster::TakeTurnRequest request;
         request.set_node_id(context_->node->id());
         request.set_secret_id(context_->node->secret_id());
         request.set_alloc_id(context_->alloc->id());
         std::function<void(Result<cluster::TakeTurnResponse>)> done =
-            [weak = weak_from_this(), way = way_back_](const Result<cluster::TakeTurnResponse>& answer) {
-                way->run([weak, answer] {
+            [weak = weak_from_this(), way = way_back_](const Result<cluster::TakeTurnResponse>& result) {
+                way->run([weak, result] {
                     const auto self = weak.lock();
-                    if (self && !self->ended_ && self->turn_ == Turn::Asked) self->turn_answered(answer);
+                    if (self && !self->ended_ && self->permit_ == Permit::Requested)
+                        self->on_permit_response(result);
                 });
             };
-        ports::call<cluster::TakeTurnResponse>(*control_.agent().cluster, "Restarts.TakeTurn",
-                                               std::move(request), std::move(done));
+        ports::call<cluster::TakeTurnResponse>(sources_.cluster, "Restarts.TakeTurn", std::move(request),
+                                               std::move(done));
     }
-    void turn_answered(const Result<cluster::TakeTurnResponse>& answer) {
-        if (answer && answer->held_by().empty()) return control_.restart(kRestartReason, false);
-        if (answer && !std::exchange(turn_told_, true))
-            control_.show(events::about_template(
+    void on_permit_response(const Result<cluster::TakeTurnResponse>& result) {
+        if (result && result->held_by().empty()) return control_.restart(kRestartReason, false);
+        if (result && !std::exchange(wait_reported_, true))
+            control_.emit_event(events::about_template(
                 unix_now(), fmt::format("Restarts when allocation {} of its group is healthy",
-                                        answer->held_by().substr(0, 8))));
-        turn_ = Turn::Waiting;
-        turn_timer_.expires_after(kAskTurnEvery);
-        turn_timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& error) {
+                                        result->held_by().substr(0, 8))));
+        permit_ = Permit::Waiting;
+        permit_timer_.expires_after(kPermitPollInterval);
+        permit_timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& error) {
             const auto self = weak.lock();
-            if (self && !error && !self->ended_ && self->turn_ == Turn::Waiting) self->ask_turn();
+            if (self && !error && !self->ended_ && self->permit_ == Permit::Waiting) self->request_permit();
         });
     }
     void perform(const watch_action::Signal& action) {
@@ -357,27 +360,27 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         for (const auto& [which, time] : pending())
             if (blocks_[which].change_mode() == "signal" && blocks_[which].change_signal() == action.signal)
                 change.pending[template_change_key(which)] = time;
-        notify_task(control_, weak_from_this(), change);
+        notify_task(control_, store_, weak_from_this(), change);
     }
     void perform(const watch_action::RunScript& action) {
         const auto& script = blocks_[static_cast<int>(action.which)].change_script();
         std::vector<std::string> command = {script.command()};
-        // Told as they are written: what stands for them may be secret.
-        std::vector<std::string> told = command;
-        told.insert(told.end(), script.args().begin(), script.args().end());
+        // Events show the arguments uninterpolated, since the values may be secret.
+        std::vector<std::string> display = command;
+        display.insert(display.end(), script.args().begin(), script.args().end());
         for (const auto& word : script.args()) command.push_back(interpolate(word, context_->env));
         if (control_.record().phase() != client::RUNNING) return;
         const auto key = template_change_key(action.which);
-        store_.set_pending(key);  // run_on_first_render has no change behind it
-        const auto done = [this, told, key, time = store_.pending(key),
+        store_.set_pending(key);  // run_on_first_render has no pending change yet
+        const auto done = [this, display, key, time = store_.pending(key),
                            fails = script.fail_on_error()](const Result<int>& code) {
-            if (!code && plugin_lost(code.error())) return;  // running() repeats it
+            if (!code && plugin_lost(code.error())) return;  // running() retries the script
             store_.acknowledge(key, time);
-            script_ended(told, fails, code);
+            script_ended(display, fails, code);
         };
         auto session = control_.exec({.command = command, .tty = false});
         if (!session) return done(session.error());
-        auto& running = scripts_[action.which];  // an earlier run that has not ended yet is ended
+        auto& running = scripts_[action.which];  // replacing it cancels an unfinished earlier run
         running = std::make_shared<Script>(control_.strand(), std::move(*session));
         running->start(script.timeout(), [this, done, which = action.which](const Result<int>& code) {
             const auto ended = scripts_.extract(which);
@@ -388,9 +391,9 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         const auto what = fmt::format("{} with arguments: [{}]", command[0],
                                       join({command.begin() + 1, command.end()}, " "));
         if (code && *code == 0)
-            return control_.show(events::hook_message(
+            return control_.emit_event(events::hook_message(
                 unix_now(), fmt::format("Template successfully ran script {}. Exit code: 0", what)));
-        control_.show(events::hook_failed(
+        control_.emit_event(events::hook_failed(
             unix_now(),
             code ? fmt::format("Template ran script {} on change but it exited with code: {}", what, *code)
                  : fmt::format("Template failed to run script {} on change: {}", what,
@@ -406,7 +409,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         });
     }
 
-    // For good, whatever the restart policy allows: the same text would fail again.
+    // Fails the task regardless of its restart policy, since the same template would fail again.
     void fail(const std::string& why) {
         control_.fail(events::killing(unix_now(), why, 0));
         finish(make_error(Code::FailedPrecondition, "{}", why));
@@ -416,34 +419,39 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     }
 
     TaskControl& control_;
+    const TaskSources& sources_;
+    const std::string& boot_id_;
     std::shared_ptr<TaskContext> context_;
     const google::protobuf::RepeatedPtrField<model::Template> blocks_;
     const TaskStore store_;
-    std::optional<TemplateWatcher> watcher_;  // between open() and stop()
-    uint64_t generation_ = 0;                 // of watcher_
-    std::set<size_t> inherited_;              // see TemplateUpdate
+    std::optional<TemplateWatcher> watcher_;  // set between open() and stop()
+    uint64_t generation_ = 0;                 // incremented by stop(), to discard stale results
+    // templates rendered before an agent restart; see TemplateUpdate
+    std::set<size_t> inherited_;
     bool force_ = false, environment_lost_ = false;
     std::string warned_;
     std::shared_ptr<void> token_listener_;
     boost::asio::steady_timer timer_;
-    boost::asio::steady_timer turn_timer_;
+    boost::asio::steady_timer permit_timer_;
     const std::shared_ptr<WayBack> way_back_;
-    enum class Turn { None, Asked, Waiting } turn_ = Turn::None;  // to restart
-    bool turn_told_ = false;                                      // that it waits
+    enum class Permit { None, Requested, Waiting } permit_ = Permit::None;  // for a rolling restart
+    // whether the wait has been reported as a task event
+    bool wait_reported_ = false;
     std::shared_ptr<const TemplateTask> task_;
-    std::shared_ptr<DependencyWatcher> follower_;
+    std::shared_ptr<DependencyWatcher> dependencies_;
     std::map<size_t, std::shared_ptr<Script>> scripts_;
-    TemplateAnswers answers_;
+    TemplateAnswers data_;
     std::mt19937_64 random_{std::random_device{}()};
-    Done done_;  // of the prestart under way
+    Done done_;  // completes the prestart in progress
     bool ended_ = false;
 };
 
 }  // namespace
 
-std::shared_ptr<LifecycleHook> make_templates_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_templates_hook(TaskControl& control, const TaskSources& sources,
+                                                   const std::string& boot_id) {
     if (control.context()->task->templates().empty()) return nullptr;
-    return std::make_shared<TemplatesHook>(control);
+    return std::make_shared<TemplatesHook>(control, sources, boot_id);
 }
 
 }  // namespace drover::agent

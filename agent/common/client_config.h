@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The free-form `options` of the client's configuration, and its directories.
+// Helpers for the `client` configuration block: its free-form options and its directories.
 #pragma once
 #include "base/files.h"
 #include "base/strings.h"
@@ -8,7 +8,7 @@
 
 namespace drover::agent {
 
-// One that is a list with commas.
+// Parses an option that is a comma-separated list.
 inline std::vector<std::string> list_option(const agentconfig::Client& client, const std::string& key) {
     const auto found = client.options().find(key);
     std::vector<std::string> names;
@@ -18,26 +18,34 @@ inline std::vector<std::string> list_option(const agentconfig::Client& client, c
 }
 
 inline void complete_directories(agentconfig::Client& client, const std::string& data_dir) {
-    for (const auto& [dir, usual] :
+    for (const auto& [dir, fallback] :
          {std::pair(client.mutable_state_dir(), "/client"), std::pair(client.mutable_alloc_dir(), "/alloc"),
           std::pair(client.mutable_alloc_mounts_dir(), "/alloc_mounts"),
           std::pair(client.mutable_host_volumes_dir(), "/host_volumes"),
           std::pair(client.mutable_common_plugin_dir(), oneshot::kCommonPluginDir),
           std::pair(client.mutable_host_volume_plugin_dir(), oneshot::kHostVolumePluginDir)})
-        if (dir->empty()) *dir = data_dir + usual;
+        if (dir->empty()) *dir = data_dir + fallback;
+}
+
+// Returns the directory in which drivers record their tasks.
+inline std::string task_state_dir(const agentconfig::Client& client) {
+    return client.state_dir() + "/tasks";
+}
+
+inline std::string log_fifo_dir(const agentconfig::Client& client, const std::string& alloc_id) {
+    return client.state_dir() + "/fifos/" + alloc_id;
 }
 
 inline Status make_directories(const agentconfig::Client& client, const std::string& data_dir) {
     if (data_dir.empty() || data_dir[0] != '/') {
         return make_error(Code::InvalidArgument, "data_dir must be an absolute path, found {:?}", data_dir);
     }
-    // Tasks of other users must get to their directories; what is private below has modes of its own. A
-    // directory that the operator made stays as closed as it is.
+    // Mode 0711 lets non-root tasks reach their directories. Existing directories keep their modes.
     DROVER_CHECK(make_dirs(data_dir, 0711));
     DROVER_CHECK(make_dirs(client.state_dir(), 0700));
-    DROVER_CHECK(make_dirs(client.state_dir() + "/tasks", 0700));
+    DROVER_CHECK(make_dirs(task_state_dir(client), 0700));
     DROVER_CHECK(make_dirs(client.state_dir() + "/fifos", 0700));
-    return make_dirs(client.alloc_dir(), 0711);  // tasks of other users pass through
+    return make_dirs(client.alloc_dir(), 0711);
 }
 
 }  // namespace drover::agent
