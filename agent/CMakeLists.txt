@@ -10,8 +10,8 @@ drover_room(NAME agent_wiring ROOM agent PCH FULL SRCS wiring.cpp SUBS agent_all
 
 # The whole client agent, which the daemon links.
 drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS agent_consul agent_devices agent_follow
-  agent_host agent_integrations agent_link agent_logs agent_metrics agent_network agent_remote agent_services agent_vault
-  agent_wiring
+  agent_host agent_integrations agent_link agent_logs agent_metrics agent_network agent_remote agent_services
+  agent_vault agent_wiring
   SRCS
     agent.cpp
     agent_files.cpp

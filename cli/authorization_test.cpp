@@ -62,7 +62,7 @@ std::string methods_table() {
                         ->New());
                 std::string may;
                 for (const auto& [who, caller] : callers)
-                    if (server::Authorizer(method).may(caller, server::State(), *request))
+                    if (server::Authorizer(method).authorize(caller, server::State(), *request))
                         may += fmt::format(" {}", who);
                 rows[fmt::format("{}.{}", file->service(s)->name(), method.name())] =
                     fmt::format("{} ->{}", method.options().GetExtension(cluster::policy).right(), may);

@@ -14,7 +14,7 @@
 #include <google/protobuf/util/message_differencer.h>
 
 #include "agent/agent.h"
-#include "agent/identity.h"
+#include "agent/common/identity.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/host_port.h"

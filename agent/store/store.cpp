@@ -210,7 +210,7 @@ class Store::Impl {
     }
 
     Status commit(const std::vector<Write>& batch) {
-        DROVER_CHECK(execute(begin_));
+        DROVER_CHECK(begin_.run());
         for (const auto& write : batch) {
             switch (write.kind) {
                 case Write::Kind::Alloc:
@@ -225,7 +225,7 @@ class Store::Impl {
                     break;
             }
         }
-        return execute(commit_);
+        return commit_.run();
     }
 
     static Status execute(SqliteStatement& statement, const Write& write) {
@@ -233,14 +233,7 @@ class Store::Impl {
         statement.bind(1, write.alloc_id);
         if (write.kind == Write::Kind::Task) statement.bind(2, write.task);
         if (!erase) statement.bind(3, write.bytes);
-        return execute(statement);
-    }
-
-    static Status execute(SqliteStatement& statement) {
-        auto result = statement.row();
-        statement.reset();
-        if (!result) return std::move(result).error();
-        return {};
+        return statement.run();
     }
 
     Sqlite db_;

@@ -59,7 +59,7 @@ class TaskSources : public templates::Sources {
     TaskSources(const TemplateTask& task, const TemplateAnswers& answers, TemplateOutput& output)
         : task_(task), answers_(answers), output_(output) {}
 
-    Result<templates::DependencyData> answer(const templates::Dependency& question) override {
+    Result<templates::DependencyData> lookup(const templates::Dependency& question) override {
         if (const auto known = output_.read.find(question); known != output_.read.end()) return known->second;
         bytes_ += question.name.size();
         DROVER_CHECK(check_template_dependencies(output_.read.size() + 1, bytes_));

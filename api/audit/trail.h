@@ -8,7 +8,7 @@
 // In enforced mode, a request whose first entry cannot be written fails with 503. After a crash, a write that
 // lacks OperationComplete may or may not have been applied. Entries omit bodies, query strings and error
 // messages, which may contain secrets.
-// The format is documented in docs/operating/acls.md.
+// The format is documented in docs/operating/audit-log.md.
 #pragma once
 #include <atomic>
 #include <unordered_map>

@@ -12,15 +12,15 @@ using templates::Kind;
 using templates::Type;
 
 // Whether a number is whole in Go the JSON does not say.
-constexpr Type kWhole{.kind = Kind::Int, .name = "number", .either = true};
-constexpr Type kFraction{.kind = Kind::Float, .name = "number", .either = true};
+constexpr Type kWhole{.kind = Kind::Int, .name = "number", .untyped_number = true};
+constexpr Type kFraction{.kind = Kind::Float, .name = "number", .untyped_number = true};
 constexpr Type kList{.kind = Kind::List, .name = "list", .element = &templates::kAny};
 constexpr Type kMap{.kind = Kind::Map, .name = "map", .element = &templates::kAny, .key = &templates::kText};
 constexpr Type kObject{.kind = Kind::Map,
                        .name = "object",
                        .element = &templates::kAny,
                        .key = &templates::kText,
-                       .complete = true};
+                       .strict_keys = true};
 constexpr Type kNull{.kind = Kind::Map,
                      .name = "nil",
                      .element = &templates::kAny,

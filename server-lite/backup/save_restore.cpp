@@ -52,7 +52,7 @@ Result<std::vector<std::string>> check_restorable(const RestoreTarget& target, i
     DROVER_CHECK(target.await_feature_level(state::feature_level(saved)));
     const bool has_keys = !bundle.wrapped_key().empty();
     if (has_keys && !request.data_key().empty()) {
-        DROVER_TRY(const auto data_key, Key::from(request.data_key()));
+        DROVER_TRY(const auto data_key, crypto::Key::from(request.data_key()));
         DROVER_CHECK(decrypt_key_bundle(bundle, data_key, keys));
     }
     auto ids = root_key_ids(saved);

@@ -32,7 +32,7 @@ Status check_no_server_stopped(const State& current, const std::vector<raft::Pee
 
 // Tracks the distribution of one key to the peers.
 struct KeyExchange::Push {
-    ~Push() { wipe(*key.mutable_key()); }
+    ~Push() { crypto::wipe(*key.mutable_key()); }
 
     cluster::RootKeyBytes key;
     Quorum quorum = Quorum::Majority;
@@ -176,7 +176,7 @@ void KeyExchange::fetch(const std::string& address, const std::vector<std::strin
                   Status status;
                   for (auto& key : *static_cast<cluster::RootKeysFetched&>(**response).mutable_keys()) {
                       if (auto stored = into.import_key(key); !stored) status = std::move(stored);
-                      wipe(*key.mutable_key());
+                      crypto::wipe(*key.mutable_key());
                   }
                   done(std::move(status));
               });

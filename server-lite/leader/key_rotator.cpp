@@ -202,7 +202,7 @@ void KeyRotator::reencrypt(const std::string& old_key, const std::string& after)
         auto plain = keyring_.decrypt(old_key, variable->items(), aad);
         auto ciphertext =
             plain ? keyring_.encrypt(active->key_id(), *plain, aad) : Result<std::string>(plain.error());
-        if (plain) wipe(*plain);
+        if (plain) crypto::wipe(*plain);
         if (!ciphertext) {
             log::error("server.keyring", "cannot re-encrypt a variable; it keeps its old root key",
                        {{"path", variable->meta().path()}, {"error", ciphertext.error().message()}});

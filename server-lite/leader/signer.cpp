@@ -8,10 +8,6 @@
 
 namespace drover::server {
 
-std::string signing_key_aad(const std::string& id) {
-    return pair_key("signing key", id);
-}
-
 void Signer::begin(const State& /*state*/) {
     term_.post([this] { reconcile(); });
 }
@@ -46,9 +42,9 @@ Result<jwt::SigningKey> Signer::load(const cmd::SigningKey& stored) {
     const std::lock_guard lock(mutex_);
     if (const auto known = loaded_.find(stored.key_id()); known != loaded_.end()) return known->second;
     const auto& id = stored.key_id();
-    DROVER_TRY(auto secret, keyring_.decrypt(id, stored.secret(), signing_key_aad(id)));
+    DROVER_TRY(auto secret, keyring_.decrypt(id, stored.secret(), SigningKeys::aad(id)));
     auto key = jwt::SigningKey::read(secret);
-    wipe(secret);
+    crypto::wipe(secret);
     if (key) loaded_.emplace(id, *key);
     return key;
 }
@@ -57,8 +53,8 @@ void Signer::make(const std::string& root_key, std::function<void(Status)> done)
     const auto key = jwt::SigningKey::make(root_key);
     if (!key) return done(key.error());
     auto secret = key->secret();
-    auto ciphertext = keyring_.encrypt(root_key, secret, signing_key_aad(root_key));
-    wipe(secret);
+    auto ciphertext = keyring_.encrypt(root_key, secret, SigningKeys::aad(root_key));
+    crypto::wipe(secret);
     if (!ciphertext) return done(std::move(ciphertext).error());
     cmd::Command command;
     auto& made = *command.mutable_signing_key_change()->mutable_key();

@@ -16,9 +16,6 @@
 
 namespace drover::server {
 
-// The associated data with which root key `id` encrypts its signing key.
-std::string signing_key_aad(const std::string& id);
-
 class Signer final : public Duty {
  public:
     using Done = std::function<void(Result<jwt::SigningKey>)>;

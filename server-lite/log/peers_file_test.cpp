@@ -23,7 +23,7 @@ class PeersFileTest : public ::testing::Test {
         auto store = open();
         raft::Ready first;
         first.state = raft::HardState{4, ids_[1], 1};
-        first.entries = {raft::Core::first_entry(members_), command(2), command(3)};
+        first.entries = {raft::RaftCore::first_entry(members_), command(2), command(3)};
         ASSERT_TRUE(store->write(first));
     }
     void TearDown() override { std::filesystem::remove_all(dir_); }

@@ -141,7 +141,7 @@ TEST_F(ClusterTlsTest, RejectsUntrustedAndExpiredCertificates) {
     log::remove_tap(tap);
     const auto told = [&](const grpc::Status& refused) {
         return std::any_of(lines.begin(), lines.end(), [&](const std::string& line) {
-            return line.find("a caller is refused") != line.npos && line.find("127.0.0.1") != line.npos &&
+            return line.find("rejected an RPC peer") != line.npos && line.find("127.0.0.1") != line.npos &&
                    line.find(refused.error_message()) != line.npos;
         });
     };
@@ -152,12 +152,12 @@ TEST_F(ClusterTlsTest, RejectsUntrustedAndExpiredCertificates) {
 TEST_F(ClusterTlsTest, ReportsATlsMismatch) {
     start("server.global.nomad");
     EXPECT_EQ(ask("client.global.nomad", false),
-              "it refuses this agent: the call came without TLS, and this server takes no others (tls.rpc)");
+              "it refuses this agent: the call came without TLS, which this server requires (tls.rpc)");
     EXPECT_FALSE(call(grpc::InsecureChannelCredentials(), kRaft).ok());
     server_.reset();
     start("server.global.nomad", [](auto& config) { config.clear_tls(); });
     EXPECT_EQ(ask("client.global.nomad", false), "");
-    EXPECT_EQ(ask("client.global.nomad").find("no TLS with it (is tls.rpc true there too?): "), 0u)
+    EXPECT_EQ(ask("client.global.nomad").find("TLS handshake failed (is tls.rpc true there too?): "), 0u)
         << ask("client.global.nomad");
 }
 

@@ -68,7 +68,7 @@ class Disks(unittest.TestCase):
             disks[leader].fail()
             works(others, "meanwhile")
             agree(others, but=leader.rpc_address)
-            wait_for("it says so", lambda: "this server takes no part in its cluster until a restart" in leader.log())
+            wait_for("it says so", lambda: "this server is out of service until it is restarted" in leader.log())
             self.assertIn(leader.data_dir, leader.log())
             wait_for("its health check gives the reason", lambda: "log failed" in health(leader, "server")[1])
             self.assertEqual(leader.get("/v1/job/before?stale")["ID"], "before")

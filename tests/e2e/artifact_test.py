@@ -100,7 +100,7 @@ class Artifacts(unittest.TestCase):
         self.agent.wait_status("wrong", "failed")
         said = "\n".join(events(self.agent, "wrong"))
         self.assertIn(f'Failed Artifact Download: failed to download artifact "{self.server.url("/run")}": '
-                      f"the file has another checksum: expected sha256:{sha256}, found sha256:", said)
+                      f"checksum mismatch: expected sha256:{sha256}, found sha256:", said)
 
     def test_download_resumes_after_an_agent_crash(self) -> None:
         self.run_job("large", {"GetterSource": self.server.url("/run")}, {"GetterSource": self.server.url("/large")})

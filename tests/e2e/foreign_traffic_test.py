@@ -70,16 +70,16 @@ class ForeignTraffic(unittest.TestCase):
         self.assertIn("400 Bad Request", said(server.http, NOISE))
         self.assertIn("431 ", said(server.http, b"GET /v1/jobs HTTP/1.1\r\nX: " + b"x" * 4_000_000))
         self.assertIn("413 ", said(server.http, b"PUT /v1/jobs HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n"))
-        self.assertIn("no message of drover's servers", said(server.serf, b"GET / HTTP/1.1\r\n\r\n"))
-        self.assertIn("no message of drover's servers", said(server.serf, b"\0\0\0\x0ahello hello"))
-        self.assertIn("it is too long", said(server.serf, b"\xff\xff\xff\xff" + NOISE))
+        self.assertIn("not a drover gossip message", said(server.serf, b"GET / HTTP/1.1\r\n\r\n"))
+        self.assertIn("not a drover gossip message", said(server.serf, b"\0\0\0\x0ahello hello"))
+        self.assertIn("the message is too long", said(server.serf, b"\xff\xff\xff\xff" + NOISE))
         said(server.rpc, HTTP2 + NOISE)
         said(server.rpc, b"GET / HTTP/1.1\r\n\r\n")
         wait_for("its log says so", lambda: "begins with byte 0x47, which no agent of drover's does" in server.log())
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as datagrams:
             for length in (0, 1, 5, 1400, 10_000):
                 datagrams.sendto(NOISE[:length], ("127.0.0.1", server.serf))
-        wait_for("its log says so", lambda: "it is no message of drover's servers" in server.log())
+        wait_for("its log says so", lambda: "not a drover gossip message" in server.log())
 
 
 if __name__ == "__main__":

@@ -84,7 +84,7 @@ class Login(unittest.TestCase):
         provider.close()
         self.assertEqual(self.login(provider.token(**claims)).returncode, 0)
         self.manage("acl", "auth-method", "update", "jwt", "-config", json.dumps({"JWKSURL": provider.url + "/others"}))
-        self.refused(good, 502, "cannot be asked")
+        self.refused(good, 502, "request to http")
         self.manage("acl", "auth-method", "update", "jwt", "-config",
                     json.dumps({"JWTValidationPubKeys": [provider.key.public_pem()],
                                 "ClaimMappings": {"team": "team"}}))
@@ -125,7 +125,7 @@ class Login(unittest.TestCase):
         provider.close()
         self.manage("acl", "auth-method", "update", "oidc", "-config",
                     json.dumps({**config, "OIDCDiscoveryURL": provider.url + "/other"}))
-        self.assertRegex(self.cli("", "login", "-oidc-callback-addr", callback).stderr, "502 .*cannot be asked")
+        self.assertRegex(self.cli("", "login", "-oidc-callback-addr", callback).stderr, "502 .*request to .* failed")
 
     def test_a_one_time_token_is_single_use(self) -> None:
         def ask(token: str, path: str, body: str = "{}") -> Any:

@@ -95,7 +95,7 @@ class Secrets(WithPlugins):
         for path in ("slow", "plain", "locked"):
             self.submit(path)
         self.submit("db", "preload", LD_PRELOAD="/none.so")
-        self.assertIn('secrets plugin "safe", fetch: it printed 8 bytes that are no JSON', self.failure("plain"))
+        self.assertIn('secrets plugin "safe", fetch: it printed 8 bytes that are not JSON', self.failure("plain"))
         self.assertIn("it says: [redacted] does not fit", self.failure("locked"))
         self.assertIn('"LD_PRELOAD"', self.failure("preload"))
         pid = wait_for("the slow one", lambda: content(plugin + ".pid").strip())

@@ -250,7 +250,7 @@ class RemoteAccess(unittest.TestCase):
         for route in ("port-forward?port=echo", "upload?path=t/local/x"):
             path = f"/v1/client/allocation/{self.host}/{route}"
             done = self.cli("operator", "api", f"{path}&task=other", token=executor, ok=False)
-            self.assertIn("found a task parameter", done.stdout + done.stderr)
+            self.assertIn("unexpected task parameter", done.stdout + done.stderr)
             done = self.cli("operator", "api", "-H", "Origin: http://elsewhere.invalid", path, ok=False)
             self.assertIn("origin not allowed", done.stdout + done.stderr)
 
@@ -273,7 +273,7 @@ class RemoteAccess(unittest.TestCase):
         node.kill9()
         done = self.cli("top")
         self.assertRegex(done.stdout, r"default +host +t ")
-        self.assertIn("No figures of 1 of 3 allocations", done.stderr)
+        self.assertIn("No usage data for 1 of 3 allocations", done.stderr)
 
 
 if __name__ == "__main__":

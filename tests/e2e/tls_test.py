@@ -165,7 +165,7 @@ class Tls(unittest.TestCase):
                 before = file.read()
             again = tls(folder, "ca", "create")
             self.assertEqual((again.returncode, again.stdout), (1, ""))
-            self.assertIn("nomad-agent-ca-key.pem exists already, and stays as it is", again.stderr)
+            self.assertIn("nomad-agent-ca-key.pem already exists and was not overwritten", again.stderr)
             with open(f"{folder}/nomad-agent-ca-key.pem") as file:
                 self.assertEqual(file.read(), before)
             os.unlink(f"{folder}/global-server-nomad-key.pem")

@@ -111,7 +111,7 @@ class Walk(unittest.TestCase):
         self.assertEqual(failed.returncode, 3, failed.stdout + failed.stderr)
         self.assertIn("Exit Code: 4", failed.stdout)
         self.assertIn("  no such disk\n", failed.stdout)
-        self.assertIn("1 of 1 allocations failed for good", failed.stderr)
+        self.assertIn("1 of 1 allocations failed permanently", failed.stderr)
         use("run", "-wait", 11)  # what an earlier version did is no matter
         self.assertRegex(use("plan", "-explain", 99000000, ok=False).stdout,
                          r"\* memory: 99000000 MB asked, \d+ MB free on 1 node\n")

@@ -229,7 +229,7 @@ TEST_F(ServerNamespaces, RejectInvalidQuotas) {
     ASSERT_EQ(put(team), "");
     DeleteByNameRequest remove;
     remove.set_name("small");
-    EXPECT_EQ(refusal<WriteMeta>("Quotas.Delete", remove), "quota \"small\" is that of: team");
+    EXPECT_EQ(refusal<WriteMeta>("Quotas.Delete", remove), "quota \"small\" is used by namespaces: team");
 }
 
 }  // namespace

@@ -10,7 +10,7 @@
 #include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
 #include "agent/task/hooks/task_sources.h"
-#include "agent/templates/script.h"
+#include "agent/services/script.h"
 #include "agent/templates/update.h"
 #include "base/clock.h"
 #include "base/strings.h"

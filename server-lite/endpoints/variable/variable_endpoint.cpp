@@ -33,7 +33,7 @@ Result<model::Variable> decrypt_variable(const Keyring& keyring, const cmd::Stor
                                .context(fmt::format("variable {}", stored.meta().path())));
     cmd::VariableItems items;
     const bool read = items.ParseFromString(plain);
-    wipe(plain);
+    crypto::wipe(plain);
     if (!read) return make_error(Code::DataLoss, "variable {} cannot be read", stored.meta().path());
     auto variable = without_items(stored.meta());
     variable.mutable_items()->swap(*items.mutable_items());
@@ -46,7 +46,7 @@ Result<std::string> encrypt_items(const Keyring& keyring, const std::string& key
     *items.mutable_items() = variable.items();
     auto plain = items.SerializeAsString();
     auto out = keyring.encrypt(key_id, plain, pair_key(variable.namespace_(), variable.path()));
-    wipe(plain);
+    crypto::wipe(plain);
     return out;
 }
 
