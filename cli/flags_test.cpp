@@ -9,10 +9,10 @@
 
 #include "base/fd.h"
 #include "base/strings.h"
-#include "cli/output/format.h"
 #include "cli/alloc/frames.h"
-#include "cli/output/go_template.h"
 #include "cli/framework/support.h"
+#include "cli/output/format.h"
+#include "cli/output/go_template.h"
 #include "cli/testing/console.h"
 #include "model/json/json.h"
 #include "proto/model/model.pb.h"

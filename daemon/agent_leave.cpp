@@ -44,7 +44,9 @@ bool disks_fetched(ports::ClusterPort& cluster, const std::string& secret,
 Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const std::string& secret,
                   const agentconfig::DrainOnShutdown& how,
                   const std::function<bool(int64_t)>& interrupted_within) {
-    const int64_t deadline_ns = how.force() ? -1 : how.has_deadline() ? how.deadline() : kHour;  // -1: at once; 0: none
+    const int64_t deadline_ns = how.force()          ? -1
+                                : how.has_deadline() ? how.deadline()
+                                                     : kHour;  // -1: at once; 0: none
     cluster::NodeUpdateDrainRequest drain;
     drain.set_node_id(node_id);
     drain.mutable_write()->set_auth_token(secret);
@@ -65,7 +67,8 @@ Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const
         // Servers that do not answer may come back before the deadline.
         const auto node = ports::call_sync<cluster::NodeGetResponse>(cluster, "Node.Get", request);
         if (!node || !node->has_node() || node->node().has_drain_strategy()) continue;
-        const auto allocs = ports::call_sync<cluster::AllocGetManyResponse>(cluster, "Node.Allocations", request);
+        const auto allocs =
+            ports::call_sync<cluster::AllocGetManyResponse>(cluster, "Node.Allocations", request);
         if (!allocs) continue;
         if (!nothing_runs(*allocs, how.ignore_system_jobs())) {
             // An operator's drain takes precedence, and may have left the system jobs. A failure is retried.

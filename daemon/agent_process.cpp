@@ -5,12 +5,13 @@
 
 #include "agent/agent.h"
 #include "agent/agent_files.h"
-#include "agent/integrations/consul/client.h"
 #include "agent/host/config_check.h"
+#include "agent/integrations/consul/client.h"
+#include "agent/integrations/vault/client.h"
 #include "agent/link/remote_cluster.h"
 #include "agent/services/consul_advertiser.h"
-#include "agent/integrations/vault/client.h"
 #include "api/audit/trail.h"
+#include "api/discovery/discovery.h"
 #include "api/server/http_server.h"
 #include "base/clock.h"
 #include "base/files.h"
@@ -21,13 +22,12 @@
 #include "daemon/agent_leave.h"
 #include "daemon/agent_protection.h"
 #include "daemon/agent_self.h"
-#include "api/discovery/discovery.h"
 #include "fingerprint/fingerprint.h"
 #include "http/client.h"
 #include "jobspec/agent_config.h"
 #include "ports/cluster_port.h"
-#include "rpc/cluster_tls.h"
 #include "ports/task_sockets.h"
+#include "rpc/cluster_tls.h"
 #include "server-lite/joinable_server.h"
 #include "ui/page.h"
 
@@ -139,7 +139,7 @@ Result<std::unique_ptr<AgentProcess>> AgentProcess::start(AgentSettings settings
     process->serve_http();
     if (process->discovery_) process->serve_discovery();
     process->advert_ = agent::ConsulAdvertiser::start(process->settings_.config,
-                                                  agent::find_consul(process->consuls_, "default"));
+                                                      agent::find_consul(process->consuls_, "default"));
     return process;
 }
 
@@ -314,7 +314,8 @@ void AgentProcess::stop(agent::StopKind kind) {
     discovery_.reset();
     if (http_) http_->stop();
     http_.reset();
-    // Without a client nothing was ended of what an earlier one may have left in its state: that waits for the next.
+    // Without a client nothing was ended of what an earlier one may have left in its state: that waits for
+    // the next.
     const bool ended = client_ || !path_exists(settings_.data_dir + "/client/state.db");
     if (client_) client_->stop(kind);
     client_.reset();
@@ -322,7 +323,8 @@ void AgentProcess::stop(agent::StopKind kind) {
     if (server_) server_->stop();
     server_.reset();
     if (settings_.client_lock && ended) {
-        ::unlink((settings_.data_dir + "/client/state.db").c_str());  // first: no other -dev takes over what is left
+        ::unlink((settings_.data_dir + "/client/state.db")
+                     .c_str());  // first: no other -dev takes over what is left
         if (auto removed = remove_tree(settings_.data_dir); !removed)
             log::error("agent", "directory of -dev not removed", {{"error", removed.error().message()}});
         settings_.client_lock.reset();

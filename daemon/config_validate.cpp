@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // config validate: what `drover agent -config` would say about the same files. Asks no agent.
 #include "base/strings.h"
+#include "cli/framework/support.h"
 #include "daemon/agent_address.h"
 #include "daemon/agent_protection.h"
-#include "cli/framework/support.h"
 #include "fingerprint/fingerprint.h"
 #include "jobspec/agent_config.h"
 #include "model/validate.h"

@@ -129,8 +129,8 @@ struct Report {};   // sends the status to the servers
 struct Settled {};  // the servers have acknowledged the terminal status
 struct ArmTimer {
     int64_t delay_ns = 0;
-};                 // replaces the timer -> TimerFired
-struct Remove {};  // deletes the allocation's files, then its record -> Removed
+};                  // replaces the timer -> TimerFired
+struct Remove {};   // deletes the allocation's files, then its record -> Removed
 struct Release {};  // the runner can be dropped
 }  // namespace alloc_action
 

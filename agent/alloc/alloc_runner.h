@@ -149,7 +149,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     AllocMachine machine_;
     std::map<std::string, std::shared_ptr<TaskRunner>> tasks_;  // from begin_*() on
     std::shared_ptr<HookRunner> hooks_;                         // from begin_*() on
-    std::vector<Done> starts_;          // of tasks, that wait for what the hooks make anew
+    std::vector<Done> starts_;  // of tasks, that wait for what the hooks make anew
     std::optional<model::AllocNetworkStatus> network_status_;
     // Of an agent before this one: they stay known until the hooks have heard which of the tasks still run.
     std::shared_ptr<void> earlier_services_;

@@ -13,8 +13,8 @@
 namespace drover::agent {
 
 struct Placement {
-    std::string alloc_dir;  // <alloc_dir>/<alloc id>
-    std::string path;       // relative to alloc_dir: "web/local/app"
+    std::string alloc_dir;       // <alloc_dir>/<alloc id>
+    std::string path;            // relative to alloc_dir: "web/local/app"
     std::optional<Owner> owner;  // for new entries and the destination; defaults to the agent's user
 };
 

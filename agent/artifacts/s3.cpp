@@ -43,14 +43,14 @@ AmazonHost read_host(const std::string& host) {
 
 using XmlDocument = std::unique_ptr<xmlDoc, decltype(&xmlFreeDoc)>;
 
-// Returns null for malformed or deeply nested input, and for a DTD, whose entities could expand without limit.
+// Returns null for malformed or deeply nested input, and for a DTD, whose entities could expand without
+// limit.
 XmlDocument parse_xml(const std::string& xml) {
     static std::once_flag initialized;
     std::call_once(initialized, xmlInitParser);
     if (xml.find("<!DOCTYPE") != std::string::npos) return {nullptr, xmlFreeDoc};
     constexpr int kOptions = XML_PARSE_NONET | XML_PARSE_IGNORE_ENC | XML_PARSE_NOERROR | XML_PARSE_NOWARNING;
-    return {xmlReadMemory(xml.data(), static_cast<int>(xml.size()), nullptr, "UTF-8", kOptions),
-                         xmlFreeDoc};
+    return {xmlReadMemory(xml.data(), static_cast<int>(xml.size()), nullptr, "UTF-8", kOptions), xmlFreeDoc};
 }
 
 bool is_element(const xmlNode& node, std::string_view name) {
@@ -127,7 +127,8 @@ Result<S3Page> parse_s3_page(const std::string& xml) {
     const XmlDocument document = parse_xml(xml);
     const xmlNode* list = xmlDocGetRootElement(document.get());
     if (list == nullptr || !is_element(*list, "ListBucketResult"))
-        return make_error(Code::DataLoss, "the list of objects cannot be read: expected a ListBucketResult in XML");
+        return make_error(Code::DataLoss,
+                          "the list of objects cannot be read: expected a ListBucketResult in XML");
     S3Page page;
     for (const xmlNode* child = list->children; child != nullptr; child = child->next) {
         if (!is_element(*child, "Contents")) continue;

@@ -15,7 +15,7 @@ namespace {
 constexpr int64_t kDeregisterTimeoutNs = 2 * kSecond;
 
 struct Advertised {
-    std::string role;     // "server", "client"
+    std::string role;  // "server", "client"
     std::string service;
     std::string tag;      // protocol: "http" or "rpc"
     std::string address;  // host:port

@@ -21,8 +21,8 @@ bool consul_runs(const Check& check);
 
 struct ConsulService {
     struct Check {
-        std::string id;      // the check's ID in Consul
-        std::string run_id;  // CheckResult::id
+        std::string id;       // the check's ID in Consul
+        std::string run_id;   // CheckResult::id
         bool is_ttl = false;  // the agent runs the check and sends `update`
         consul::CheckUpdate update;
     };

@@ -76,7 +76,8 @@ class Tunnel final : public Upgrade, public std::enable_shared_from_this<Tunnel>
                                });
     }
 
-    // Closing the client's side at once would reset it while input comes in, and it would lose what it has not read.
+    // Closing the client's side at once would reset it while input comes in, and it would lose what it has
+    // not read.
     void outward_ended(RelayEnd end) {
         if (end != RelayEnd::Eof) return close();
         node_eof_ = true;

@@ -106,7 +106,8 @@ void Exchange::reply_empty() {
     reply(std::move(response));
 }
 
-void Exchange::fail(int status, std::string_view text, std::vector<std::pair<std::string, std::string>> headers) {
+void Exchange::fail(int status, std::string_view text,
+                    std::vector<std::pair<std::string, std::string>> headers) {
     Response response;
     response.status = status;
     response.headers = std::move(headers);

@@ -69,7 +69,7 @@ class Session final : public SessionHandle, public std::enable_shared_from_this<
  private:
     void arm(int64_t ms) { deadline_.arm(ms); }
     void disarm() { deadline_.disarm(); }
-    void rest();  // nothing is being written
+    void rest();       // nothing is being written
     void shut_down();  // the agent stops
     void begin_tls();
     void begin() { refusal_.empty() ? read_request() : refuse(429, refusal_); }
@@ -139,9 +139,8 @@ class Sink final : public ExchangeSink, public BodyStream, public std::enable_sh
         return shared_from_this();
     }
     void upgrade(std::shared_ptr<Upgrade> next) override {
-        session_->post([session = session_, next = std::move(next)]() mutable {
-            session->hand_over(std::move(next));
-        });
+        session_->post(
+            [session = session_, next = std::move(next)]() mutable { session->hand_over(std::move(next)); });
     }
     void post(std::function<void()> job) override { session_->post(std::move(job)); }
     Status write(std::string bytes) override {
@@ -297,7 +296,8 @@ void Session::read_body() {
     }
     auto read = [self = shared_from_this()](error_code error) {
         if (error || self->closed_) return self->end();
-        self->arm(self->services_.options.limits.body_timeout_ms);  // here: a write before it ends with no timer
+        self->arm(
+            self->services_.options.limits.body_timeout_ms);  // here: a write before it ends with no timer
         http::async_read(self->stream_, self->buffer_, *self->parser_, [self](error_code read_error, size_t) {
             if (!read_error) return self->on_request();
             if (read_error == http::error::body_limit)

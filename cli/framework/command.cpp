@@ -9,8 +9,8 @@
 #include "base/strings.h"
 #include "cli/framework/exec_terminal.h"
 #include "cli/framework/flags.h"
-#include "cli/output/format.h"
 #include "cli/framework/support.h"
+#include "cli/output/format.h"
 
 namespace drover::cli {
 namespace {

@@ -11,8 +11,8 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "hcl/parser.h"
-#include "jobspec/job.h"
 #include "jobspec/config_locations.h"
+#include "jobspec/job.h"
 #include "model/json/json.h"
 #include "proto/model/model.pb.h"
 

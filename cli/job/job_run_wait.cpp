@@ -4,8 +4,8 @@
 #include <thread>
 
 #include "base/strings.h"
-#include "cli/job/first_failure.h"
 #include "cli/framework/follow.h"
+#include "cli/job/first_failure.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 

@@ -11,9 +11,9 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/version.h"
-#include "cli/operator/debug_redact.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/operator/debug_redact.h"
 #include "model/json/json.h"
 #include "proto/model/model.pb.h"
 

@@ -5,8 +5,8 @@
 
 #include <cstdlib>
 
-#include "daemon/agent_main.h"
 #include "cli/framework/command.h"
+#include "daemon/agent_main.h"
 
 namespace drover::cli {
 int run_agent(const std::vector<std::string>&, Streams&) {

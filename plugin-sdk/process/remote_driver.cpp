@@ -22,7 +22,7 @@ namespace {
 
 constexpr int32_t kRecordVersion = 1;
 constexpr uint64_t kRecordBytesMax = 1 << 20;
-constexpr int64_t kKillNs = kMinute;                // how long a killed task may take to end
+constexpr int64_t kKillNs = kMinute;                 // how long a killed task may take to end
 constexpr int64_t kFirstPollNs = 20 * kMillisecond;  // first polling delay while waiting for an exit
 
 struct Record {

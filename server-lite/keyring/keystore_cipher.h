@@ -40,7 +40,7 @@ class KeystoreCipher {
 
     std::vector<TransitKey> transit_keys_;
     std::map<std::string, crypto::Key> data_keys_;  // by their wrapped form
-    std::string active_;                    // the wrapped data key for new files
+    std::string active_;                            // the wrapped data key for new files
     std::unique_ptr<TransitTokenRenewer> renewer_;
 };
 

@@ -21,7 +21,7 @@ class IntegrationClient {
         std::string name;         // for errors and the log: "Consul"
         std::string component;    // log component
         std::string outage_note;  // appended to the log message about an outage
-        std::string url;         // without the path
+        std::string url;          // without the path
         http::ClientOptions http = {};
         http::Headers headers = {};  // sent with every request
         std::string token_header;

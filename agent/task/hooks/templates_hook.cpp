@@ -6,11 +6,11 @@
 #include <random>
 
 #include "agent/host/driver.h"
+#include "agent/services/script.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
 #include "agent/task/hooks/task_sources.h"
-#include "agent/services/script.h"
 #include "agent/templates/update.h"
 #include "base/clock.h"
 #include "base/strings.h"

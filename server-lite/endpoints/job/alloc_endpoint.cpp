@@ -110,18 +110,18 @@ void register_alloc_endpoints(Endpoints& e, const DutyRef<RollingRestart>& curre
                 }
             return index != 0 ? index : s.table(TableId::Allocs);
         });
-    e.write<TakeTurnRequest, TakeTurnResponse>("Restarts.TakeTurn", [&replica, current_restarts](auto r,
-                                                                                                 auto done) {
-        const auto state = replica.store.snapshot();
-        if (const auto node = authenticate_node(*state, r->node_id(), r->secret_id()); !node)
-            return done(node.error());
-        const auto record = state->alloc(r->alloc_id());
-        if (!record || record->alloc->node_id() != r->node_id())
-            return done(
-                make_error(Code::PermissionDenied, "allocation {} does not run on this node", r->alloc_id()));
-        const auto restarts = current_restarts();
-        restarts ? restarts->take(r->alloc_id(), std::move(done)) : done(no_leader_error());
-    });
+    e.write<TakeTurnRequest, TakeTurnResponse>(
+        "Restarts.TakeTurn", [&replica, current_restarts](auto r, auto done) {
+            const auto state = replica.store.snapshot();
+            if (const auto node = authenticate_node(*state, r->node_id(), r->secret_id()); !node)
+                return done(node.error());
+            const auto record = state->alloc(r->alloc_id());
+            if (!record || record->alloc->node_id() != r->node_id())
+                return done(make_error(Code::PermissionDenied, "allocation {} does not run on this node",
+                                       r->alloc_id()));
+            const auto restarts = current_restarts();
+            restarts ? restarts->take(r->alloc_id(), std::move(done)) : done(no_leader_error());
+        });
     e.write<AllocStopRequest, AllocStopResponse>(
         "Alloc.Stop", bind_handler(alloc_stop, replica),
         [](const AllocStopRequest& r, const State& s, uint64_t index) {

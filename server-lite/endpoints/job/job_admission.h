@@ -12,7 +12,8 @@
 
 namespace drover::server {
 
-// Everything that must be said about a job before it may be stored. Fills in what was left out, and `warnings`.
+// Everything that must be said about a job before it may be stored. Fills in what was left out, and
+// `warnings`.
 Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs, const State& state,
              model::Job& job, const cluster::WriteOptions& write, const DriverConfigs::Places& places,
              std::string& warnings);

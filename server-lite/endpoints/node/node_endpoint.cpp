@@ -85,13 +85,15 @@ void node_register(Replica& replica, TokenResolver& resolver, const DutyRef<Hear
     const auto state = replica.store.snapshot();
     sanitize_registration(*state, node);
     node.set_computed_class(computed_class(node));
-    // Its allocations would not be in this cluster's list, so the client would end them and remove their data.
+    // Its allocations would not be in this cluster's list, so the client would end them and remove their
+    // data.
     if (!r.cluster_id().empty() && r.cluster_id() != state->cluster_id)
-        return done(make_error(Code::FailedPrecondition,
-                               "this node runs allocations of cluster {}, the server is of cluster {}: is its state "
-                               "lost, or its address wrong? To give the allocations up, remove client/cluster-id from "
-                               "the node's data_dir and restart its agent",
-                               r.cluster_id(), state->cluster_id));
+        return done(make_error(
+            Code::FailedPrecondition,
+            "this node runs allocations of cluster {}, the server is of cluster {}: is its state "
+            "lost, or its address wrong? To give the allocations up, remove client/cluster-id from "
+            "the node's data_dir and restart its agent",
+            r.cluster_id(), state->cluster_id));
     const auto existing = state->node(node.id());
     const std::string& region = r.write().region();
     if (!existing && !region.empty() && region != replica.region)  // one that is known keeps its allocations

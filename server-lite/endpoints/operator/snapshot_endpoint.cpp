@@ -47,10 +47,12 @@ Result<cluster::SaveResponse> offer_snapshot(Replica& replica, Keyring& keyring,
 
 Result<DataKey> data_key_of(const cluster::SaveWithKeysRequest& request) {
     const auto& wrapped = request.wrapped_key();
-    if (request.data_key().size() != crypto::Key::kBytes || wrapped.empty() || wrapped.size() > kWrappedKeyBytesMax)
+    if (request.data_key().size() != crypto::Key::kBytes || wrapped.empty() ||
+        wrapped.size() > kWrappedKeyBytesMax)
         return make_error(Code::InvalidArgument,
                           "the data key has {} bytes and its wrapped form {}, expected {} and 1 to {}",
-                          request.data_key().size(), wrapped.size(), crypto::Key::kBytes, kWrappedKeyBytesMax);
+                          request.data_key().size(), wrapped.size(), crypto::Key::kBytes,
+                          kWrappedKeyBytesMax);
     DROVER_TRY(const auto key, crypto::Key::from(request.data_key()));
     return DataKey{key, wrapped};
 }

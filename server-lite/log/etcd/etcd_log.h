@@ -30,7 +30,7 @@ struct EtcdLogOptions {
     std::string dir;                     // where the server stores its identity; empty: not stored
     uint64_t snapshot_threshold = 8192;  // applied entries between two snapshots
     int64_t connect_timeout_ns = 10 * kSecond;  // how long open() retries an unreachable etcd
-    bool may_bootstrap = true;           // false: open() fails if etcd has no cluster
+    bool may_bootstrap = true;                  // false: open() fails if etcd has no cluster
 
     // For migration from Raft: the server's ID, and the index and term that its state machine has reached.
     // That state initializes an empty etcd; an etcd that holds another cluster is rejected.

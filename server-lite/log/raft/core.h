@@ -162,11 +162,11 @@ class RaftCore {
         State state = State::Replicate;
         uint64_t match = 0;        // highest index known to be replicated
         uint64_t reply_order = 0;  // arrival order of the reply that set `match`
-        uint64_t next = 0;    // the next entry to send
-        uint64_t commit = 0;  // the last commit index sent
-        uint64_t round = 0;   // the newest read round that it acknowledged
-        bool active = true;   // it responded since the last quorum check
-        bool due = true;      // a heartbeat is due
+        uint64_t next = 0;         // the next entry to send
+        uint64_t commit = 0;       // the last commit index sent
+        uint64_t round = 0;        // the newest read round that it acknowledged
+        bool active = true;        // it responded since the last quorum check
+        bool due = true;           // a heartbeat is due
         std::deque<InFlight> in_flight;
         size_t in_flight_bytes = 0;
         uint64_t offset = 0;  // snapshot offset to send next; 0 until the follower responds
