@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The agent kills itself at each named place between two steps of a task's life (agent/common/failpoint.h). The next agent
-goes on: one process for the task, no restart, the true exit code, the last line in the log, nothing left."""
+"""The agent kills itself at each named place between two steps of a task's life (agent/common/failpoint.h).
+The next agent goes on: one process for the task, no restart, the true exit code, the last line in the log,
+nothing left."""
 import http.client
 import os
 import re
