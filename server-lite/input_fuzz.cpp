@@ -18,7 +18,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const std::string text(reinterpret_cast<const char*>(data), size);
 
     (void)gossip::decode(text, kNoKeys);
-    // Without the key, a peer can only send a refusal.
+    // When gossip is encrypted, the only packet accepted from a peer without the key is a refusal.
     if (const auto packet = gossip::decode(text, kKeys)) DROVER_ASSERT(packet->has_refusal());
     if (drover::raftwire::Envelope envelope; envelope.ParseFromString(text)) (void)raft::from_wire(envelope);
     (void)raft::decode_members(text);

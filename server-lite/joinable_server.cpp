@@ -17,7 +17,8 @@ Error server_restarting() {
     return {Code::Unavailable, "the server is restarting to join another cluster"};
 }
 
-// Uses one rename, so that a crash leaves the whole state or none. The gossip keys stay in use.
+// Moves the server directory to `server.discarded`, and creates a new one with only the gossip keys. It takes
+// a single rename, so a crash leaves the whole state or none of it.
 Status set_state_aside(const std::string& data_dir) {
     if (data_dir.empty()) return {};
     std::error_code error;
@@ -103,7 +104,8 @@ Result<int> JoinableServer::join(const std::vector<std::string>& addresses) {
     DROVER_TRY(auto* pool, gossip());
     auto first = pool->join(addresses);
     if (first || first.error().code() != Code::AlreadyExists) return first;
-    // An unhealthy server may not have applied all that its log holds.
+    // Discard this server's cluster only if it is unused. That check requires a healthy server, because an
+    // unhealthy one may have unapplied writes in its log.
     auto unused = server_->health();
     if (unused) unused = server_->check_unused();
     if (!unused)
@@ -121,7 +123,8 @@ Result<int> JoinableServer::join(const std::vector<std::string>& addresses) {
 }
 
 Result<int> JoinableServer::discard_and_join(const std::vector<std::string>& addresses) {
-    // Checks again on the stopped server, because a write may have arrived since the first check.
+    // Stop the server and check again that its cluster is unused, because a write may have arrived since
+    // join() checked.
     auto unused = detach()->check_unused();
     DROVER_CHECK(std::move(unused).context("this server keeps its cluster"));
     DROVER_CHECK(set_state_aside(options_.data_dir));

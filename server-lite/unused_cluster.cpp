@@ -8,7 +8,8 @@
 namespace drover::server {
 namespace {
 
-// Counts the rows that agents write automatically, so that any new table is treated as user data.
+// Returns true if the state holds anything beyond the rows that agents write automatically. Only the
+// automatic tables are listed, so a newly added table counts as user data.
 bool has_user_data(State state) {
     const auto edited = [](const auto& row) { return row.modify_index() != row.create_index(); };
     if (edited(state.config()) || edited(state.autopilot()) ||

@@ -7,7 +7,8 @@ namespace drover::server {
 
 class Replica;
 
-// FailedPrecondition, with the reason, unless the server is alone and holds nothing that a user wrote.
+// Fails with FailedPrecondition unless this server is its cluster's only member and holds no data that a user
+// wrote.
 Status check_unused_cluster(const Replica& replica);
 
 }  // namespace drover::server

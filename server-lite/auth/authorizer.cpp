@@ -79,7 +79,9 @@ Status Authorizer::authorize(const Caller& caller, const State& state, const Mes
     const bool allowed =
         requested == "*" ? caller.rights.may_in_any_namespace(need) : caller.rights.may(need, requested);
     if (required_.workload && caller.workload) return {};
-    if (required_.workload && requested == "*") return {};  // a service list, which ListFilter restricts
+    // Anyone may list services across all namespaces, because ListFilter removes those that the caller may
+    // not read.
+    if (required_.workload && requested == "*") return {};
     if (!uses_object_namespace_) return allowed ? Status() : permission_denied();
     const std::string* object_ns = nullptr;
     std::string_view what;
@@ -95,7 +97,8 @@ Status Authorizer::authorize(const Caller& caller, const State& state, const Mes
     return object_ns && !lists_allocs_ ? Status(make_error(Code::NotFound, "{} not found", what)) : Status();
 }
 
-// List requests have no path. They are filtered rather than denied.
+// Authorizes access to the variable at the request's path. A list request has no path and is always allowed;
+// its results are filtered instead.
 Status Authorizer::may_use_variable(const Caller& caller, const Message& request) const {
     const auto& path = path_.get(request);
     if (path.empty()) return {};
@@ -108,8 +111,8 @@ Status Authorizer::may_use_variable(const Caller& caller, const Message& request
                                                                                     : permission_denied();
 }
 
-// Allows the operator RPCs that a client agent needs: Node.List for DNS, and the others for
-// drain_on_shutdown.
+// Returns true for the operator RPCs that a client agent may call with its node secret: Node.List for DNS,
+// and the RPCs with which it drains its own node (drain_on_shutdown).
 bool Authorizer::allows_node(const model::Node& node, const Message& request) const {
     // Node.Allocations filters its results
     if (method_ == "Node.List" || method_ == "Node.Allocations") return true;

@@ -36,10 +36,13 @@ class Authorizer {
     std::string method_;  // for example "Node.Get"
     acl::RequiredCapability required_;
     bool uses_object_namespace_;  // authorize in the target object's namespace, not the request's
-    bool lists_allocs_;     // the method lists an object's allocations, and returns none if it is missing
+    // True if the method lists an object's allocations. For a missing object it returns an empty list, not
+    // NotFound.
+    bool lists_allocs_;
     bool has_node_secret_;  // the request carries a node secret, which the endpoint verifies
     Field secret_, path_, alloc_, eval_, deployment_, node_;
-    Field namespaces_[2];  // the first non-empty one applies, as in the endpoints
+    // The request's namespace fields. The first non-empty one applies, as it does in the endpoints.
+    Field namespaces_[2];
 };
 
 }  // namespace drover::server

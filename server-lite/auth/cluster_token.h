@@ -6,7 +6,8 @@
 
 namespace drover::server {
 
-// Tokens for other audiences, such as Vault, grant nothing here.
+// The JWT audience that this cluster accepts. Tokens for other audiences, such as Vault, grant no access to
+// it.
 inline constexpr const char* kClusterAudience = "nomadproject.io";
 
 inline Result<jwt::Claims> verify_cluster_token(const State& state, const std::string& token, int64_t now,

@@ -24,7 +24,7 @@ jwt::Claims node_token_claims(const Replica& replica, std::string_view kind, con
     return claims;
 }
 
-// Checks the pool, and that `claim` is `expected` or empty.
+// Verifies the JWT, and checks that it is for node pool `pool` and that its `claim` is `expected` or empty.
 Status verify_node_token(const Replica& replica, const State& state, const std::string& token,
                          const std::string& pool, const char* claim, const std::string& expected) {
     DROVER_TRY(const auto claims, verify_cluster_token(state, token, replica.runtime.unix_now(), 0));

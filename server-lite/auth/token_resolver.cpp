@@ -15,7 +15,8 @@ namespace {
 constexpr std::string_view kAnonymous = "anonymous";
 constexpr std::string_view kManagement = "management";
 constexpr int64_t kWorkloadLeewayNs = kMinute;
-constexpr size_t kCacheEntriesMax = 1u << 15;  // bounds the cache, since workload identities are short-lived
+// The cache is cleared at this size. Otherwise expired workload identities would accumulate in it.
+constexpr size_t kCacheEntriesMax = 1u << 15;
 
 void add_policy(acl::Permissions& rights, const State& state, std::string_view name) {
     if (const auto policy = state.access_policies.get(name)) rights.add(policy->rules_json());
@@ -72,7 +73,8 @@ Result<CallerPtr> TokenResolver::resolve(const State& state, const std::string& 
     return caller;
 }
 
-// Tokens change often, so a change revalidates each entry on use instead of clearing the cache.
+// Returns true if the entry's ACL token is unchanged in `state`. Tokens change often, so entries are
+// revalidated on use instead of clearing the whole cache on each change.
 bool TokenResolver::is_current(CacheEntry& entry, const State& state, const std::string& secret) {
     const auto tokens = state.table(TableId::AccessTokens);
     if (entry.tokens >= tokens) return true;

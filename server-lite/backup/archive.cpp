@@ -23,7 +23,8 @@ using google::protobuf::io::CodedInputStream;
 using google::protobuf::io::CodedOutputStream;
 
 constexpr uint32_t kBackupFormat = 1;
-// Older versions refuse this format, where they would otherwise restore the state and drop its keys.
+// Snapshots with root keys have their own format number. Older drover versions therefore reject them, instead
+// of restoring the state without its keys.
 constexpr uint32_t kBackupFormatWithKeys = 2;
 constexpr uint64_t kSmallFileBytesMax = 1u << 20;  // limit for every file except state.bin
 constexpr uint32_t kStateRecordBytesMax = 256u << 20;
@@ -58,7 +59,7 @@ class ArchiveWriter {
     explicit ArchiveWriter(Output& out) {
         archive_write_add_filter_gzip(to_.get());
         archive_write_set_format_pax_restricted(to_.get());
-        // no padding, whose truncation would go unnoticed
+        // Do not pad the last block, because a file truncated within the padding would pass as intact.
         archive_write_set_bytes_in_last_block(to_.get(), 1);
         archive_write_open(to_.get(), &out, nullptr, &Output::write, nullptr);
     }

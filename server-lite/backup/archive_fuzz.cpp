@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the input as a snapshot, and as the parts of keys.json that checksums and encryption hide from a
-// fuzzer.
+// Fuzzes the snapshot reader. The input is also passed directly to the parser of the root keys, which a
+// fuzzer could not reach through the checksums and encryption.
 #include <google/protobuf/stubs/logging.h>
 #include <sys/mman.h>
 
@@ -21,7 +21,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const auto skip = [](std::string_view) { return Status(); };
     (void)read_archive(file.get(), "input", skip, &bundle);
     (void)describe_wrapping(bundle.wrapped_key());
-    // An empty passphrase is rejected after the wrapped key is parsed, and before the slow derivation.
+    // The empty passphrase keeps fuzzing fast: it is rejected after the wrapped key is parsed, but before
+    // scrypt runs.
     if (unwrap_data_key(bundle.wrapped_key(), {.passphrase_file = "/dev/null"})) std::abort();
 
     const auto key = crypto::Key::from(std::string(crypto::Key::kBytes, 'k')).value();

@@ -12,7 +12,8 @@ namespace {
 
 constexpr std::string_view kScryptPrefix = "scrypt:v1:";
 constexpr std::string_view kTransitPrefix = "transit:";
-// Part of the format. They are not read from the file, so a snapshot cannot choose how much memory it takes.
+// The scrypt parameters are fixed by the format. They are not read from the snapshot, so a crafted file
+// cannot make key derivation exhaust memory.
 constexpr uint64_t kScryptCost = 1u << 15, kScryptBlockSize = 8, kScryptParallelism = 3;
 constexpr uint64_t kScryptBytesMax = 64u << 20;
 constexpr size_t kPassphraseBytesMin = 12;
@@ -43,7 +44,8 @@ std::pair<std::string, std::string> split_wrapped(const std::string& wrapped, st
 }
 
 Result<std::string> unwrap_bytes(const std::string& wrapped, const KeyProtection& protection) {
-    // The caller names the transit key: a file must not choose where the caller's token is used.
+    // Use the transit key that the caller named, not the one in the snapshot. A crafted file must not be able
+    // to direct the caller's token to another Vault path.
     if (wrapped.starts_with(kTransitPrefix) && !protection.transit_key.empty())
         return transit_decrypt(protection.vault, protection.transit_key,
                                split_wrapped(wrapped, kTransitPrefix).second);

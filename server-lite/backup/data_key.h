@@ -26,11 +26,12 @@ struct DataKey {
     std::string wrapped;
 };
 
-// Both block, for the key derivation or for Vault.
+// Both functions block while they derive a key from the passphrase or wait for Vault.
 Result<DataKey> new_data_key(const KeyProtection& protection);
 Result<crypto::Key> unwrap_data_key(const std::string& wrapped, const KeyProtection& protection);
 
-// Names what unwraps the key, for messages: "a passphrase (-passphrase-file)".
+// Describes what is needed to unwrap the key, for use in messages. Example: "a passphrase
+// (-passphrase-file)".
 std::string describe_wrapping(const std::string& wrapped);
 
 // Reads a passphrase or token: one line of UTF-8, without a byte order mark or surrounding white space.

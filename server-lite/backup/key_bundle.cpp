@@ -58,7 +58,8 @@ Status check_root_keys(const State& state, const Keyring& keys) {
 
 Result<cmd::KeyBundle> encrypt_key_bundle(const State& state, const Keyring& keys, const DataKey& data_key) {
     PlainRootKeys plain;
-    // The check runs on a copy, because `keys` may change meanwhile.
+    // Copy the keys before checking them, because another thread may change `keys` between the export and the
+    // check.
     DROVER_TRY(const auto included, Keyring::open(""));
     for (const auto& id : root_key_ids(state)) {
         DROVER_CHECK(included->copy_from(keys, id));

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The root keys inside a snapshot, and the check that a keyring can decrypt a state.
+// Encrypts and decrypts the root keys stored in a snapshot, and checks that a keyring can decrypt the
+// snapshot's state.
 #pragma once
 #include <string>
 #include <vector>

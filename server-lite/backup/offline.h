@@ -47,9 +47,10 @@ Result<cmd::BackupMeta> count_records(int fd, const std::string& file,
 struct KeyProtection;
 struct VerifiedSnapshot {
     uint64_t index = 0;
-    size_t root_keys = 0, variables = 0;  // included in the file, and decrypted with those keys
+    // The number of root keys in the file, and of variables that those keys decrypted.
+    size_t root_keys = 0, variables = 0;
 };
-// Succeeds if the file alone restores its whole state.
+// Checks that the snapshot is readable and includes every root key needed to decrypt its state.
 Result<VerifiedSnapshot> verify_snapshot(int fd, const std::string& file, const KeyProtection& protection);
 
 // Prints a snapshot's state like read_log_state(), but only the rows that match `filter`.

@@ -27,7 +27,7 @@ T await_callback(const Start& start) {
     return result.get();
 }
 
-// Adds the keys that `into` lacks from this server's keystore, then from the other servers.
+// Copies the root keys `ids` to `into`. Looks in this server's keystore first, then asks the other servers.
 Status gather_root_keys(const RestoreTarget& target, std::vector<std::string> ids, Keyring& into) {
     for (const auto& id : ids)
         if (target.keyring.load(id)) DROVER_CHECK(into.copy_from(target.keyring, id));
@@ -42,7 +42,8 @@ Status gather_root_keys(const RestoreTarget& target, std::vector<std::string> id
     return {};
 }
 
-// Reads the whole file and changes nothing. Returns the IDs of the state's root keys that are now in `keys`.
+// Checks that the snapshot can be restored, without changing the cluster. Collects its root keys in `keys`,
+// and returns the IDs of those that were found.
 Result<std::vector<std::string>> check_restorable(const RestoreTarget& target, int fd,
                                                   const cluster::RestoreRequest& request, Keyring& keys) {
     StateReader reader;
@@ -143,7 +144,8 @@ Result<uint64_t> restore_snapshot(const RestoreTarget& target, int fd,
     }
     DROVER_TRY(const auto index,
                replicate_snapshot(target.replica, fd, target.term, request.write().request_id()));
-    // The former state may have removed one of the keys while the records were replicated.
+    // Store the root keys again. The old state stayed live while the snapshot was replicated, and may have
+    // removed one of them.
     const auto restored = target.replica.store.snapshot();
     for (const auto& id : ids)
         if (restored->root_keys.find(id)) DROVER_CHECK(target.keyring.copy_from(*keys, id));

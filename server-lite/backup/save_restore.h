@@ -16,7 +16,8 @@ class KeyExchange;
 class Keyring;
 class Replica;
 
-// With a data key, includes the root keys and fails if one that `state` uses is missing.
+// Writes a snapshot of `state` to `fd`. If `data_key` is set, the snapshot includes the root keys, encrypted
+// with it, and saving fails if a root key in use is missing.
 Result<ArchiveInfo> save_snapshot(const Replica& replica, Keyring& keyring, const State& state, int fd,
                                   const std::optional<DataKey>& data_key);
 
@@ -25,7 +26,9 @@ struct RestoreTarget {
     Replica& replica;
     Keyring& keyring;
     KeyExchange* key_exchange;  // may be null
-    uint64_t term;  // the restore must finish in this term, because the next one discards pending root keys
+    // The leadership term in which the restore must finish. A new leader discards root keys that are not yet
+    // in the state.
+    uint64_t term;
     std::function<Status(uint32_t level)> await_feature_level;
 };
 

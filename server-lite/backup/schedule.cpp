@@ -28,7 +28,8 @@ std::string backup_suffix(int64_t time) {
     return replace_all(replace_all(format_rfc3339(time - time % kSecond), "-", ""), ":", "") + ".snap";
 }
 
-// Returns paths by time. Files from the future, left by a wrong clock, must not delay or displace new ones.
+// Returns the backups' paths, keyed by creation time. Skips files dated in the future by a wrong clock, so
+// that they neither delay new backups nor count toward the retention limit.
 Result<std::map<int64_t, std::string>> list_backups(const std::string& directory, const std::string& prefix,
                                                     int64_t now) {
     DROVER_TRY(const auto names, list_dir(directory));
@@ -79,12 +80,13 @@ Status BackupSchedule::save_if_due(int64_t interval) {
     const auto& config = replica_.config.backup();
     const auto standing = replica_.log().standing();
     const auto current = replica_.store.snapshot();
-    // A server that is partitioned, or has only just reconnected, would save stale state as a new backup.
+    // Back up only if a leader was known at this poll and the previous one. A server that is partitioned, or
+    // has only just reconnected, would save stale state.
     const bool connected = std::exchange(had_leader_, standing.leader.has_value()) && standing.leader;
     if (current->cluster_id.empty()) return {};
 
-    // The cluster and server IDs stop a new, empty cluster from pruning the backups of the one that it
-    // replaces.
+    // File names include the cluster and server IDs, so that a new, empty cluster never prunes the backups of
+    // the cluster that it replaces.
     const auto prefix = fmt::format("drover-{:.8}-{:.8}-", current->cluster_id, standing.id);
     const auto now = replica_.runtime.unix_now();
     DROVER_CHECK(make_dirs(config.directory()));

@@ -35,7 +35,7 @@ class BackupSchedule {
     ServerMetrics& metrics_;
     http::Canceller canceller_;
     std::unique_ptr<WorkPool> thread_;
-    bool had_leader_ = false;  // at the previous poll
+    bool had_leader_ = false;  // whether a leader was known at the previous poll
 };
 
 }  // namespace drover::server

@@ -15,7 +15,8 @@ namespace {
 
 constexpr size_t kTransfersMax = 8;
 constexpr int64_t kTransferExpiryNs = 5 * kMinute;
-constexpr int64_t kTransferStalledNs = 30 * kSecond;  // idle time after which a new transfer may evict it
+// After this idle time, a transfer may be evicted to make room for a new one.
+constexpr int64_t kTransferStalledNs = 30 * kSecond;
 constexpr uint64_t kTransferBytesMax = 1ull << 40;
 
 }  // namespace

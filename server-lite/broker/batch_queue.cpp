@@ -24,7 +24,8 @@ BatchQueue::Rank BatchQueue::rank_of(const model::Evaluation& eval) {
 
 std::vector<BatchQueue::Amounts> BatchQueue::needs_of(const model::Evaluation& eval, const State& state) {
     const auto job = state.job(eval.namespace_(), eval.job_id());
-    // The job may also gain capacity by preemption, or by replacing its own allocations.
+    // Report no minimum needs for a job that can also gain capacity by preemption or by replacing its own
+    // allocations. Any freed capacity then triggers a retry.
     if (!job || may_preempt(state.config(), job->type()) || job->version() > 0) return {};
     std::vector<Amounts> out;
     for (const auto& [name, metric] : eval.failed_tg_allocs()) {
@@ -38,8 +39,8 @@ std::vector<BatchQueue::Amounts> BatchQueue::needs_of(const model::Evaluation& e
             for (const auto& device : task.resources().devices()) {
                 size_t fewest = device_count(device);
                 for (const auto& other : device.otherwise()) fewest = std::min(fewest, device_count(other));
-                need.devices =
-                    std::max(need.devices, static_cast<int64_t>(fewest));  // requests may share devices
+                // Take the maximum rather than the sum, because several requests may share a device.
+                need.devices = std::max(need.devices, static_cast<int64_t>(fewest));
             }
     }
     return out;
@@ -153,7 +154,8 @@ bool BatchQueue::holds_back(const EvalPtr& arrival) {
 
 std::vector<EvalPtr> BatchQueue::next(const State& state) {
     const std::lock_guard lock(mutex_);
-    // If this state predates the newest freed capacity, the thread that reported it calls next() afterwards.
+    // Wait if a job is being scheduled, or if `state` does not show the latest freed capacity yet. In the
+    // second case, the thread that reported the capacity calls next() again.
     if (current_ || state.index < newest_) return {};
     if (needs_scan_) {
         const auto free = queue_.empty() ? std::vector<FreeCapacity>() : free_capacity(state);

@@ -20,11 +20,12 @@ class BatchQueue {
     static bool takes(const model::Evaluation& eval);
 
     void clear();
-    // Enqueues the evaluation and ends its turn. If the job already has one queued, returns whichever of the
-    // two is redundant.
+    // Enqueues the evaluation. If it was the one being scheduled, the next job may take its turn. If its job
+    // already has an evaluation queued, returns whichever of the two is redundant.
     EvalPtr wait(EvalPtr eval, const State& state);
     void remove(const JobId& job);
-    void finished(const std::string& eval_id);  // ends the evaluation's turn, if it has one
+    // if this evaluation was being scheduled, lets the next job proceed
+    void finished(const std::string& eval_id);
 
     void capacity_freed_on(const std::set<std::string>& nodes, uint64_t index);
     void quota_freed(const std::string& quota, uint64_t index);
@@ -35,9 +36,11 @@ class BatchQueue {
     bool holds_back(const EvalPtr& arrival);
     // Returns the evaluations to schedule now.
     std::vector<EvalPtr> next(const State& state);
-    uint64_t turn() const;  // number of the current turn, or 0 if there is none
-    // Releases all held jobs, and ends the given turn if it is still running, since its evaluation may be
-    // stuck.
+    // Returns the sequence number of the current turn (one queued job's scheduling attempt), or 0 if none is
+    // in progress.
+    uint64_t turn() const;
+    // Handles a timeout: ends `turn` if it is still in progress, since its evaluation may be stuck. Returns
+    // the evaluations that holds_back() was holding.
     std::vector<EvalPtr> expire_turn(uint64_t turn);
 
     size_t size() const;
@@ -55,7 +58,8 @@ class BatchQueue {
     struct Waiting {
         EvalPtr eval;
         uint64_t checked_index = 0;  // capacity freed up to this index was not enough
-        std::vector<Amounts> needs;  // per unplaced group; if empty, any freed capacity may help
+        // The resources that each unplaced task group needs. If empty, any freed capacity may help.
+        std::vector<Amounts> needs;
     };
     struct FreeCapacity {
         NodePtr node;
@@ -73,7 +77,9 @@ class BatchQueue {
     std::map<JobId, Rank> ranks_;
     std::map<std::string, uint64_t> nodes_, quotas_;  // the index at which each last gained capacity
     uint64_t newest_ = 0;                             // index at which capacity was last freed
-    uint64_t untracked_until_ = 0;  // up to this index, the freed nodes are no longer tracked
+    // It is unknown which nodes gained capacity up to this index, so a job last checked before it is always
+    // retried.
+    uint64_t untracked_until_ = 0;
     bool needs_scan_ = false;       // some jobs have not been checked against the newest capacity
     EvalPtr current_;
     uint64_t turns_ = 0;

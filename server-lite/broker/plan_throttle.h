@@ -27,7 +27,7 @@ class PlanThrottle {
 
     void refused(int placements);  // reports how many placements of one plan were rejected
     bool needed_for(const model::Job& job) const;
-    Turn take();  // blocks until all earlier turns have ended
+    Turn take();  // blocks until every earlier caller has released its Turn
 
  private:
     Runtime& runtime_;

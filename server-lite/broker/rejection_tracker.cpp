@@ -7,7 +7,8 @@
 namespace drover::server {
 namespace {
 
-// A scheduler bug would affect every node, and must not make the whole cluster ineligible.
+// Limits how many nodes are marked ineligible per hour. A scheduler bug would affect every node, and must not
+// disable the whole cluster.
 constexpr size_t kMarkedMax = 10;
 constexpr int64_t kMarkedWithinNs = kHour;
 

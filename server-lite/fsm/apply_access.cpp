@@ -37,7 +37,8 @@ Status check_role_names(const State& state, const cmd::AccessChange& change) {
 }  // namespace
 
 Status check_token_change(const State& state, const cmd::AccessChange& change) {
-    // Checked first, since anyone may attempt a bootstrap and must learn nothing about secrets.
+    // Check the bootstrap first. Anyone may attempt one, so its error must not reveal whether a secret is in
+    // use.
     if (change.bootstrap()) DROVER_CHECK(check_bootstrap(state, change.reset_index()));
     for (const auto& token : change.tokens()) {
         const auto before = state.access_tokens.get(token.accessor_id());

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The checks of a token change that the leader shares with the FSM.
+// Validation of ACL token changes, used by both the leader and the FSM.
 #pragma once
 #include "base/result.h"
 #include "server-lite/state/state.h"
@@ -10,8 +10,8 @@ class AccessChange;
 
 namespace drover::server {
 
-// Refuses a second bootstrap, and a secret that another token has. The leader calls this before it proposes
-// the change. Once all servers support it the FSM does too, which covers concurrent requests.
+// Rejects a second ACL bootstrap, and a secret that another token already has. The leader calls this before
+// proposing the change. Once all servers support the check, the FSM repeats it to catch concurrent requests.
 Status check_token_change(const State& state, const cmd::AccessChange& change);
 
 }  // namespace drover::server

@@ -25,7 +25,8 @@ bool finished_before_moving(const model::Allocation& alloc) {
 void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     const auto found = w.state().alloc(stop.alloc_id());
     if (!found) return;
-    if (finished_before_moving(*found->alloc)) return;  // if stopped, its finished work would be rescheduled
+    // Do not mark it as stopped, or the scheduler would rerun work that has already finished.
+    if (finished_before_moving(*found->alloc)) return;
     const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
     if (evicts && model::terminal(*found->alloc)) return;  // already stopping or finished
     change_alloc(w, found, [&](model::Allocation& alloc) {
@@ -124,7 +125,8 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
         replaced |= alloc_fields({Allocation::kNetworkStatusFieldNumber});
         *patch.mutable_network_status() = update.network_status();
     }
-    // After an in-place update, a report that was in flight may refer to the previous deployment.
+    // Accept a health result only for the allocation's current deployment. After an in-place update, a report
+    // still in flight may refer to the previous one.
     if (update.deployment_id() == found.brief.deployment_id && update.deployment_status().has_healthy()) {
         replaced |= alloc_fields({Allocation::kDeploymentStatusFieldNumber});
         const auto old = found.alloc.deployment_status();

@@ -90,8 +90,8 @@ Status deployment_promotion(StateWriter& w, const cmd::DeploymentPromotion& comm
     if (deployment.status() == model::kDeploymentRunning)
         deployment.set_status_description(running_description(deployment));
     w.put_deployment(std::move(deployment));
-    // Clearing the canary flag gives their services the regular tags. Stopped canaries keep it, so that they
-    // are not replaced.
+    // Clear the canary flag of the promoted allocations, so that their services get the regular tags. Stopped
+    // canaries keep the flag, so that they are not replaced.
     for (const auto& record : w.state().job_allocs(found->namespace_(), found->job_id())) {
         const auto& alloc = *record->alloc;
         if (alloc.deployment_id() != found->id() || !alloc.deployment_status().canary() ||

@@ -22,7 +22,8 @@ bool has_live_child(const State& state, const model::Job& parent) {
                        [](const JobPtr& child) { return child->status() != model::kJobStatusDead; });
 }
 
-// Names a child after its launch second, or the next free one, since a forced launch may have taken it.
+// Returns a child job ID that ends in the launch time, in Unix seconds. If a forced launch has taken that ID,
+// uses the next free second.
 std::string periodic_id(const State& state, const model::Job& parent, int64_t at) {
     for (int64_t second = at / kSecond;; ++second) {
         auto id = fmt::format("{}/periodic-{}", parent.id(), second);

@@ -35,7 +35,7 @@ void keep_schedule(StateWriter& w, const model::Job* existing, const model::Job&
 Status job_scaling(StateWriter& w, const cmd::JobScaling& scaling);
 
 // apply_deployments.cpp
-// Does nothing if the deployment is terminal.
+// deployment_status() does nothing if the deployment is terminal.
 void deployment_status(StateWriter& w, const cmd::DeploymentStatusUpdate& update);
 Status deployment_update(StateWriter& w, const cmd::DeploymentUpdate& command);
 Status deployment_promotion(StateWriter& w, const cmd::DeploymentPromotion& command);
@@ -80,7 +80,8 @@ void put_evals(StateWriter& w, const Evals& evals) {
     for (const auto& eval : evals) w.put_eval(eval);
 }
 
-// `change` gets the allocation without its metrics and resources, which stay as they are.
+// Updates an allocation by calling change(alloc). The metrics and resources are left out of `alloc`, and keep
+// their stored values.
 template <class Change>
 void change_alloc(StateWriter& w, const AllocPtr& found, Change&& change) {
     std::string rest;

@@ -94,8 +94,8 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
             continue;
         auto volume = *found;
         auto& claim = *volume.add_claims();
-        // The ID must be the same on all servers, so it joins half of the allocation's ID and half of the
-        // volume's.
+        // Every server must derive the same claim ID, so it is built from half of the allocation ID and half
+        // of the volume ID.
         constexpr size_t kHalf = 18;
         claim.set_id(alloc.id().substr(0, kHalf) + volume.id().substr(std::min(kHalf, volume.id().size())));
         claim.set_namespace_(alloc.namespace_());

@@ -208,7 +208,8 @@ TEST_F(FsmTest, RejectsLeaderDecisionsFromBeforeARestore) {
     EXPECT_TRUE(new_.apply(job("of a user")));
 }
 
-// The entry is damaged or from a newer release, and later entries may depend on it.
+// An unreadable log entry is damaged or from a newer release. It cannot be skipped, because later entries may
+// depend on it.
 TEST(Fsm, StopsAtAnEntryThatItCannotRead) {
     StateStore store;
     Fsm fsm(store);
@@ -230,7 +231,8 @@ TEST(Fsm, StopsAtAnEntryThatItCannotRead) {
     }
 }
 
-// Each cached command differs from its bytes, to show which of the two was applied.
+// Each command is cached under the bytes of a different command, so the resulting job ID shows whether the
+// FSM used the cache or parsed the bytes.
 TEST(Fsm, UsesEachCachedProposalOnce) {
     Replica replica;
     auto& proposals = replica.fsm().proposals();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Ordered iteration over a protobuf map. Its own order is random, so a command that followed it would emit
-// its changes in a different order on each server.
+// Iterates over a protobuf map in key order. The map's own order is random, so an FSM command that used it
+// would emit its changes in a different order on each server.
 #pragma once
 #include <map>
 #include <string>

@@ -15,7 +15,8 @@ ProposalCache::Command ProposalCache::forget(uint64_t ticket) {
     return kept ? kept.mapped().command : nullptr;
 }
 
-// Entries arrive in ticket order unless proposing threads race, so searching the oldest few is enough.
+// Commands are applied in the order in which they were cached, unless proposing threads race. Searching the
+// oldest few is therefore enough.
 ProposalCache::Command ProposalCache::take(std::string_view bytes) {
     constexpr int kOvertakenMax = 32;
     const std::lock_guard lock(mutex_);

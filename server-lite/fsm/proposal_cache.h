@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Caches the commands that this server has proposed. The FSM takes them from here, which saves parsing them
-// on the log thread, the bottleneck of all writes. Thread-safe.
+// Caches the commands that this server has proposed, so that the FSM need not parse them again. That saves
+// time on the thread that applies log entries, which is the bottleneck of all writes. Thread-safe.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -19,9 +19,11 @@ class ProposalCache {
  public:
     using Command = std::shared_ptr<cmd::Command>;
 
-    // Caches `command`, to which `bytes` must parse (model::exact_bytes). Returns a nonzero ticket.
+    // Caches `command` under its serialized form, `bytes` (see model::exact_bytes). Returns a nonzero ticket
+    // to pass to forget().
     uint64_t keep(std::string bytes, Command command);
-    // Removes the entry, taken or not. Returns the command, so that the caller chooses which thread frees it.
+    // Removes the entry, whether or not take() has returned it. Returns the command, so that the caller
+    // chooses which thread frees it.
     Command forget(uint64_t ticket);
     // Returns the cached command for these bytes, at most once, or null if they must be parsed.
     Command take(std::string_view bytes);

@@ -14,7 +14,8 @@ google::protobuf::Message& message_of(SnapshotRecord& record, int number) {
     return *record.GetReflection()->MutableMessage(&record, field);
 }
 
-// Writes most rows as they are. Each job is written once, to a pool, and rows refer to it by position.
+// Writes table rows as snapshot records. Each job is written only once, to a numbered list (the pool), and
+// rows refer to it by position.
 class Writer {
  public:
     explicit Writer(const raft::RecordSink& sink) : sink_(sink) {}
@@ -125,7 +126,8 @@ State StateReader::take(uint64_t changed_at) {
         state_.allocs.each([&](std::string_view, const AllocPtr& record) {
             if (!record->brief.client_terminal) live.push_back(record);
         });
-        for (const auto& record : live) {  // makes clients refetch them and report their status
+        // Raising the modify indexes makes clients refetch these allocations and report their status.
+        for (const auto& record : live) {
             auto alloc = record->alloc.whole();
             alloc.set_modify_index(changed_at);
             alloc.set_alloc_modify_index(changed_at);
@@ -134,8 +136,9 @@ State StateReader::take(uint64_t changed_at) {
         }
     }
     for (auto& [node_id, usage] : usages_) {
-        usage.placed_index =
-            state_.table(TableId::Allocs);  // removals leave no record, so assume the latest index
+        // A snapshot does not record when a node's allocations were removed, so assume that they changed
+        // at the table's latest index.
+        usage.placed_index = state_.table(TableId::Allocs);
         state_.usage.set(node_id, std::make_shared<const NodeUsage>(std::move(usage)));
     }
     for (auto& [ns, use] : quota_uses_)

@@ -49,7 +49,8 @@ class StateReader {
     // Returns the finished state. A nonzero `changed_at` marks all tables and live allocations as modified at
     // that index.
     State take(uint64_t changed_at = 0);
-    // Captures the records read so far. A reader that is given them can continue with the remaining ones.
+    // Returns a writer for the state read so far. A new StateReader that loads its output can continue with
+    // the remaining records.
     SnapshotWriter capture();
 
  private:
@@ -67,7 +68,8 @@ class StateReader {
     std::map<std::string, QuotaUse> quota_uses_;         // by namespace
 };
 
-// Writes the state as records. `pool` holds jobs that already have pool positions; they are written first.
+// Writes the state as snapshot records. Rows refer to jobs by their position in the snapshot. The jobs in
+// `pool` are written first, so that they keep their positions.
 Status write_state(const State& state, const raft::RecordSink& sink, const std::vector<JobPtr>& pool = {});
 
 }  // namespace drover::server

@@ -158,7 +158,8 @@ void KeyExchange::changed(const Changes& changes) {
         if (!removed || change.now<RootKeys>()) continue;
         const bool replayed = change.index - replica_.store.snapshot()->ahead <= start_index_;
         replica_.pool.post([this, replayed, id = removed->key_id()] {
-            // Since the removal, an operator may have put the file back, or restored a state that uses it.
+            // Keep the key if an operator has put its file back since the removal, or has restored a snapshot
+            // that uses it.
             if ((replayed && keyring_.was_loaded(id)) || replica_.store.snapshot()->root_keys.find(id))
                 return;
             keyring_.settle(id, Keyring::Resolution::Discard);

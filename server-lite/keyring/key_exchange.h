@@ -29,8 +29,8 @@ class KeyExchange {
     ~KeyExchange() { stop(); }
 
     enum class Quorum {
-        Majority,  // with Raft, the next leader or a server that voted for it then has the key
-        All,       // including stopped servers: with etcd, any single server may be the only one left
+        Majority,  // For Raft: a majority always includes the next leader or a server that voted for it.
+        All,       // For etcd, where any single server may be the only one left. Stopped servers count too.
     };
     // Calls `done` when the quorum, counting this server, has the key on disk.
     void distribute(const std::string& key_id, Quorum quorum, std::function<void(Status)> done);
@@ -56,7 +56,8 @@ class KeyExchange {
 
     const Replica& replica_;
     Keyring& keyring_;
-    // The leader's last log index when this server first reached it. Entries up to it may be a replay.
+    // The leader's last log index when this server first contacted the leader. Entries up to this index may
+    // be old ones replayed at startup.
     std::atomic<uint64_t> start_index_{kUnknownIndex};
     std::mutex mutex_;
     std::condition_variable idle_;

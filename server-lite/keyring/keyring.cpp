@@ -54,7 +54,7 @@ Result<cmd::KeyFile> read_key_file(const std::string& path, const std::string& i
     return file;
 }
 
-// Wipes the key in `file`.
+// Returns the root key in `file`, decrypted if necessary, and wipes the copy in `file`.
 Result<crypto::Key> extract_key(const std::string& path, cmd::KeyFile& file, const KeystoreCipher& cipher) {
     auto key = cipher.get_key(file);
     crypto::wipe(*file.mutable_key());
@@ -95,7 +95,8 @@ Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir, std::shared_ptr<
         }
         const auto path = join_path(ring->dir_, name);
         auto stored = read_key_file(path, id);
-        // Not treated as damage: the server would replace an active key that is only locked.
+        // Fail startup if Vault cannot decrypt the file. If the file were skipped as damaged, the server
+        // would replace an active key that is still intact.
         if (stored) DROVER_CHECK(cipher->unlock(*stored).context(path));
         const auto key = stored ? extract_key(path, *stored, *cipher) : Result<crypto::Key>(stored.error());
         if (!key) {
@@ -205,14 +206,15 @@ Status Keyring::move(const std::string& id, bool pending) {
 Status Keyring::retire(const std::string& id) {
     std::lock_guard lock(mutex_);
     DROVER_CHECK(move(id, true));
-    // The rename must be durable before the log entry, or a crash would leave the file for good.
+    // Sync the rename before the key's removal is logged. Otherwise a crash could undo the rename, and the
+    // file would never be deleted.
     return dir_.empty() || !keys_.contains(id) ? Status() : sync_dir(dir_);
 }
 
 void Keyring::settle(const std::string& id, Resolution resolution) {
     std::lock_guard lock(mutex_);
     if (resolution == Resolution::Keep) {
-        // If the rename fails, the next start settles the key.
+        // If the rename fails, the file stays pending and the next server start tries again.
         if (auto moved = move(id, false); !moved)
             log::warn("server.keyring", "failed to rename a root key file",
                       {{"error", moved.error().message()}});

@@ -35,7 +35,8 @@ class Keyring {
     // `dir` is created with the first key; if it is empty, nothing is stored (agent -dev). An unreadable key
     // file is only logged, since the rest of the server can run without it.
     static Result<std::unique_ptr<Keyring>> open(std::string dir);
-    // Also rewrites the key files in the form that `cipher` writes. Fails if Vault does not decrypt one.
+    // Opens the keystore with `cipher`, and rewrites the key files as encrypted or plain to match it. Fails
+    // if Vault cannot decrypt a file.
     static Result<std::unique_ptr<Keyring>> open(std::string dir, std::shared_ptr<KeystoreCipher> cipher);
 
     Result<std::string> make(std::string id);  // generates a key, and returns its ID
@@ -50,7 +51,8 @@ class Keyring {
     Status retire(const std::string& id);
     enum class Resolution { Keep, Discard };
     void settle(const std::string& id, Resolution resolution);
-    // Settles all pending keys. Call it after startup, once the state is up to date.
+    // Keeps each pending key for which known(id) is true, and deletes the other pending keys. Call it after
+    // startup, once the state is up to date.
     void settle_all(const std::function<bool(const std::string& id)>& known);
 
     bool has(const std::string& id) const;

@@ -15,7 +15,8 @@ struct TransitKey {
     bool renew_token = true;
 };
 
-// At most one key is active; none means an unencrypted keystore. Reads the environment, and makes no request.
+// Returns the configured Vault transit keys. At most one is active; if none is, the keystore is unencrypted.
+// Reads environment variables, but does not contact Vault.
 Result<std::vector<TransitKey>> read_keyring_blocks(const agentconfig::AgentConfig& config);
 
 }  // namespace drover::server

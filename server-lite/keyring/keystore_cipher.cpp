@@ -37,8 +37,8 @@ Result<std::shared_ptr<KeystoreCipher>> KeystoreCipher::create(const agentconfig
 Status KeystoreCipher::create_data_key(const TransitKey& transit) {
     DROVER_TRY(const auto key, crypto::Key::random());
     DROVER_TRY(active_, transit_encrypt(transit.vault, transit.path, key.bytes()));
-    // Uses the key as Vault returns it, so that a token that cannot decrypt fails now and not at the next
-    // start.
+    // Have Vault decrypt the new key right away, so that a token without decrypt permission fails now rather
+    // than at the next start.
     return add_data_key(transit, active_);
 }
 

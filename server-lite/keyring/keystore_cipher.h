@@ -18,7 +18,7 @@ namespace drover::server {
 class Runtime;
 class TransitTokenRenewer;
 
-// The const methods are thread-safe and make no request.
+// The const methods are thread-safe and do not contact Vault.
 class KeystoreCipher {
  public:
     KeystoreCipher();  // encrypts nothing
@@ -30,7 +30,7 @@ class KeystoreCipher {
     bool encrypts() const { return !active_.empty(); }
     // Has Vault decrypt the file's data key, if it has one. Call it before the server starts.
     Status unlock(const cmd::KeyFile& file);
-    // `file` must have its key ID.
+    // Stores `key` in `file`, encrypted if encrypts() is true. The file's key ID must already be set.
     Status put_key(const crypto::Key& key, cmd::KeyFile& file) const;
     Result<crypto::Key> get_key(const cmd::KeyFile& file) const;
 

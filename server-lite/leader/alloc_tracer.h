@@ -25,8 +25,8 @@ class AllocTracer final : public Duty {
 
     ServerMetrics& metrics_;
     TraceSender* const traces_;  // null if tracing is disabled
-    // A cache by evaluation ID. A large batch job blocks many times, which builds a long chain of
-    // evaluations.
+    // Caches origin_of() by evaluation ID. A large batch job blocks many times, so its chain of evaluations
+    // is slow to walk.
     std::unordered_map<std::string, Origin> origins_;
 };
 

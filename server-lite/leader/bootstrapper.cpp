@@ -6,8 +6,8 @@
 
 namespace drover::server {
 
-// Creates the default namespace, and any that jobs or variables name in a state from before namespaces were
-// stored.
+// Creates the default namespace. Older drover versions stored no namespaces, so this also creates any that
+// existing jobs or variables refer to.
 void Bootstrapper::write_namespaces(const State& state) {
     const auto first = state.namespaces.get(model::kNamespaceDefault);
     if (first->create_index() != 0) return;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks that namespaces are created for objects in a state from a release without stored namespaces.
+// Tests that after an upgrade from a drover version that stored no namespaces, the leader creates those that
+// existing objects use.
 #include "server-lite/fsm/apply.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/testing/core_fixture.h"

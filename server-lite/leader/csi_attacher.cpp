@@ -70,7 +70,8 @@ void CsiAttacher::reconcile(const std::string& key) {
 }
 
 void CsiAttacher::attempt(const std::string& key, const std::string& node_id, int64_t retries) {
-    // Lock before the snapshot, so that it has any change that reconcile() skipped.
+    // Take the lock before the state snapshot. reconcile() skips attachments that are in flight, so the
+    // snapshot must include any change that it skipped.
     std::unique_lock lock(mutex_);
     const auto state = replica_.store.snapshot();
     const auto volume = state->csi_volumes.get(key);

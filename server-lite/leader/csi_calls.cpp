@@ -16,7 +16,8 @@ Error csi_term_over() {
     return {Code::Cancelled, "this server does not lead any more"};
 }
 
-// Maps a plugin's status code. Codes that make callers retry on another server must not be passed through.
+// Converts a CSI plugin's gRPC status code. Codes such as Unavailable become Unknown, because they would make
+// the caller retry on another server.
 Code csi_code(int32_t plugin_code) {
     const auto code = static_cast<Code>(plugin_code);
     if (code == Code::InvalidArgument || code == Code::OutOfRange || code == Code::AlreadyExists)

@@ -24,7 +24,8 @@ class Duty {
 
     virtual void begin(const State& state) = 0;
     virtual void changed(const Effects& /*effects*/) {}
-    // Override this to release blocked callers. Timers and posted work are dropped automatically.
+    // Called when leadership is lost. Override it to release blocked callers; timers and posted work are
+    // dropped automatically.
     virtual void end() {}
 
  protected:

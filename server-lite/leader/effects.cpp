@@ -11,7 +11,8 @@ void add_alloc(const AllocRecord* before, const AllocRecord* after, const State&
     const auto& alloc = after ? after->brief : before->brief;
     if (after && !alloc.deployment_id.empty()) out.deployments.emplace(alloc.deployment_id);
     const bool freed = before && holds_resources(*before) && !(after && holds_resources(*after));
-    if (!before || freed) out.nodes.emplace(alloc.node_id);  // the node may have started draining
+    // Report the node for a new allocation too, because it may have started draining since the plan was made.
+    if (!before || freed) out.nodes.emplace(alloc.node_id);
     if (before && takes_quota(*before) && !(after && takes_quota(*after)))
         if (const auto of = state.namespaces.get(alloc.ns); of && !of->quota().empty())
             out.freed_quotas.insert(of->quota());
@@ -19,7 +20,8 @@ void add_alloc(const AllocRecord* before, const AllocRecord* after, const State&
     if (const auto node = state.node(alloc.node_id)) out.freed_classes.insert(node->computed_class());
 }
 
-// A short task can finish before its client reports it as running.
+// Returns true if this update shows that a pending allocation has started. Complete and failed count too,
+// because a short task can finish before its client reports it as running.
 bool has_started(const AllocBrief& before, const AllocBrief& after) {
     if (before.client_status != model::kAllocClientPending) return false;
     const auto status = after.client_status;
@@ -27,7 +29,8 @@ bool has_started(const AllocBrief& before, const AllocBrief& after) {
     return status == model::kAllocClientRunning || status == model::kAllocClientFailed;
 }
 
-// Checks the task states, because an allocation is also pending while its tasks wait to restart.
+// Returns true if none of the allocation's tasks has ever started. The pending status does not prove that,
+// because an allocation is also pending while its tasks wait to restart.
 bool never_started(const AllocRecord& record) {
     return !record.brief.has_task_states ||
            std::ranges::all_of(record.alloc->task_states(),

@@ -119,7 +119,7 @@ void Evaluations::serve_batch(const State& state) {
 }
 
 void Evaluations::config_changed(std::function<void()> then) {
-    // Term::post() may drop work, but `then` must always run.
+    // Post directly to the pool: Term::post() drops work when leadership is lost, but `then` must always run.
     const bool posted = replica_.pool.post([this, self = term_.shared_from_this(), then] {
         const auto state = replica_.store.snapshot();
         const bool enable = !state->config().pause_eval_broker();
@@ -127,7 +127,8 @@ void Evaluations::config_changed(std::function<void()> then) {
             broker.set_enabled(enable);
             blocked.set_enabled(enable);
             batch.clear();
-            // A snapshot taken after enabling misses no evaluation.
+            // Take a new state snapshot after enabling the queues, so that no evaluation is missed in
+            // between.
             if (enable) restore(*replica_.store.snapshot());
         }
         then();

@@ -40,7 +40,7 @@ class HealthMonitor final : public Duty {
     std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;
     int64_t began_ = 0;
     mutable std::mutex mutex_;
-    // Server ID -> (monotonic time, Unix time).
+    // When each server became healthy: server ID -> (monotonic time, Unix time).
     std::map<std::string, std::pair<int64_t, int64_t>> healthy_since_;
 };
 

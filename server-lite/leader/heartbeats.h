@@ -33,11 +33,14 @@ class Heartbeats final : public Duty {
  private:
     struct Timer {
         uint64_t id = 0, generation = 0;
-        int64_t awake = 0;  // the server's last resume time when the timer started; detects a suspend
+        // SuspendDetector::since() when the timer started. A different value later means that the server was
+        // suspended.
+        int64_t awake = 0;
         int64_t started = 0;
         bool from_heartbeat = false;  // started by a heartbeat
     };
-    int64_t base_ttl() const;  // requires mutex_; jitter makes a node's TTL up to twice this
+    // Returns the heartbeat TTL before jitter, which can double it. Requires mutex_.
+    int64_t base_ttl() const;
     void expired(const std::string& node_id, uint64_t generation);
     void mark_down(const std::string& node_id);
     void clear(const std::string& node_id);

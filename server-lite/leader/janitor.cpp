@@ -12,7 +12,8 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kInterval = 5 * kMinute;  // jobs use job_gc_interval instead
+// the GC interval for everything except jobs, which use job_gc_interval
+constexpr int64_t kInterval = 5 * kMinute;
 constexpr int kTokensAtOnce = 4096;
 
 bool job_over(const JobPtr& job) {
@@ -186,7 +187,7 @@ void Janitor::collect_expired_tokens() {
         const int64_t cutoff = replica_.runtime.unix_now() - replica_.config.acl_token_gc_threshold();
         cmd::Command command;
         auto& removed = *command.mutable_access_change()->mutable_removed_tokens();
-        // Elsewhere, replication removes global tokens.
+        // Only the authoritative region collects global tokens. Other regions lose them through replication.
         const bool all = replica_.authoritative_region == replica_.region;
         replica_.store.snapshot()->access_tokens.each(
             [&](std::string_view accessor, const RowPtr<AccessTokens>& token) {

@@ -22,7 +22,8 @@ void log_key_event(std::string_view what, const std::string& key_id, const Statu
 }  // namespace
 
 void KeyRotator::begin(const State& state) {
-    // Resolve pending key files now, despite the disk I/O, before this term creates new pending files.
+    // Keep or delete the pending key files of earlier terms now, before this term creates new ones. That
+    // justifies the disk I/O on the apply thread.
     keyring_.settle_all([&](const std::string& id) { return state.root_keys.find(id) != nullptr; });
     state.root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         const auto used = state.variables.in(Variables::ByRootKey, key->key_id()).size();
@@ -76,8 +77,8 @@ void KeyRotator::rotate(const Rotation& rotation, Done done) {
     auto made = keyring_.make(replica_.runtime.new_uuid());
     if (!made) return done(std::move(made).error());
     if (!key_exchange_) return propose_new(rotation, *made, std::move(done));
-    // A rotation can wait for stopped servers. The first key cannot: no variable or identity works without
-    // it.
+    // With etcd, a rotation requires every server to store the new key. The first key needs only a majority,
+    // because no variable or identity works until it exists.
     const bool needs_all =
         replica_.config.log().engine() == "etcd" && replica_.store.snapshot()->active_root_key();
     const auto quorum = needs_all ? KeyExchange::Quorum::All : KeyExchange::Quorum::Majority;
@@ -128,7 +129,7 @@ void KeyRotator::resolve_key_file(const std::string& key_id, const Result<uint64
         fate == Keyring::Resolution::Keep ? Keyring::Resolution::Discard : Keyring::Resolution::Keep;
     // A canceled proposal may still have been committed. The next begin() resolves its key file.
     const bool unknown = !index && index.error().code() == Code::Cancelled;
-    // Term::post() may drop work, but `then` must always run.
+    // Post directly to the pool: Term::post() drops work when leadership is lost, but `then` must always run.
     auto settle = [this, self = term_.shared_from_this(), key_id, unknown, fate = index ? fate : refused,
                    then = std::move(then)] {
         if (!unknown) keyring_.settle(key_id, fate);

@@ -51,7 +51,8 @@ void MultiregionWatcher::poll(const std::string& deployment_id) {
     auto* cluster = cluster_.load();
     if (!cluster) return poll_later(deployment_id);
     const auto& regions = job->multiregion().regions();
-    // The deleter runs after the last region has responded.
+    // Each RPC callback holds a reference to `statuses`, so the deleter calls decide() after the last region
+    // has responded.
     const std::shared_ptr<std::vector<std::string>> statuses(
         new std::vector<std::string>(static_cast<size_t>(regions.size())),
         [this, self = term_.shared_from_this(), deployment_id](std::vector<std::string>* all) {

@@ -106,7 +106,8 @@ void PeerManager::try_bootstrap(Servers known) {
     const auto only_joins = [](const auto& entry) { return entry.second.expect == "0"; };
     for (const auto& entry : known) {
         if (!only_joins(entry)) continue;
-        // A join-only server may hold the only remaining copy of a cluster's state.
+        // Do not bootstrap if a join-only server (bootstrap_expect = 0) already belongs to a cluster. It may
+        // hold the only remaining copy of that cluster's state.
         const auto& name = entry.second.name;
         const auto peers = call_peer<cluster::PeersResponse>(entry.second, "Cluster.Peers");
         if (!peers) return log_waiting(fmt::format("{}: {}", name, peers.error().message()));
@@ -158,7 +159,8 @@ void PeerManager::update_peers(const Servers& known) {
     for (const auto& [id, server] : known) expect = std::max(expect, parse_int(server.expect).value_or(0));
     const bool enough = can_remove_voter(replica_.store.snapshot()->autopilot(), voters, expect);
     const auto health = current_health_();
-    // Raft accepts one membership change at a time. Later rounds retry the others.
+    // Remove the servers that are gone. Raft accepts one membership change at a time, so later calls retry
+    // any that it rejects.
     for (const auto& peer : peers) {
         const auto there = known.find(peer.id);
         const bool gone = there == known.end() ? seen_.contains(peer.id) : there->second.failed && enough;
@@ -221,7 +223,8 @@ std::set<std::string> PeerManager::addable_servers(const Servers& known,
                          server.name)
                    : fmt::format("{}: {}", server.name, theirs.error().message()));
     }
-    // If the region has two clusters, a single-server cluster must not claim new servers.
+    // If the region may contain a second cluster, a single-server cluster adds no servers: they could be
+    // meant for the other one.
     if (others && peers.size() == 1) found.clear();
     return found;
 }

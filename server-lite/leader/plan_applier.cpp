@@ -47,8 +47,9 @@ size_t PlanApplier::depth() const {
     return queue_.size();
 }
 
-// The next batch starts only after this one is applied, so the snapshot includes all earlier plans. A Pending
-// must not be used after complete(), because its worker then destroys it.
+// Checks and proposes a batch of plans. A batch starts only after the previous one is applied, so the state
+// snapshot includes all earlier plans. A Pending must not be used after complete(), because its worker then
+// destroys it.
 void PlanApplier::apply(const std::vector<Pending*>& batch) {
     State working = *replica_.store.snapshot();
     for (auto* pending : batch) {

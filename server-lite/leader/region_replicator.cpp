@@ -43,7 +43,8 @@ void copy_namespaces(const State& state, const cluster::ReplicationResponse& res
     KeyList namespaces, quotas;
     copy_table<Namespaces>(state, response.namespaces(), *change.mutable_namespaces(), namespaces);
     copy_table<Quotas>(state, response.quotas(), *change.mutable_quotas(), quotas);
-    // Namespaces and quotas that are still in use are removed in a later round.
+    // Keep namespaces and quotas that this region still uses. A later replication round removes them once
+    // they are unused.
     for (const auto& name : namespaces)
         if (namespace_contents(state, name).empty()) change.add_removed_namespaces(name);
     for (const auto& name : quotas)

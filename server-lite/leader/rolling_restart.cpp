@@ -53,7 +53,7 @@ int64_t settle_time(const model::TaskGroup& group) {
     return std::max(group.update().min_healthy_time(), kRestartReportNs);
 }
 
-// The group's live allocations, and the failed ones that it still lacks a replacement for.
+// Returns the group's live allocations, plus its failed allocations that still need a replacement.
 std::vector<AllocPtr> restart_peers(const State& state, const model::Job& job,
                                     const model::TaskGroup& group) {
     auto peers = state.job_allocs(job.namespace_(), job.id());
@@ -82,7 +82,8 @@ void RollingRestart::begin(const State& /*state*/) {
 
 bool RollingRestart::is_down(const State& state, const model::TaskGroup& group,
                              const model::Allocation& alloc, int64_t now) const {
-    // An update before this term may have been a restart that the previous leader granted.
+    // Treat a modification from before this leader's term as a restart, because the previous leader may have
+    // granted one.
     const int64_t stable_for =
         std::min(min_uptime(alloc, now), now - std::min(alloc.modify_time(), term_start_));
     return settling_.contains(alloc.id()) || stable_for < settle_time(group) ||
@@ -124,7 +125,9 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     }
     granting_[group] = alloc.id();
     lock.unlock();
-    cmd::Command command;  // an empty transition updates the modify time, which a new leader sees
+    // Record the grant with an empty transition. It updates the allocation's modify time, which a new leader
+    // treats as a restart.
+    cmd::Command command;
     (*command.mutable_alloc_transition()->mutable_transitions())[alloc.id()];
     const int64_t settle = spec ? settle_time(*spec) : 0;
     term_.propose(std::move(command), [this, group, alloc_id, settle, done](const Result<uint64_t>& index) {

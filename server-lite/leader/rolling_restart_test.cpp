@@ -112,7 +112,8 @@ TEST_F(RollingRestartTest, HonorsMinHealthyTime) {
     EXPECT_EQ(request_restart(ids_[0]), ids_[1]);
 }
 
-// The change that broke the first allocation would break the others too.
+// A failed restart must block further ones, because the change that broke the first allocation would break
+// the others too.
 TEST_F(RollingRestartTest, AFailureBlocksRestartsUntilItsReplacementIsHealthy) {
     run_healthy(2, 1);
     ASSERT_TRUE(eventually_granted(ids_[0]));

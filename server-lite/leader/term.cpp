@@ -6,7 +6,7 @@
 
 namespace drover::server {
 
-// Checks the log too: leadership can be lost before end() is called.
+// Also asks the consensus log for this server's role, because leadership can be lost before end() is called.
 bool Term::has_ended() const {
     if (ended_) return true;
     const auto standing = replica_.log().standing();

@@ -26,8 +26,8 @@ class Term : public std::enable_shared_from_this<Term> {
     // Appends `command` to the log only in this term. If the term has ended, `done` receives Cancelled.
     void propose(cmd::Command command, raft::Consensus::Done done);
     void propose_quietly(cmd::Command command, std::string_view what);  // only logs a failure
-    // For commands that nothing else would trigger again. One second after a failure, runs `again` on the
-    // worker pool, which should rebuild the command from the current state.
+    // Proposes a command that nothing else would trigger again if it failed. One second after a failure, runs
+    // `again` on the worker pool; `again` should rebuild the command from the current state.
     void propose_with_retry(cmd::Command command, std::string_view what, std::function<void()> again);
 
  protected:
@@ -41,7 +41,8 @@ class Term : public std::enable_shared_from_this<Term> {
 
     Replica& replica_;
     const uint64_t number_;
-    // State::restored when the term began; fences off proposals after a snapshot restore
+    // State::restored when the term began. The FSM rejects this term's proposals if a snapshot has been
+    // restored since.
     const uint64_t restored_;
     std::atomic<bool> ended_{false};
 };

@@ -40,7 +40,7 @@ class TermTest : public CoreTest {
     bool draining() const { return core_->store.snapshot()->node(node_.id())->has_drain_strategy(); }
 };
 
-// Races real threads against changes of leadership, also for the thread sanitizer.
+// Runs on real threads that race with leadership changes, so that ThreadSanitizer can check them too.
 class ThreadedTermTest : public TermTest {
  protected:
     ThreadedTermTest() : TermTest(system_runtime()) {}

@@ -32,7 +32,8 @@ std::string servers_below(uint32_t level, const std::vector<cmd::KnownServer>& s
 }
 
 model::RequiredLevel level_for_command(const cmd::Command& command) {
-    // A restore carries serialized records. The first has the snapshot's level.
+    // A restore command carries serialized snapshot records. The first record is the header, which states the
+    // snapshot's feature level.
     const auto& restore = command.restore();
     cmd::SnapshotRecord first;
     if (restore.before() == 0 && !restore.records().empty() && first.ParseFromString(restore.records(0)))
@@ -43,7 +44,8 @@ model::RequiredLevel level_for_command(const cmd::Command& command) {
 }  // namespace
 
 void UpgradeWatcher::begin(const State& state) {
-    // Until the list is stored, only gossip knows of stopped servers, and this server may have just started.
+    // If the state has no server list yet, only gossip knows about stopped servers. This server may have just
+    // started, so give it time to rejoin gossip first.
     if (stores_server_list(replica_) && !state.features && !state.cluster_id.empty())
         term_.after(kGossipRejoinNs, [this] { update(); });
     else
@@ -77,7 +79,8 @@ void UpgradeWatcher::update() {
     if (std::exchange(logged_blockers_, blockers) != blockers && !blockers.empty())
         log::info(kUpgradeComponent, "new features wait until these servers are upgraded or removed",
                   {{"servers", blockers}});
-    // Servers at the base level cannot read the command below.
+    // Propose nothing while any server is at the base feature level, because it could not parse a
+    // FeatureLevel command.
     if (level == model::kBaseFeatureLevel) return poll();
 
     cmd::Command command;

@@ -21,7 +21,8 @@ class UpgradeWatcher final : public Duty {
 
     // Returns the error for a request that needs `level`, which is not in use yet.
     Error refusal(uint32_t level, const std::string& feature) const;
-    // Removes a stopped server from the stored list; NotFound if it is not there.
+    // Removes a stopped server from the list of known servers in the state. Fails with NotFound if it is not
+    // listed.
     void forget(const std::string& server_id, raft::Consensus::Done done);
 
  private:
@@ -31,8 +32,8 @@ class UpgradeWatcher final : public Duty {
     const Membership& membership_;
     const HealthMonitor& health_;
     std::string logged_blockers_;  // used only by update()
-    // Each command replaces the whole server list, so this is held from reading the list to proposing it.
-    // Recursive, because a refused proposal calls back at once.
+    // Held from reading the server list until the new list is proposed, because each command replaces the
+    // whole list. Recursive, because a rejected proposal runs its callback synchronously.
     mutable std::recursive_mutex mutex_;
     std::set<std::string> removing_;  // IDs whose removal is proposed but not yet applied
 };

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The feature level with a simulated old peer. tests/long/upgrade_test.py uses a released server.
+// Tests how the feature level is raised, using a simulated older peer. tests/long/upgrade_test.py does so
+// with a released binary.
 #include "server-lite/fsm/apply.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/state/feature_level.h"
@@ -70,7 +71,9 @@ TEST_F(UpgradeWatcherTest, ARefusalNamesTheServersToUpgrade) {
 
 TEST_F(UpgradeWatcherTest, RestoringAnOldSnapshotKeepsTheLevel) {
     start();
-    log_->set_extra_peers({{"old-server", "", false}});  // a lost level would not be raised again
+    // The old peer stops the leader from raising the feature level again, which would hide a restore that
+    // lowered it.
+    log_->set_extra_peers({{"old-server", "", false}});
     ASSERT_TRUE(restore(state_at(model::kBaseFeatureLevel)));
     EXPECT_EQ(level(), model::kFeatureLevel);
 }

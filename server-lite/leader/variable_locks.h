@@ -26,7 +26,9 @@ class VariableLocks final : public Duty {
         std::string lock_id;  // empty during the lock delay
         int64_t length = 0;
         uint64_t id = 0, generation = 0;
-        int64_t awake = 0;  // the server's last resume time when the timer started; detects a suspend
+        // SuspendDetector::since() when the timer started. A different value later means that the server was
+        // suspended.
+        int64_t awake = 0;
     };
     void start(const std::string& key, Timer& timer);
     void on_timer(const std::string& key, uint64_t generation);

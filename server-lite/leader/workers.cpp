@@ -70,7 +70,7 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
             if (!broker.pause(id, delivery.token)) return;
             turn = throttle_.take();
         }
-        // Timed out and redelivered to another worker.
+        // Stop if the evaluation has timed out and was redelivered to another worker.
         if (!broker.extend(id, delivery.token, evaluations_.now())) return;
         const auto state = replica_.store.snapshot();
         const auto eval = state->eval(id);
@@ -91,8 +91,8 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
             broker.ack(id, delivery.token, evaluations_.now());
             return;
         }
-        // Pause the nack timer while committing. After a redelivery, another worker would miss this plan and
-        // place duplicates.
+        // Pause the nack timer while the plan commits. If the evaluation were redelivered now, another worker
+        // would not see this plan and would place duplicates.
         if (!broker.pause(id, delivery.token)) return;
         auto result = plans_.submit(std::move(decision.plan));
         metrics_.since(ServerMetrics::Timer::PlanSubmit, decided);

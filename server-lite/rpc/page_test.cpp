@@ -79,7 +79,8 @@ TEST(Page, ReturnsTheNextPageToken) {
     EXPECT_EQ(meta.next_token(), "c");
 }
 
-// The calling thread serves other connections too.
+// Compiling a filter or regular expression must not hold up the calling thread, which also serves other
+// connections.
 TEST(Page, ExpressionsAreNotCompiledOnTheCallingThread) {
     const auto server = testing::start();
     const auto responds_inline = [&]<class Request>(std::string_view method, const Request& request) {

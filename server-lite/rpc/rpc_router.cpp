@@ -20,7 +20,8 @@ constexpr int64_t kPollNs = 50 * kMillisecond;      // how often pending calls a
 constexpr int64_t kRetryMaxNs = 500 * kMillisecond;
 constexpr size_t kLeaderlessMax = 100'000;
 constexpr int64_t kCheckBlockedNs = kSecond;
-// Longer than an election, so that elections do not make clients switch servers.
+// How long this server may be unhealthy before it interrupts blocking queries. Longer than an election, so
+// that elections do not make clients switch servers.
 constexpr int64_t kUnhealthyWaitNs = 3 * kSecond;
 
 template <class Options>
@@ -144,8 +145,8 @@ void RpcRouter::call(const google::protobuf::MethodDescriptor& method, std::shar
         request = ports::with_request_id(std::move(request), [&] { return replica_.runtime.new_uuid(); });
     auto rpc = std::make_shared<PendingCall>(method, std::move(request), hops, std::move(done));
     auto region = region_of(*rpc->request);
-    // Without authoritative_region, each region is its own authority. A forwarded request is then served
-    // here, whichever region it names.
+    // Send requests for global objects to the authoritative region. If none is configured, the region named
+    // in the request applies, except that an already forwarded request is served in this region.
     const bool has_authority = hops > 0 || !replica_.config.authoritative_region().empty();
     if (has_authority && method.options().HasExtension(cluster::home) &&
         is_for_authoritative(method, *rpc->request, *replica_.store.snapshot()))
@@ -176,9 +177,11 @@ void RpcRouter::route(const CallPtr& rpc) {
         return forward(rpc, (*servers)[choice % servers->size()]);
     }
     const auto standing = replica_.log().standing();
-    // An outdated state could revive a deleted token, so only status requests are answered locally.
+    // A server that is still catching up answers only status requests itself, because its old state could
+    // accept a deleted token.
     const bool is_status = rpc->policy.answers() == cluster::ANY && rpc->policy.right() == "open";
-    // With ACLs off there are no tokens, and the agent's own routes must work without a leader.
+    // With ACLs disabled there are no tokens to check, so answer authorization requests locally. The agent's
+    // own HTTP routes need them even without a leader.
     const bool is_trivial_authorization =
         !standing.leader && !resolver_.enabled() && rpc->method.service()->name() == "Access";
     if (rpc->any_server && (!standing.outdated || is_status || is_trivial_authorization)) return serve(rpc);
@@ -245,7 +248,8 @@ bool RpcRouter::remove_blocked(uint64_t id) {
     return blocked_.erase(id) > 0;
 }
 
-// Interrupts the queries that wait for a change which this server may never see.
+// Interrupts blocking queries whose awaited change this server may never see, because it has lost leadership
+// or has been unhealthy for too long.
 void RpcRouter::check_blocked() {
     const bool leads = replica_.log().standing().role == raft::Role::Leader;
     const bool healthy = replica_.health().has_value();
@@ -268,8 +272,9 @@ void RpcRouter::check_blocked() {
     for (const auto& attempt : attempts) attempt->cancel();
 }
 
-// A query for the leader continues at the next one. A client's stale query fails, which moves the client to
-// another server. Other callers get the current state, as if their wait had timed out.
+// Handles a blocking query that check_blocked() interrupted. A query that needs the leader is routed to the
+// new leader. A client agent's stale query fails, which makes the client switch servers. Other callers get
+// the current state, as if their wait had timed out.
 void RpcRouter::interrupted(const CallPtr& rpc) {
     rpc->wait_until = 0;
     if (!rpc->any_server && replica_.log().standing().role != raft::Role::Leader) return route(rpc);
@@ -392,7 +397,8 @@ void RpcRouter::poll_pending() {
                 waiting_.push_back(rpc);
         }
         for (const auto& [cancel, rpc] : forwarded_) {
-            // Without a leader, a user's write still waits for its result: it may have been applied.
+            // While no leader is known, cancel only blocking queries and client RPCs. A user's write keeps
+            // waiting for its result, because it may have been applied.
             const bool leader_gone =
                 standing.leader ? leader != rpc->sent_to : rpc->blocks || is_client_rpc(rpc->policy);
             if (rpc->region.empty() ? leader_gone : !rpc->blocks && now - rpc->sent_at > kRegionTimeoutNs)

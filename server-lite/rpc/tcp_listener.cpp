@@ -54,7 +54,7 @@ Result<std::unique_ptr<TcpListener>> TcpListener::open(const std::string& host, 
         reinterpret_cast<sockaddr_in6*>(one->ai_addr)->sin6_port = htons(listener->port_);
         if (!fd || ::bind(fd.get(), one->ai_addr, one->ai_addrlen) != 0 ||
             ::listen(fd.get(), SOMAXCONN) != 0) {
-            error = errno;  // "localhost" resolves to ::1 even on hosts without IPv6
+            error = errno;  // Try the next address: "localhost" resolves to ::1 even on hosts without IPv6.
             continue;
         }
         listener->port_ = port_of(fd.get());

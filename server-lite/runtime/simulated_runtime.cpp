@@ -166,8 +166,8 @@ void SimulatedRuntime::after(int64_t delay, std::function<void()> event) {
     at(now_ + delay, std::move(event));
 }
 
-// Resumes waiters after all events of the same instant, so that they see batches of work as on a real
-// machine.
+// Threads blocked in wait() resume only after all events of the same instant have run, so that they see work
+// in batches, as on a real machine.
 void SimulatedRuntime::run_for(int64_t time) {
     const int64_t end = now_ + time;
     for (resume_waiters(); !events_.empty() && events_.begin()->first.first <= end; resume_waiters()) {
@@ -182,7 +182,9 @@ bool SimulatedRuntime::run_until(const std::function<bool()>& done, int64_t limi
     run_until_idle();
     while (!done()) {
         if (now_ >= end) return false;
-        run_until_idle();  // work that `done` has posted must not hold the clock back
+        // Run the work that done() posted. Otherwise the next event would always be due now, and the clock
+        // would never advance.
+        run_until_idle();
         run_for((events_.empty() ? end : std::min(end, events_.begin()->first.first)) - now_);
     }
     return true;

@@ -23,8 +23,9 @@ class SimulatedRuntime final : public Runtime {
     // Advances from event to event until `done` holds while idle; false after `limit` ns. `done` may itself
     // run the simulation.
     bool run_until(const std::function<bool()>& done, int64_t limit);
-    // Returns as soon as `ready` holds, even if more work is due. On a waiting pool it yields; from outside
-    // it runs the simulation, and aborts after a simulated hour. Not for timers or work on an ordinary pool.
+    // Blocks until `ready` holds, and then returns even if more work is due. Called from a waiting_pool()
+    // thread, it yields to other work. Called from outside the simulation, it runs the simulation, and aborts
+    // after a simulated hour. Do not call it from a timer or an ordinary pool.
     void block_until(const std::function<bool()>& ready);
 
     int64_t unix_now() override;

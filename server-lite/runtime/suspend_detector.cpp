@@ -7,7 +7,8 @@
 
 namespace drover::server {
 namespace {
-// Shorter gaps are normal on a busy machine, and the heartbeat grace period covers them.
+// The shortest gap between checks that counts as a suspension. Shorter gaps are normal on a busy machine, and
+// the heartbeat grace period covers them.
 constexpr int64_t kSuspensionMinNs = 5 * kSecond;
 }  // namespace
 

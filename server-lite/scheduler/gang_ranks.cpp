@@ -8,7 +8,8 @@
 namespace drover::server::detail {
 namespace {
 
-// Every member stores the list, so its total size is quadratic. A larger gang lists only its first member.
+// A gang larger than this lists only its first member's address. Every member stores the list, so the total
+// size grows quadratically.
 constexpr int64_t kListedMembersMax = 128;
 
 }  // namespace
@@ -62,8 +63,8 @@ void assign_gang_ranks(Work& work, const std::string& gang) {
         const auto& alloc = *record->alloc;
         const auto node = work.state.node(alloc.node_id());
         all.set_rank(rank_of(alloc));
-        // Skip members of an older job version, which an update would upgrade, and nodes that are not ready,
-        // which reject updates.
+        // Do not update a member of an older job version, because the in-place update would also change its
+        // version. Also skip members on nodes that are not ready, where the update would be rejected.
         if (dealt_with.contains(alloc.id()) || record->job->version() != work.job->version() || !node ||
             !node_ready(*node) || google::protobuf::util::MessageDifferencer::Equals(all, alloc.gang()))
             continue;

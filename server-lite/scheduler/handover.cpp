@@ -18,7 +18,8 @@ AllocPtr linked_alloc(const State& state, const AllocRecord& record, int link) {
     return id.empty() ? nullptr : state.alloc(id);
 }
 
-// An allocation that has started a task has finished its own handover, so chains end there.
+// Returns true if the allocation has ever started a task. It then needs nothing more from the allocations
+// that it replaced, so a walk along the replacement chain can stop at it.
 bool has_started_task(const AllocRecord& record) {
     if (record.brief.client_status == model::kAllocClientRunning) return true;
     if (!record.brief.has_task_states) return false;
@@ -40,11 +41,13 @@ model::Handover::Predecessor describe_predecessor(const State& state, const Allo
                                                   const AllocRecord& replacement) {
     model::Handover::Predecessor out;
     out.set_alloc_id(std::string(previous.brief.id));
-    // On one node, the client handles the handover itself.
+    // If both allocations are on the same node, its client waits for the old one and moves the disk without
+    // the server's help.
     if (previous.brief.node_id == replacement.brief.node_id) return out;
     const auto node = state.node(previous.brief.node_id);
     const bool reachable = !is_cut_off(node.get());
-    // The predecessor of a `disconnect` replacement keeps running, so there is nothing to wait for.
+    // The replacement waits only for a reachable predecessor that is stopping. One that was replaced because
+    // its node disconnected keeps running.
     out.set_stopping(reachable && previous.brief.server_terminal && !previous.brief.client_terminal);
     if (!disk_block(replacement).migrate()) {
         out.set_disk_error("it is on another node, and ephemeral_disk.migrate is not set");
@@ -61,7 +64,8 @@ model::Handover::Predecessor describe_predecessor(const State& state, const Allo
     return out;
 }
 
-// Returns the end of the chain that begins at `record`, or null if a successor has started a task.
+// Follows the replacements of `record` and returns the newest, or `record` itself if it has none. Returns
+// null if any replacement has started a task.
 const AllocRecord* unstarted_chain_end(const State& state, const AllocRecord& record) {
     const AllocRecord* last = &record;
     for (int length = 0; length <= kChainLengthMax; ++length) {

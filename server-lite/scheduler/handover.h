@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follows chains of replacements: which predecessors an allocation waits for, where its disk is, and whether
-// a finished allocation is still needed. Used for responses to clients and by garbage collection. Pure.
+// When an allocation is replaced, the replacement may have to wait for it to stop and take over its ephemeral
+// disk (the handover). These functions work that out from the chain of replacements, for responses to clients
+// and for garbage collection. Pure.
 #pragma once
 #include "server-lite/state/state.h"
 
@@ -10,7 +11,9 @@ namespace drover::server {
 // send it only to the allocation's own client.
 model::Handover handover_of(const State& state, const AllocRecord& record);
 
-// True while a replacement needs this finished allocation, for its disk or as a link to earlier predecessors.
+// Returns true if this finished allocation must not be garbage-collected yet. A replacement that has not
+// started may need its ephemeral disk, or its previous_allocation field to find older allocations to wait
+// for.
 bool needed_for_handover(const State& state, const AllocRecord& record);
 
 }  // namespace drover::server

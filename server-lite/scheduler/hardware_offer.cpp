@@ -8,7 +8,8 @@
 namespace drover::server {
 namespace {
 
-// A program cannot use several MIG instances as it would use several GPUs.
+// MIG instances are the last resort for a multi-GPU request, because a program cannot use several of them as
+// it would use several GPUs.
 bool is_last_resort(const HardwareRequest::Option& option, const Hardware::Group& group) {
     return !group.whole_cards && device_count(*option.request) > 1;
 }
@@ -168,8 +169,8 @@ class HardwareSearch {
         if (given.share > 0 && before_[given.indexes[0]] == kDeviceParts)
             out -= 0.5;  // sharing starts on an unused device
         if (is_last_resort(option, group)) out -= 5;
-        // Wasting a large device outweighs the packing terms above. It does not apply if the job's affinities
-        // state a preference.
+        // Penalize taking a larger device than needed, unless the job states a preference through affinities.
+        // This penalty outweighs the bin-packing terms above.
         if (given.share == 0 && option.smallest_mb > 0 && group.memory_mb > option.smallest_mb &&
             option.request->affinities().empty())
             out -= 3 * (1 - static_cast<double>(option.smallest_mb) / static_cast<double>(group.memory_mb));

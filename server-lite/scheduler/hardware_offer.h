@@ -48,8 +48,8 @@ struct HardwareOffer {
     size_t scattered = 0;               // number of tasks that prefer one NUMA node but do not get it
     double matched = 0;                 // total weight of the matching device affinities
     double locality = 0;                // 0 to 1, averaged over the device requests
-    // Averaged over the device requests. Up to 0.5 for filling the node's devices; negative for partly
-    // filling an unused machine, or for taking a larger device than needed.
+    // The device bin-packing score, averaged over the device requests. It is up to 0.5 for filling the node's
+    // devices, and negative for partly filling an unused machine or for taking a larger device than needed.
     double packing = 0;
 
     // Writes the offer to `out`. Specific cores are chosen only here, because ranking nodes does not need
@@ -61,9 +61,9 @@ struct HardwareOffer {
 inline constexpr char kNoDevices[] = "devices: no devices match request";
 inline constexpr char kNoNumaNode[] = "numa-cores";
 
-// Takes all devices of a request from one group: the one with the highest affinity and then the least memory,
-// unless another request needs it. If nothing fits, returns empty and sets `lacks` to "cores", kNoDevices or
-// kNoNumaNode.
+// Selects cores and devices on one node. All devices of a request come from one device group: the one with
+// the highest affinity and then the least memory, unless another request needs that group. If nothing fits,
+// returns nullopt and sets `lacks` to "cores", kNoDevices or kNoNumaNode.
 std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Hardware& hardware,
                                             const NodeUsage& usage, std::string* lacks = nullptr);
 

@@ -30,8 +30,8 @@ struct NodeCache {
     std::vector<Kind> kinds;
 };
 
-// The result depends only on the state. Each thread keeps its last result, and rereads only the changed
-// nodes.
+// Returns the cache for the nodes in `state`. Each thread keeps its last result, and rereads only the nodes
+// that have changed since.
 std::shared_ptr<const NodeCache> node_cache_of(const State& state);
 
 }  // namespace drover::server

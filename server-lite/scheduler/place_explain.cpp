@@ -12,7 +12,8 @@ namespace drover::server {
 namespace {
 
 constexpr int kExaminedMax = 64;       // nodes examined per failure reason; more add no information
-constexpr int kPortsExaminedMax = 16;  // lower, since this check reads all of a node's allocations
+// Nodes examined for port conflicts. The limit is lower because that check reads all of a node's allocations.
+constexpr int kPortsExaminedMax = 16;
 
 // A node's supply for one device option, taken from its best matching device group.
 struct DeviceCount {

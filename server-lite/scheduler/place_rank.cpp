@@ -6,7 +6,8 @@ namespace drover::server {
 namespace {
 
 constexpr size_t kScoresKept = 5;
-// One filter reason per property value would make the plan's size quadratic in the job's count.
+// Above this many filter reasons, distinct_property reasons are merged by property. One reason per value
+// would make the plan's size quadratic in the job's count.
 constexpr size_t kReasonsMax = 16;
 
 }  // namespace
@@ -114,7 +115,8 @@ std::vector<Placer::Candidate> Placer::best(const PlaceRequest& request) {
         const double spread = spread_boost(*r.view, r.values[bucket / 2]);
         r.order.walk(bucket, [&](size_t at, double sum) {
             const bool penalty = request.penalty_nodes.contains(nodes_[at]->id());
-            // The penalty is not part of the heap order, so keep descending below a penalized node.
+            // The heap order ignores the reschedule penalty, so a penalized node's children may outrank it
+            // and must still be visited.
             return offer({final_score(sum, r.scored[at].parts, penalty, spread), at}) || penalty;
         });
     }

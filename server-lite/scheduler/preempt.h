@@ -12,7 +12,7 @@ namespace drover::server {
 // A job preempts only jobs whose priority is at least this much lower.
 inline constexpr int64_t kPreemptionDelta = 10;
 
-// Follows the scheduler configuration. By default, only system jobs preempt.
+// Returns true if the scheduler configuration lets this job type preempt. By default, only system jobs do.
 bool may_preempt(const model::SchedulerConfiguration& config, std::string_view job_type);
 bool is_preemptible(const AllocRecord& record, const model::Job& by);
 // Returns the job's priority, or 0 if the allocation is already stopping.

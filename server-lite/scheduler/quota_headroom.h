@@ -19,9 +19,9 @@ class QuotaHeadroom {
     void add(const model::AllocatedResources& resources, int times = 1);
     void release(const AllocRecord& record);
     void restore(const AllocRecord& record);  // undoes release()
-    // Describes each limit that the changes so far, plus `one_more`, would exceed. The current usage comes
-    // last, after a comma, because it fluctuates. If a limit was lowered below the usage, allocations can
-    // still be replaced by ones that are no larger.
+    // Returns a message for each quota limit that the changes so far, plus `one_more`, would exceed. Each
+    // message ends with a comma and the current usage, which is the part that fluctuates. If a limit was
+    // lowered below the usage, allocations can still be replaced by ones that are no larger.
     std::vector<std::string> lacks(const model::AllocatedResources* one_more = nullptr) const;
 
  private:
@@ -35,8 +35,8 @@ class QuotaHeadroom {
 // Whether quota is the only reason for the evaluation's failed placements.
 bool waits_for_quota_alone(const model::Evaluation& eval);
 
-// Whether such an evaluation still exceeds its quota. Thousands may wait for quota that only one can get, and
-// this check spares the rest a scan of the nodes.
+// Returns true if an evaluation that is blocked only by its quota would still exceed it. Thousands of
+// evaluations may wait for quota that only one can get, and this check spares the others a scan of the nodes.
 bool still_lacks_quota(const State& state, const model::Evaluation& eval, const model::Job& job);
 
 }  // namespace drover::server

@@ -17,10 +17,11 @@ class Shortages {
     // Records a shortage of a countable resource. Does nothing if there is enough.
     void amount(const std::string& what, std::string_view unit, int64_t asked, int64_t free,
                 const model::Node& node);
-    // Adds a description of one node after amount(). Only the nodes that have the most are kept.
+    // Attaches `text`, which describes one node, to a shortage recorded by amount(). Only the few
+    // descriptions with the highest `has` are kept.
     void example(const std::string& what, int64_t has, std::string text);
-    // Records the value that a node has instead of the required one. `closer` is ">" if larger values are
-    // closer to the requirement and "<" if smaller ones are; then only the closest is reported.
+    // Records that a node has the value `found` instead of the required one. To report only the value closest
+    // to the requirement, set `closer` to ">" (larger is closer) or "<" (smaller is closer).
     void instead(const std::string& what, const std::string& found, const model::Node& node,
                  std::string_view closer = "");
 

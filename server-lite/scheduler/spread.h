@@ -19,8 +19,9 @@ class SpreadUse {
     double weight() const { return weight_; }
     int value_of(const model::Node& node);  // the ID of the node's attribute value, or kNoValue
     void count(const model::Node& node, int by);
-    // `weights` is the total weight of all spread blocks. `lowest` is the lowest boost of the earlier blocks,
-    // which a value with a 0% target receives.
+    // Returns the spread score for one more allocation at this attribute value. `weights` is the total weight
+    // of all spread blocks. `lowest` tracks the lowest score among the blocks so far; a value with a 0%
+    // target gets that score.
     double boost(int value, double weights, double& lowest);
 
  private:

@@ -25,8 +25,8 @@ std::string there_are(const Names& known) {
     return fmt::format("there are {} and {} more", join(shown, ", "), known.size() - kShown);
 }
 
-// Scans one map of each node, removing its keys from `wanted` and adding them to `known`. Stops once nothing
-// is wanted, usually at the first node.
+// Searches one map field of every node, such as its drivers, for the keys in `wanted`. Removes the keys found
+// from `wanted`, and adds all keys seen to `known`. Stops once `wanted` is empty.
 template <class Map>
 void look_for(const State& state, const Map& (model::Node::*map)() const, Names& wanted, Names& known) {
     if (wanted.empty()) return;

@@ -9,7 +9,8 @@
 
 namespace drover::server {
 
-// Compares the job with the nodes only if the submitter `reads_nodes`.
+// Appends the warnings to `notes`. Warnings that reveal node details are included only if `reads_nodes` says
+// that the submitter may read nodes.
 void note_unmet_requirements(const State& state, const model::Job& job, bool reads_nodes,
                              std::vector<std::string>& notes);
 

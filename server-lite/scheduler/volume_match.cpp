@@ -41,7 +41,8 @@ StaticClaims static_claims(const State& state, const model::Job& job, const mode
         auto& last = claims[record->alloc->name()];
         if (!last || rank(*last) < rank(*record)) last = record;
     }
-    std::erase_if(claims, [&](const auto& claim) {  // allocations list only their dynamic volumes
+    // Drop allocations that used a dynamic volume. Only dynamic volumes appear in an allocation's volumes().
+    std::erase_if(claims, [&](const auto& claim) {
         return claim.second->alloc->volumes().contains(*block_of(*claim.second));
     });
     return claims;
@@ -113,7 +114,8 @@ std::string VolumeMatch::match_host(const Request& request, const model::Node& n
     return "";
 }
 
-// Ignores the job's own claims, because the node waits until the replaced allocations have ended.
+// Returns why the CSI volume cannot be used on the node, or "" on success. The job's own claims are not
+// conflicts, because the client waits for the replaced allocations to end before it claims the volume.
 std::string VolumeMatch::match_csi(const Request& request, const model::Node& node, const NodeUsage& usage,
                                    Assigned& out) const {
     const auto key = pair_key(job_->namespace_(), request.source);

@@ -17,8 +17,9 @@ inline constexpr char kNoCsiVolumes[] = "missing compatible CSI volumes";
 // Whether VolumeMatch checks this request. GroupFeasibility checks all others.
 bool is_matched_late(const State& state, const model::Job& job, const model::VolumeRequest& request);
 
-// A host volume from a client's configuration stores no claims. For a sticky request, the last allocation of
-// each name that mounted one serves as the claim on its node. Returns these allocations by name.
+// A static host volume (one from a client's configuration) stores no claims. For a sticky volume, the last
+// allocation that mounted it serves as the claim instead, and pins later allocations of the same name to its
+// node. static_claims() returns these allocations by name.
 using StaticClaims = std::map<std::string, AllocPtr>;
 StaticClaims static_claims(const State& state, const model::Job& job, const model::TaskGroup& group,
                            const model::VolumeRequest& request);

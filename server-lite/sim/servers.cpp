@@ -146,8 +146,8 @@ void Servers::set_disk(size_t which, Disk disk) {
     servers_[which]->disk = disk;
 }
 
-// Simulates the latency and faults of a disk write. Runs on the server's log thread, while the rest of the
-// simulation is paused.
+// Simulates the latency and faults of a disk write. Runs on the thread that writes this server's Raft log,
+// while the rest of the simulation is paused.
 Status Servers::simulate_write(Instance& one) {
     std::mutex mutex;
     std::condition_variable never;

@@ -24,8 +24,8 @@ struct AllocBrief {
     std::optional<bool> healthy;
     bool client_terminal = false, server_terminal = false;  // as in model/status.h
     bool has_task_states = false;
-    // The allocation is complete, or has ended and been replaced. Until then, rescheduling may need its task
-    // states.
+    // True if the allocation is complete, or has ended and been replaced. While it is false, rescheduling may
+    // still need the allocation's task states.
     bool over = false;
     bool readable = false;  // the bytes are a well-formed sequence of protobuf fields
 };

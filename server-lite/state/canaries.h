@@ -12,7 +12,8 @@ namespace drover::server {
 bool awaits_promotion(const model::DeploymentState& group);
 // Returns how many allocations must be healthy in the deployment's current phase.
 int64_t wanted_healthy(const model::DeploymentState& group);
-// Counts the live, healthy canaries. The deployment's own counter also includes those lost since.
+// Counts the canaries that are healthy and still running. The deployment's own healthy count also includes
+// canaries that were lost after becoming healthy.
 int64_t healthy_canaries(const State& state, const model::Deployment& deployment, std::string_view group);
 // Returns the Nomad-compatible status description of a running deployment.
 std::string running_description(const model::Deployment& deployment);

@@ -12,7 +12,8 @@ namespace drover::server {
 
 class History {
  public:
-    // Each change keeps a row alive: a few kilobytes that the state may have dropped.
+    // Limits the buffer's memory: each change keeps a row of a few kilobytes alive, even after the state has
+    // dropped it.
     static constexpr size_t kChangesMax = 16'384;
 
     using Entry = std::shared_ptr<const Changes>;  // the changes of one log entry; never empty

@@ -20,14 +20,15 @@ void count_alloc(const State& state, const model::Job& job, const AllocRecord& r
     if (status == model::kAllocClientPending) ++counts.starting;
     if (status == model::kAllocClientUnknown) ++counts.unknown;
     const bool batch = model::runs_to_completion(job.type());
-    // a new version reruns the batch
+    // Ignore finished batch allocations of older job versions, because a new version runs the batch again.
     if (batch && record.job->job_modify_index() != job.job_modify_index()) return;
     if (batch && status == model::kAllocClientComplete) ++counts.complete;
     if (status != model::kAllocClientFailed || !record.alloc->next_allocation().empty()) return;
     if (job.type() != model::kJobTypeSystem || !is_gone(state, record.alloc->node_id())) ++counts.failed;
 }
 
-// Returns how many of the group's desired allocations are in none of the counts.
+// Adds one task group's counts to `health`. Returns how many of the group's desired allocations are missing
+// from all of those counts.
 int64_t add_group_counts(const model::Job& job, const model::TaskGroup& group, const GroupCounts& counts,
                          model::JobHealth& health) {
     const int64_t present = counts.running + counts.starting + counts.complete;

@@ -113,8 +113,8 @@ class Rows : public Table<RowPtr<T>> {
         });
         return true;
     }
-    // Builds one key set at a time. Filling thousands in an interleaved order would miss the cache on every
-    // key.
+    // Builds the set of row keys for one secondary index value. Sets are built one at a time, because filling
+    // thousands at once would miss the CPU cache on every key.
     static Keys keys_at(const std::vector<uint32_t>& places, const std::vector<std::string_view>& keys) {
         constexpr size_t kAhead = 8;
         typename Keys::Builder builder;

@@ -24,7 +24,8 @@ enum class ScorePart {
 // Adds a node's final score. Add its parts next, in ScorePart order.
 void add_score(model::AllocationMetric& metric, const std::string& node_id, double score);
 void add_score_part(model::AllocationMetric& metric, ScorePart part, double value);
-// Expands the packed scores into score_meta_data, where earlier versions stored them directly.
+// Expands the packed scores into score_meta_data, the form that the API uses. Allocations from older drover
+// versions are already in that form.
 void unpack_scores(model::AllocationMetric& metric);
 
 }  // namespace drover::server

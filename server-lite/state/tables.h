@@ -277,7 +277,8 @@ struct CsiVolumes : TableOf<model::CSIVolume, TableId::CsiVolumes, 30> {
     }
 };
 
-// Only the pools that an operator has applied. Others exist while a node is in them.
+// The node pools that an operator has defined. Other pools are not stored: they exist while a node is in
+// them.
 struct NodePools : TableOf<model::NodePool, TableId::NodePools, 31> {
     static std::string key(const Row& pool) { return pool.name(); }
 };

@@ -47,7 +47,8 @@ class CoreTest : public ::testing::Test {
         core_->replica.timers.schedule(runtime_.mono_now(), [&] { passed.set_value(); });
         testing::await(passed.get_future());
     }
-    // Returns once the entry is applied, before the leader reacts, so that the next step can race with that.
+    // Proposes the command. Returns once it is applied but before the leader has reacted to it, so that the
+    // test's next step can race with the leader.
     uint64_t put(cmd::Command command) {
         std::promise<Result<uint64_t>> promise;
         core_->replica.propose(std::move(command),

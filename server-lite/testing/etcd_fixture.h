@@ -127,7 +127,7 @@ struct EtcdEngine {
         remove(txn, prefix + "/leader", "");
         change(txn);
         ASSERT_TRUE(eventually([&] { return log.standing().role == raft::Role::Leader; }));
-        std::promise<void> begun;  // set on the log thread, after Leadership::begin()
+        std::promise<void> begun;  // set by a barrier callback, which runs after Leadership::begin()
         log.barrier([&](const Result<uint64_t>&) { begun.set_value(); });
         begun.get_future().wait();
     }

@@ -51,7 +51,8 @@ class FaultyLog final : public Consensus, private Leadership {
             leadership_->begin(term_);
         });
     }
-    // Runs `act` between two applies, where a follower's state may be replaced.
+    // Runs `act` on the apply thread between two log entries, which is where a follower would install a
+    // snapshot.
     void on_apply_thread(const std::function<void()>& act) {
         std::promise<void> done;
         log_->propose("", 0, [&](const Result<uint64_t>&) {
@@ -113,7 +114,7 @@ class FaultyLog final : public Consensus, private Leadership {
         all.insert(all.end(), extra_peers_.begin(), extra_peers_.end());
         return all;
     }
-    // Lists members that the log does not have. Only on simulated time.
+    // Makes peers() report these additional servers. Not thread-safe, so use it only on simulated time.
     void set_extra_peers(std::vector<Peer> peers) { extra_peers_ = std::move(peers); }
     void bootstrap(std::vector<Peer> peers, Done done) override {
         log_->bootstrap(std::move(peers), std::move(done));

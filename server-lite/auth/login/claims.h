@@ -14,7 +14,8 @@ model::LoginClaims mapped_claims(const model::ACLAuthMethodConfig& config, const
 Status check_placeholders(std::string_view text, bool is_token_name);
 Status check_selector(const std::string& selector);
 
-// Returns the token without its IDs and times. Fails with InvalidArgument if no binding rule matches.
+// Builds the ACL token that the binding rules grant for `claims`. The caller fills in its IDs and times.
+// Fails with InvalidArgument if no rule matches.
 Result<model::ACLToken> token_of_login(const State& state, const model::ACLAuthMethod& method,
                                        const model::LoginClaims& claims);
 

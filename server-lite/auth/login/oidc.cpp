@@ -97,7 +97,8 @@ Result<jwt::Claims> call_provider(IdentityProviders& providers, http::Request re
     return make_error(Code::Aborted, "{} answers {}", url, response.status);
 }
 
-// Never retried: an authorization code can be used only once.
+// Exchanges the authorization code for tokens. The request is never retried, because a code can be used only
+// once.
 Result<jwt::Claims> exchange_code(IdentityProviders& providers, const OidcDiscovery& provider,
                                   const model::ACLAuthMethodConfig& config,
                                   const cluster::OidcCompleteRequest& request, const std::string& verifier) {
@@ -186,7 +187,8 @@ void oidc_complete(Runtime& runtime, const Keyring& keyring, IdentityProviders& 
     };
     discover(providers, method, [&providers, exchange, done](Result<OidcDiscovery> provider) {
         if (!provider) return done(std::move(provider).error());
-        // The code exchange blocks, and this callback may be running on an RPC thread.
+        // Run the code exchange on the provider pool: it blocks, and this callback may be running on an RPC
+        // thread.
         if (auto posted = providers.post([exchange, provider = *provider] { exchange(provider); }); !posted)
             done(std::move(posted).error());
     });

@@ -84,7 +84,7 @@ Status complete_token(const Replica& replica, const State& state, ACLToken& toke
         link.set_id(role->id());
         link.set_name(role->name());
     }
-    // Nomad returns both fields, so clients may send both back
+    // The expiration time overrides the TTL. Nomad returns both fields, so clients may send both back.
     if (token.expiration_time() != 0) token.clear_expiration_ttl();
     if (!is_new) {
         if (token.global() != before->global())
@@ -99,7 +99,8 @@ Status complete_token(const Replica& replica, const State& state, ACLToken& toke
     }
     const auto now = replica.runtime.unix_now();
     token.set_create_time(now);
-    // A token copied from another cluster may be close to its expiry, or past it.
+    // A token copied from another cluster is exempt from the minimum TTL, because it may be close to its
+    // expiry or past it.
     const bool is_copy = !token.accessor_id().empty() && token.expiration_time() > 0;
     if (token.accessor_id().empty()) {
         token.set_accessor_id(replica.runtime.new_uuid());

@@ -98,7 +98,8 @@ void scale(Replica& replica, const std::shared_ptr<const JobScaleRequest>& reque
     propose_and_reply(replica, std::move(command), std::move(done), std::bind_front(scaled_at, *request));
 }
 
-// Excludes canaries, which run in addition to the group's count.
+// Reports each task group's desired and actual allocation counts. Canaries are not counted, because they run
+// in addition to the group's count.
 Result<uint64_t> scale_status(const cluster::JobGetRequest& request, const State& state,
                               cluster::JobScaleStatusResponse& response) {
     const auto ns = namespace_of(request.query());

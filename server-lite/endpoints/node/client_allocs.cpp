@@ -7,7 +7,8 @@
 namespace drover::server {
 namespace {
 
-// Caches the last serialized job per thread, because a plan's clients fetch the same job in quick succession.
+// Serializes the job. Each thread caches its last result, because after a plan many clients fetch the same
+// job in quick succession.
 const std::string& job_bytes(const JobPtr& job) {
     thread_local std::pair<JobPtr, std::string> last;
     if (last.first != job) last = {job, full_job(*job).SerializeAsString()};
@@ -25,7 +26,8 @@ std::string client_alloc(const State& state, const AllocRecord& record, std::str
     const auto handover = handover_of(state, record);
     if (const auto text = handover.SerializeAsString(); !text.empty())
         model::add_wire_text(bytes, Allocation::kHandoverFieldNumber, text);
-    // Clients at feature level 1 read this field.
+    // Older clients (feature level 1) read the previous allocation's disk from this field instead of from
+    // `handover`.
     if (handover.predecessors_size() > 0 && handover.predecessors(0).has_disk())
         model::add_wire_text(bytes, Allocation::kPreviousDiskFieldNumber,
                              handover.predecessors(0).disk().SerializeAsString());

@@ -5,8 +5,8 @@
 
 namespace drover::server {
 
-// The size at which a response stops adding allocations. Each includes its whole job, and gRPC messages are
-// limited to 64 MiB.
+// A response stops adding allocations at this size. Each allocation includes its whole job, and gRPC messages
+// are limited to 64 MiB.
 inline constexpr size_t kClientAllocsBytes = 8 << 20;
 
 // Returns a serialized model::Allocation. `caller_node_id` is the authenticated node's ID, or empty.

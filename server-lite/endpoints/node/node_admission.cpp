@@ -11,7 +11,8 @@ namespace {
 
 constexpr size_t kPoolNameBytesMax = 128;
 
-// Servers send the secrets of a plugin's volumes to the nodes that run the plugin.
+// Removes reported CSI plugins that no allocation on the node runs. Otherwise a node could obtain volume
+// secrets just by claiming to run their plugin.
 void drop_unplaced_plugins(const State& state, const std::string& node_id, std::string_view type,
                            google::protobuf::Map<std::string, model::CSIInfo>& plugins) {
     const auto placed = [&](const std::string& id, const model::CSIInfo& info) {
@@ -43,8 +44,8 @@ void sanitize_registration(const State& state, model::Node& node) {
 Status check_introduction(const Replica& replica, TokenResolver& resolver, const State& state,
                           const model::Node& node, const cluster::NodeRegisterRequest& request) {
     if (replica.config.client_introduction().enforcement() == "none") return {};
-    // A node identity only readmits a removed node. Otherwise an old identity could undo a move to another
-    // pool.
+    // A node identity is accepted only from a node that was removed from the state. Otherwise a node could
+    // use an old identity to return to a pool that it was moved out of.
     const auto known = state.node(node.id());
     if (known && known->node_pool() == node.node_pool()) return {};
     if (!known && !request.identity().empty() &&
@@ -57,7 +58,8 @@ Status check_introduction(const Replica& replica, TokenResolver& resolver, const
     if (introduced) return {};
     const auto& reason = introduced.error();
     const bool refused = requires_introduction(replica) || reason.code() == Code::PermissionDenied;
-    // Without ACLs anybody can create a token, so its absence deserves no warning.
+    // Without ACLs anybody can create an introduction token, so admitting a node without one is logged only
+    // at info level.
     log::write(refused || resolver.enabled() ? log::Level::Warn : log::Level::Info, "server.introduction",
                refused ? "refused a node without a valid introduction"
                        : "admitted a node without a valid introduction",

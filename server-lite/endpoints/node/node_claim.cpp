@@ -22,7 +22,8 @@ bool is_other_instance(const model::Node& registered, std::string_view instance_
     return !current.empty() && !instance_id.empty() && current != instance_id;
 }
 
-// The HTTP address alone may be a loopback address, which all machines share.
+// Compares the IP address as well as the HTTP address, which may be a loopback address and so equal on all
+// machines.
 bool has_same_address(const model::Node& a, const model::Node& b) {
     constexpr const char* kIpAttribute = "unique.network.ip-address";
     return a.http_addr() == b.http_addr() &&

@@ -15,13 +15,14 @@ class Node;
 
 namespace drover::server {
 
-// Checks a registration for a known node. A different instance at another address is a copy, or the same
-// machine after a move; only the registered agent's heartbeats tell which. Aborted: not known yet.
-// AlreadyExists: both agents are running.
+// Checks a registration for a node ID that is already registered. A different agent instance at another
+// address either runs on a copy of the data directory, or is the same machine after a move. Fails with
+// AlreadyExists if the registered agent still sends heartbeats, and with Aborted while that is not yet known.
 Status check_node_claim(const model::Node& registered, const cluster::NodeRegisterRequest& request,
                         const Heartbeats::Contact& contact);
 
-// NotFound, which makes the caller register again, if another instance has registered since.
+// Fails with NotFound if another agent instance has since registered as this node. That error makes the
+// caller register again.
 Status check_node_instance(const model::Node& registered, const std::string& instance_id);
 
 }  // namespace drover::server

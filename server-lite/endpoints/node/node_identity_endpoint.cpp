@@ -32,7 +32,8 @@ Result<jwt::Claims> requested_introduction(const Replica& replica,
 Result<jwt::Claims> requested_node_identity(const Replica& replica, const cluster::NodeIdentityRequest& r) {
     const auto state = replica.store.snapshot();
     DROVER_TRY(const auto node, authenticate_node(*state, r.node_id(), r.secret_id()));
-    // Otherwise an ineligible node could stay down until it is garbage-collected, and return as eligible.
+    // A down or disconnected node cannot renew its identity. Otherwise an ineligible node could stay down
+    // until it is garbage-collected, then use the identity to rejoin as eligible.
     if (is_cut_off(node.get()))
         return make_error(Code::FailedPrecondition, "node {} is {}: retry after its next heartbeat",
                           node->id(), node->status());

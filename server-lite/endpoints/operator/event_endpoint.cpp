@@ -159,7 +159,8 @@ void append_event(const Change& change, const Subscription& subscription, const 
             auto& event = *out.add_events();
             event.set_topic(std::string(T::kTopic));
             event.set_type(std::string(change.cause));
-            // The type does not depend on which command caused the change.
+            // For services, the event type depends only on whether the registration still exists, not on the
+            // command.
             if constexpr (std::is_same_v<T, ServiceRegistrations>)
                 event.set_type(after ? "ServiceRegistration" : "ServiceDeregistration");
             const auto ids = T::event_keys(row);

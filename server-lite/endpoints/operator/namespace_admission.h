@@ -13,7 +13,7 @@ namespace drover::server {
 struct State;
 
 Status admit_namespace(const model::Namespace& one);
-// Also computes the hash of each limit.
+// Validates the quota, and sets the hash of each of its limits.
 Status admit_quota(model::QuotaSpec& quota);
 
 // Checks the job's task drivers, network modes and node pool against its namespace. The error lists the

@@ -127,7 +127,7 @@ void register_operator_endpoints(Endpoints& e, const Membership& membership,
         ProgressResponse response;
         response.set_feature_level(model::kFeatureLevel);
         response.set_last_contact_ns(standing.last_contact_ns);
-        // Term 0 makes autopilot treat this server as unhealthy.
+        // An outdated server reports term 0, which makes autopilot treat it as unhealthy.
         response.set_last_term(standing.outdated ? 0 : standing.term);
         response.set_last_index(standing.last_index);
         if (!standing.failure.empty()) return done(Error(Code::Internal, standing.failure));

@@ -64,13 +64,15 @@ Status await_feature_level(const Replica& replica, const DutyRef<Leader>& curren
     while (state::feature_level(*replica.store.snapshot()) < level) {
         const auto term = current_leader();
         if (!term) return no_leader_error();
-        // Never Unavailable: the caller would retry with an upload that is already consumed.
+        // Do not return Unavailable here: the caller would retry, but its uploaded snapshot has already been
+        // consumed.
         if (replica.runtime.mono_now() > deadline)
             return Error(Code::FailedPrecondition, term->upgrades.refusal(level, "this snapshot").message());
         const auto tick = std::make_shared<std::promise<void>>();
         const auto ticked = tick->get_future();
         term->after(50 * kMillisecond, [tick] { tick->set_value(); });
-        ticked.wait_for(std::chrono::seconds(1));  // the timer is dropped if the term ends
+        // The wait has a timeout because the timer never fires if this server loses leadership.
+        ticked.wait_for(std::chrono::seconds(1));
     }
     return {};
 }

@@ -67,7 +67,7 @@ Status admit_variable(const State& state, VariableWriteRequest& request) {
     if (!state.namespaces.get(variable.namespace_()))
         return make_error(Code::InvalidArgument, "nonexistent namespace \"{}\"", variable.namespace_());
     DROVER_CHECK(check_path(variable.path()));
-    // Nomad's Go client renews a lock by sending the whole variable back.
+    // Ignore the items in a lock renewal, because Nomad's Go client sends the whole variable back.
     if (request.action() == VariableWriteRequest::RENEW) variable.clear_items();
     DROVER_CHECK(check_items(variable));
     switch (request.action()) {

@@ -8,7 +8,8 @@ namespace drover::server {
 
 struct State;
 
-// Also fills in the default namespace, lock TTL and lock delay. Fails with InvalidArgument.
+// Validates the request, and fills in the default namespace, lock TTL and lock delay. Fails with
+// InvalidArgument.
 Status admit_variable(const State& state, cluster::VariableWriteRequest& request);
 
 }  // namespace drover::server

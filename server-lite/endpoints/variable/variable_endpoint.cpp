@@ -157,7 +157,8 @@ class VariableWrite : public std::enable_shared_from_this<VariableWrite> {
         if (index) return done_(written(found(), *index));
         if (index.error().code() == Code::Aborted) return respond_conflict();
         constexpr int kAttemptsMax = 5;
-        // The root key was rotated after the items were encrypted.
+        // FailedPrecondition means that the root key was rotated after the items were encrypted. Retry with
+        // the new key.
         if (index.error().code() == Code::FailedPrecondition && ++attempts_ < kAttemptsMax) return run();
         done_(index.error());
     }
@@ -235,7 +236,8 @@ Status list(const cluster::ListRequest& r, const State& s, const ListFilter& sco
     return page.status();
 }
 
-// Returns the keys of the variables that a request without a prefix reads.
+// Returns the table keys of the variables to read: the requested path, or else the task's own variables. Not
+// used for prefix requests.
 std::vector<std::string> requested_keys(const cluster::TaskVariablesRequest& r, const State& s) {
     if (r.has_path()) return {pair_key(namespace_of(r.query()), r.path())};
     const auto record = s.alloc(r.alloc_id());
@@ -246,7 +248,8 @@ std::vector<std::string> requested_keys(const cluster::TaskVariablesRequest& r, 
     return keys;
 }
 
-// A node acts for a task only while it runs the task's allocation.
+// Returns the permissions of the task for which a node requests variables. Fails unless the task's allocation
+// is running on that node.
 Result<CallerPtr> requesting_task(TokenResolver& resolver, const cluster::TaskVariablesRequest& r,
                                   const State& s) {
     DROVER_CHECK(authenticate_node(s, r.node_id(), r.secret_id()));

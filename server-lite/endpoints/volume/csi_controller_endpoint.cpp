@@ -164,7 +164,9 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         DROVER_TRY(const auto calls,
                    require_controller(deps_, volume_.plugin_id(), &CSIControllerInfo::supports_create_delete,
                                       "create volumes: register an existing one"));
-        bool taken = false;  // CreateVolume is idempotent by name, so it would return the existing volume
+        // Reject a name that is in use. CreateVolume is idempotent by name, so it would return the existing
+        // volume.
+        bool taken = false;
         deps_.replica.store.snapshot()->csi_volumes.each([&](std::string_view,
                                                              const RowPtr<CsiVolumes>& other) {
             return !(taken = other->plugin_id() == volume_.plugin_id() && other->name() == volume_.name());
@@ -243,7 +245,8 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     }
 
     Status store() {
-        // The plugin may have returned an existing volume, or another request registered it meanwhile.
+        // Authorize the external ID just before storing it: the plugin may have returned an existing volume,
+        // or another request may have registered the ID meanwhile.
         if (!before_) DROVER_CHECK(authorize(volume_.external_id()));
         auto command = command_for(request_->write());
         command.set_in_namespace(volume_.namespace_());
@@ -297,7 +300,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
 
 // ---- delete
 
-// Marks the volume first, so that no allocation claims it while the plugin deletes it.
+// Marks the volume as being deleted before calling the plugin, so that no allocation can claim it meanwhile.
 Status delete_csi_volume(const CsiDependencies& deps, const std::shared_ptr<const cluster::CSIRequest>& r,
                          const Reply<cluster::WriteMeta>& done) {
     DROVER_CHECK(may_read_plugins(deps.replica, deps.resolver, r->write().auth_token()));

@@ -95,7 +95,8 @@ void claim_csi_volume(Replica& replica, const std::shared_ptr<const CSIClaimRequ
     });
 }
 
-// Proposes the release even if the claim is not in the state, because it may be about to be committed.
+// Releases an allocation's volume claim. The release is proposed even if the state has no such claim, because
+// the claim may be about to be committed.
 void release_csi_volume(Replica& replica, const CSIClaimRequest& r, const Reply<cluster::WriteMeta>& done) {
     const auto state = replica.store.snapshot();
     if (const auto node = authenticate_node(*state, r.node_id(), r.secret_id()); !node)

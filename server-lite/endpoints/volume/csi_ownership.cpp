@@ -11,8 +11,8 @@ namespace {
 
 constexpr std::string_view kCsiWriteVolume = "csi-write-volume";
 
-// A plugin's registered IDs, by whether a token has a capability in their namespace. A shared ID can be in
-// both.
+// The external IDs of a plugin's volumes, split by whether a token has a given capability in the volume's
+// namespace. An ID registered in several namespaces can be in both sets.
 struct ExternalIds {
     std::set<std::string> allowed, denied;
 };

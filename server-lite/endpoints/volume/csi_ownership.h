@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Authorizes the use of a storage system's IDs. Plugins are shared, so an external volume ID belongs to the
-// namespaces that have registered it, and a snapshot to those of its source volume.
+// Authorizes the use of a storage system's volume and snapshot IDs. All namespaces share the CSI plugins, so
+// an external volume ID belongs to the namespaces that have registered it. A snapshot belongs to the same
+// namespaces as its source volume.
 #pragma once
 #include <functional>
 #include <set>
@@ -27,9 +28,9 @@ Result<std::set<std::string>> hidden_external_ids(const CsiDependencies& deps, c
 Status authorize_external_id(const CsiDependencies& deps, const std::string& token,
                              const std::string& plugin_id, const std::string& external_id);
 
-// Like authorize_external_id(), for a snapshot's source volume, which it gets from the plugin. If the plugin
-// does not report one, the token needs the capability for all of the plugin's volumes. Calls `done` once,
-// possibly before returning.
+// Asks the plugin for the snapshot's source volume, and authorizes that volume like authorize_external_id().
+// If the plugin reports no source, the token needs write access to all of the plugin's volumes. Calls `done`
+// once, possibly before returning.
 void authorize_csi_snapshot(const CsiDependencies& deps, const std::string& token,
                             const std::string& plugin_id, const std::string& snapshot_id,
                             const google::protobuf::Map<std::string, std::string>& secrets,

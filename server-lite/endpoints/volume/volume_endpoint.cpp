@@ -181,10 +181,9 @@ void volume_work(Replica& replica, const cluster::VolumeWorkRequest& r,
     for (auto one : r.done()) {
         const auto volume = state->volumes.get(one.id());
         if (!volume || volume->node_id() != r.node_id()) continue;
-        if (one.modify_index() ==
-            // The node recreated the volume itself; store that only if it changed and no operation is
-            // pending.
-            0) {
+        // Index 0 means that the node recreated the volume on its own. Store such a report only if it
+        // changes the volume and no operation on the volume is pending.
+        if (one.modify_index() == 0) {
             if (model::awaits_node(*volume) ||
                 (one.error() == volume->error() && one.host_path() == volume->host_path() &&
                  one.capacity_bytes() == volume->capacity_bytes()))
