@@ -38,7 +38,7 @@ class LogThread {
     // Sets `standing.failure` if the thread is stuck, for example on a disk that does not respond.
     void report_stall(raft::Standing& standing) const;
 
-    // Call the following only on the log thread, or before it starts.
+    // Call the following methods only from this event loop, or before start().
 
     // Fails all further requests with this error, and stops calling `turn`.
     void fail(Error why) { failure_ = std::move(why); }

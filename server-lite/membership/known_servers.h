@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Combines the log's members, gossip and the stored list into the servers that an upgrade must wait for.
+// Determines the servers that must be upgraded before the cluster can raise its feature level. Combines the
+// replicated log's members, the gossip members and the servers stored in the cluster's state.
 #pragma once
 #include <map>
 #include <string>
@@ -17,14 +18,14 @@ struct ServerSources {
     std::vector<cmd::KnownServer> stored;
     std::vector<model::AgentMember> members;  // gossip members in this region
     std::vector<raft::Peer> peers;            // voters and non-voters
-    std::map<std::string, uint32_t> probed;   // levels from the leader's health probes, by server ID
+    std::map<std::string, uint32_t> probed;   // feature levels from the leader's health probes, by server ID
 };
 
 std::string member_tag(const model::AgentMember& member, const std::string& name);  // empty if missing
 uint32_t announced_level(const model::AgentMember& member);
 
-// Returns the servers, oldest first. One that is not a peer is dropped when it has left the gossip pool, when
-// a peer has taken its name or address, or when the list is full.
+// Returns the known servers, oldest first. A server that is not in `sources.peers` is dropped when it has
+// left the gossip pool, when a peer has taken its name or address, or when the list exceeds kKnownServersMax.
 std::vector<cmd::KnownServer> merge_known_servers(const ServerSources& sources);
 
 }  // namespace drover::server

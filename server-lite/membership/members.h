@@ -41,7 +41,7 @@ class Membership {
  private:
     const Replica& replica_;
     std::unique_ptr<gossip::Gossip> owned_gossip_;
-    std::atomic<gossip::Gossip*> gossip_ = nullptr;  // read by RPCs while gossip is starting
+    std::atomic<gossip::Gossip*> gossip_ = nullptr;  // atomic, since RPCs read it while gossip starts
 };
 
 }  // namespace drover::server

@@ -23,7 +23,7 @@ class History:
         self.lock = threading.Lock()
         self.file = open(path, "w", encoding="utf-8", buffering=1)
         self.number = 0
-        self.acknowledged = 0  # writes
+        self.acknowledged = 0  # number of acknowledged writes
         self.values = 0
 
     def keys(self) -> list[str]:
@@ -39,7 +39,8 @@ class History:
             return f"v{self.values}"
 
     def add(self, **operation: Any) -> None:
-        """Records an operation. A write of unknown outcome doubles the possible orders, so it retires its variable."""
+        """Records an operation. After a write of unknown outcome, clients move on to a new variable, because each such
+        write doubles the orderings that the checker must try."""
         with self.lock:
             self.file.write(json.dumps(operation) + "\n")
             if operation["Kind"] not in ("put", "cas"):

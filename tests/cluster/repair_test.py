@@ -165,7 +165,8 @@ class Repair(unittest.TestCase):
         shutil.copytree(f"{restored.dir}/copy", state_dir(restored), dirs_exist_ok=True)
         restored.launch()
         self.wait_current(restored)
-        # A recovering server forwards stale reads, and autopilot's last probe may predate the restart.
+        # The successful read above does not prove recovery, since a recovering server forwards stale reads. Neither
+        # does autopilot's health, which may predate the restart.
         wait_for("the server has recovered", lambda: health(restored, "server") == (200, "ok"))
         wait_for("three healthy voters", lambda: other.get("/v1/operator/autopilot/health")["FailureTolerance"] == 1)
         other.stop()

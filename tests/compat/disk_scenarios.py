@@ -11,7 +11,7 @@ ephemeral_disk {
   migrate = true
 }
 """
-# After a signal, the task exits only once the gate file exists.
+# After SIGINT or SIGTERM, the task keeps running until the test creates the file {gate}.
 SCRIPT = """
 trap 'until [ -e {gate} ]; do sleep 0.1; done; exit' INT TERM
 echo {version} >> $NOMAD_ALLOC_DIR/data/versions

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Which fields of a request count: server-set fields, and namespaces that are named more than once."""
+"""Tests requests that include server-set fields, or that name different namespaces in different places."""
 from typing import Any
 
 from drover import job, task
@@ -21,7 +21,7 @@ class Requests(Scenario):
         self.agent.run_job(idle_job("convert", Type="batch", ParameterizedJob={}))
         path = "/v1/job/" + self.agent.put("/v1/job/convert/dispatch", {"Payload": "YQ=="})["DispatchedJobID"]
         edited = dict(self.agent.get(path), Priority=60, ParentID="pay", Payload="Yg==")
-        # Released versions of drover accept an edited child.
+        # Unlike Nomad, drover accepts an edit of a dispatched job, because its released versions do.
         self.assertEqual(self.agent.status("PUT", path, {"Job": edited}), differs(nomad=500, drover=200))
         self.assert_has(self.agent.get(path), ParentID="convert", Dispatched=True, Payload="YQ==",
                         Priority=differs(nomad=50, drover=60))

@@ -235,7 +235,8 @@ class OneNode(WithStorage):
                 agent.start()
                 agent.wait_status(name, "complete")
                 wait_for("the volume is free", lambda: self.is_free("db"))
-                # The next agent would release the claim again, and reach its failpoint before it has a job.
+                # Wait for the cleanup. Otherwise the restarted agent would release the claim again, and crash at its
+                # failpoint before the next job is submitted.
                 wait_for("no mount record", lambda: not glob.glob(agent.data_dir + "/client/csi/mounts/*.record"))
         self.assertEqual(storage.read("volumes/vol-db/data/file").split(), [str(n + 1) for n in range(runs)])
         self.assertEqual(storage.read("cut"), "")
@@ -249,7 +250,8 @@ class OneNode(WithStorage):
         agent.wait_running("db", 1)
         calls = storage.calls()
         agent.kill9()
-        for place in ("csi:1", "csi:2", "csi:3", "csi_plugin:1"):  # before and after prestart, and on running
+        # Crash the agent before and after the hook's prestart step, and when the task is running.
+        for place in ("csi:1", "csi:2", "csi:3", "csi_plugin:1"):
             agent.start(ready=False, env={"DROVER_FAILPOINT": "hook/" + place})
             self.assertFalse(self.survives(lambda: False))
         agent.start()

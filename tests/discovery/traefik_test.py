@@ -32,7 +32,8 @@ discovery {{ consul_api = "127.0.0.1:{self.consul_port}" }}""")
         self.agent.start()
 
     def run_job(self, provider: str, count: int, path: str) -> None:
-        # Traefik's Consul watch sees service names, tags and checks. It misses another instance that has no check.
+        # The service needs a check. Traefik's Consul watch sees only service names, tags and checks, so it would miss
+        # an added instance without one.
         check = {"Type": "tcp", "Interval": 10**9, "Timeout": 30 * 10**9}
         service = {"Name": "web", "Provider": provider, "PortLabel": "http", "Checks": [check],
                    "Tags": ["traefik.enable=true", "traefik.http.routers.web.entrypoints=traefik",

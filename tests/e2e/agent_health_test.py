@@ -61,7 +61,8 @@ class AgentHealth(unittest.TestCase):
             ballast = Path(server.data_dir, "ballast")
             with self.assertRaises(ApiError), ballast.open("wb", buffering=0) as file:
                 for number in range(1000):
-                    with contextlib.suppress(OSError):  # again each time: the server releases a reserve
+                    # Refill the disk before each write, because the server frees its reserved space.
+                    with contextlib.suppress(OSError):
                         while file.write(bytes(1 << 16)):
                             pass
                     server.put(f"/v1/var/v{number}", {"Items": {"value": "x" * 60_000}})
@@ -77,7 +78,7 @@ class AgentHealth(unittest.TestCase):
             leader.cli("operator", "autopilot", "set-config", "-max-trailing-logs=5", "-last-contact-threshold=1m",
                        "-server-stabilization-time=2s")
             with write_load(leader):
-                # This takes over three seconds. A younger leader would promote without a look at health.
+                # Let three seconds pass: a newly elected leader promotes servers without checking their health.
                 wait_for("300 writes", lambda: leader.get("/v1/var/load")["ModifyIndex"] > 300)
                 new.expect(2, [leader])
                 new.start(ready=False)

@@ -30,7 +30,7 @@ def archive() -> bytes:
 
 
 class Server(http.server.ThreadingHTTPServer):
-    """Serves /run, /app.tar.gz and /large. The latter stops in the middle until `go_on` is set."""
+    """Serves /run, /app.tar.gz and /large. The response for /large pauses halfway until `go_on` is set."""
     daemon_threads = True
 
     def __init__(self) -> None:

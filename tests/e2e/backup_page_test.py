@@ -34,7 +34,7 @@ def key_states(server: Server) -> dict[str, str]:
 
 
 def replace_root_key(cluster: SecureCluster) -> str:
-    """Rotates fully and removes the old key from the running servers. Returns its ID."""
+    """Rotates the root key with re-encryption, removes the old key from the running servers, and returns its ID."""
     leader = cluster.leader()
     [old] = key_states(leader)
     new = leader.put("/v1/operator/keyring/rotate?full=true")["Key"]["KeyID"]
@@ -48,7 +48,7 @@ def replace_root_key(cluster: SecureCluster) -> str:
 
 
 def replace_all_servers(cluster: SecureCluster, etcd: Optional[Etcd] = None) -> str:
-    """Returns the management token of the lost cluster."""
+    """Erases all servers and bootstraps an empty cluster. Returns the old cluster's management token."""
     token = cluster.token
     for server in cluster.servers:
         server.kill9()
@@ -94,7 +94,7 @@ class BackupPage(unittest.TestCase):
         self.assert_refused(key_file.stem, server, "restore", self.file)
         self.assertEqual(server.get("/v1/jobs"), [])
         self.assertEqual(snapshot(server, "restore", self.passphrase, self.file), "Snapshot Restored\n")
-        cluster.leader().stop()  # the others must have the keys already
+        cluster.leader().stop()  # the followers must already have the restored root keys
         self.assert_recovered(cluster, token)
 
     def test_one_file_restores_everything_with_raft(self) -> None:
@@ -117,7 +117,7 @@ class BackupPage(unittest.TestCase):
         leader, (lagging, follower) = cluster.leader(), cluster.followers()
         snapshot(leader, "save", self.file)
         shutil.copytree(keystore(leader), self.dir / "keys")
-        lagging.stop()  # so it is certain to apply the removal after its start
+        lagging.stop()  # this server will apply the root key's removal only after its restart
         key = replace_root_key(cluster)
         for server in (follower, leader, lagging):
             server.stop()

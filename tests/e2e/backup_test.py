@@ -102,7 +102,7 @@ class Backup(unittest.TestCase):
             saved = os.path.join(agent.dir, "backup.snap")
             agent.cli("operator", "snapshot", "save", saved)
             run_another_job(agent, agent)
-            # Only the restore changes this table, so only the restore can end this blocking query.
+            # Nothing else writes variables, so only the restore can end this blocking query.
             answers: list[Any] = []
             waits = threading.Thread(target=lambda: answers.append(agent.get("/v1/vars?index=1&wait=60s", timeout=90)))
             waits.start()

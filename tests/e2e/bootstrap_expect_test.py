@@ -45,7 +45,7 @@ class BootstrapExpect(unittest.TestCase):
                    self.start("start", f'start_join = ["{gossip(zero)}"]')]
         for server in joiners:
             self.assertEqual(health(server, "server"), (500, "No cluster leader"))
-        # The three do not count towards bootstrap_expect.
+        # The three servers in `joiners` do not count towards bootstrap_expect.
         first = [self.start(name, f'bootstrap_expect = 2\nretry_join = ["{gossip(zero)}"]') for name in "ab"]
         wait_voters(first + joiners, 5)
         agree(first + joiners)

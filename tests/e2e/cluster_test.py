@@ -28,7 +28,7 @@ def cluster() -> Iterator[tuple[list[Server], Agent]]:
 def leaked_keys(server: Server) -> list[str]:
     """Returns the files outside the keystore that contain a root key."""
     keystore = f"{server.data_dir}/server/keystore"
-    # A follower renames a pending key's file some time after it can use the key.
+    # Wait for the key files' final names: a follower renames a new key's file some time after it can use the key.
     wait_for("two settled keys", lambda: [name.endswith(".json") for name in os.listdir(keystore)] == [True, True])
     keys = []
     for name in os.listdir(keystore):

@@ -47,7 +47,7 @@ class CopiedClient(unittest.TestCase):
         cgroups = [path for path in self.original.cgroups() if path.endswith(self.original.cgroup)]
         hide = "".join(f"mount -t tmpfs tmpfs {path}; " for path in (self.original.dir, "/run", *cgroups))
         self.copy.host = SimpleNamespace(enter=["unshare", "--mount", "sh", "-ec", hide + 'exec "$@"', "sh"])
-        self.copy.start(ready=False)  # even if it starts first
+        self.copy.start(ready=False)  # the copy must be refused even if it starts before the original
         wait_for("the copy waits", lambda: "whether that agent still runs" in health(self.copy, "client")[1])
         self.start_original()
         self.server.run_job(job("late", [task(args=["3601"])]))

@@ -67,8 +67,8 @@ class EtcdRecovery(unittest.TestCase):
             write(server, LARGE)
 
     def test_the_leader_drops_its_log_after_etcd_was_full(self) -> None:
-        [server] = self.start(quota_mb=3)  # reached before a snapshot is due
-        for _ in range(10):  # history, which the operator's commands free
+        [server] = self.start(quota_mb=3)  # etcd fills up before a snapshot is due
+        for _ in range(10):  # create old revisions, so that the compaction below frees some space
             self.etcd.control("put", "other", LARGE)
         with self.assertRaisesRegex(ApiError, "space exceeded"):
             for _ in range(600):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Replacements between nodes: they wait for their predecessors and receive their disks."""
+"""A replacement allocation on another node waits for the previous allocation, and receives its ephemeral disk."""
 import signal
 import sys
 import unittest
@@ -21,7 +21,8 @@ client {
   drain_on_shutdown {}
 }
 """
-# Appends its version to the disk and to a shared journal. After a signal, it ends only once the gate exists.
+# The task appends its job version to a file on its ephemeral disk and to a journal that all allocations share. After
+# SIGINT or SIGTERM, it keeps running until the file $GATE exists.
 SCRIPT = """
 trap 'until [ -e $GATE ]; do sleep 0.1; done; echo stop $VERSION >> $JOURNAL; exit' INT TERM
 cd $NOMAD_ALLOC_DIR/data

@@ -232,7 +232,8 @@ time.sleep(3600)""")
         agent.start(env={"DROVER_FAILPOINT": "hook/transparent_proxy:1"})
         text = job(transparent, main, ports="${NOMAD_PORT_connect_proxy_api} 15001")
         agent.cli("job", "run", "-detach", agent.job_file(text), ok=False)
-        for place in ("transparent_proxy:2", "connect:1", "connect:2", "connect:3"):  # around prestart, and running
+        # Crash the agent before and after the hooks' prestart step, and when the task is running.
+        for place in ("transparent_proxy:2", "connect:1", "connect:2", "connect:3"):
             agent.process.wait(60)
             agent.start(ready=False, env={"DROVER_FAILPOINT": "hook/" + place})
         agent.process.wait(60)

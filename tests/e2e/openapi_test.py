@@ -24,7 +24,7 @@ from storage import Storage  # noqa: E402
 from token_agent import TokenAgent  # noqa: E402
 
 OPENAPI_SCHEMA = Path("/usr/share/openapi-specification/schemas/v3.0/schema.json")
-# These succeed only with a second or a failed agent.
+# Operations that no test calls, because they succeed only with a second or a failed agent.
 NOT_CALLED = {
     "DELETE /v1/operator/raft/peer",
     "DELETE /v1/volume/csi/{volume_id}/detach",

@@ -21,7 +21,7 @@ STEPS = "the limit is 4000000 steps or 256 MB"
 
 
 def cap_memory(agent: Agent) -> None:
-    """Agent.destroy() finds the cgroup by its name and removes it."""
+    """Limits the agent's memory with a cgroup. Agent.destroy() finds that cgroup by its name and removes it."""
     v1 = os.path.isdir("/sys/fs/cgroup/memory")
     cgroup = os.path.join("/sys/fs/cgroup", "memory" if v1 else "", agent.cgroup + "-cap")
     os.mkdir(cgroup)

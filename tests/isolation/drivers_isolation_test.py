@@ -165,7 +165,7 @@ exec {require_program(program)} "$@"
 
     def test_docker_mounts_the_sources_that_it_checked(self) -> None:
         require(not missing(), missing())
-        daemon = Dockerd(gpus=True)  # for its second runtime
+        daemon = Dockerd(gpus=True)  # gpus=True adds a second runtime, which the wrapper replaces
         self.addCleanup(daemon.destroy)
         shutil.copy(self.wrapper("runc", self.put("host/file").parent, "alloc/a", "alloc/b", "alloc/logs"),
                     os.path.join(daemon.toolkit, "traced-runc"))

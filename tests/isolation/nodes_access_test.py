@@ -147,7 +147,7 @@ class Introduction(NodeCase):
         self.wait_joined(client, "gpu")
         wait_for("a new identity", lambda: client.get("/v1/client/identity")["Claims"]["nomad_node_pool"] == "gpu")
 
-        # The stored identity readmits the node; the token file is still that of the old pool.
+        # A purged node rejoins with its stored identity. Its introduction token file still names the old pool.
         client.stop()
         self.server.put(node_path(client) + "/purge")
         client.start(ready=False)

@@ -140,7 +140,8 @@ class Secrets(unittest.TestCase):
         app.file("t", "mark").write_text("mark2")
         self.client.start(ready=False)
         wait_for("the check has run", app.file("t", "mark2.ran").exists)
-        self.server.start(ready=False)  # authorizes the next request; a `once` template is not read again
+        # The server is needed to authorize the next request. The `once` template is not read again.
+        self.server.start(ready=False)
         assert_output("mark2")
 
 

@@ -22,7 +22,8 @@ NOT_ENFORCED = r"ERROR.*a protective setting is not enforced.*"
 
 class Refused(unittest.TestCase):
     def check_refused(self, agent: LayeredAgent, good: str, bad: str, message: str) -> None:
-        """`bad` fails validation, first starts and a reload, but not a start with existing state."""
+        """Checks that the configuration `bad` is rejected by validation, by a first start and by a reload, but not by
+        the start of an agent that already has state."""
         agent.write(bad)
         validated = agent.cli("config", "validate", agent.dir, ok=False)
         self.assertEqual(validated.returncode, 1, validated.stdout)

@@ -66,7 +66,7 @@ class Keystore(unittest.TestCase):
         return server
 
     def assert_readable(self, server: LayeredAgent, path: str = "first") -> None:
-        """A stale read uses this server's own keys."""
+        """Checks that this server can decrypt the variable. The read is stale, so the server uses its own keys."""
         self.assertEqual(wait_for(path, lambda: server.get(f"/v1/var/{path}?stale"))["Items"], {"value": path})
 
     def test_only_a_start_needs_vault(self) -> None:

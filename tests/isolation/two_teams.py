@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""One node with ACLs and TLS that the teams red and blue share, and a shell script as a task of each driver."""
+"""A node with ACLs and TLS that two teams, red and blue, share. Helpers run a shell script under each driver."""
 import base64
 import contextlib
 import os

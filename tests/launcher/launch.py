@@ -72,7 +72,7 @@ def run_init(command: list[str], timeout: int, scratch: Path, cgroups: Cgroups, 
         os.dup2(output, 2)
         sandbox.enter(scratch, cgroups)
         code = supervise(command, timeout)
-        Cgroups(".").thaw()  # the same groups, by their paths inside the sandbox
+        Cgroups(".").thaw()  # "." names the test's cgroups from inside the sandbox
     except BaseException:  # must not unwind into the parent's cleanup
         traceback.print_exc()
     os._exit(code)
@@ -133,7 +133,7 @@ def main() -> int:
     directory = os.environ.pop("DROVER_TEST_RESULTS", None)
     result = Result(args.name, exit_code=1)
     if directory:
-        result.save(Path(directory))  # stands if the launcher is killed
+        result.save(Path(directory))  # this failed result remains if the launcher is killed
 
     start = time.monotonic()
     try:

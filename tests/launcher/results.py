@@ -10,10 +10,10 @@ SKIP_EXIT_CODE = 77
 # The only skips that CI accepts, as patterns for "ENTRY CASE".
 EXPECTED_SKIPS = (
     r"gpus ThisMachine\b",  # needs a real GPU
-    # A machine has one cgroup version. These cases run in the cgroup v2 guest, which fails if it skips them ...
+    # These cases need cgroup v2. They also run in the cgroup v2 virtual machine, where skipping them is a failure.
     r"cgroup UnifiedCgroup\.GroupsBelowProcessesAreRefused$",
     r"driver_conformance Drivers/LimitsTest\.TasksAreNotProtectedAsTheAgentIs/",  # needs CAP_SYS_RESOURCE
-    # ... and these on the host.
+    # The cgroup v2 virtual machine skips the cgroup v1 cases, which run on the host.
     r"cgroup2_guest \S*V1",
 )
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the steps of a long run: preparation on the host, then tests under the launcher."""
+"""Helpers for the long-running tests: they run preparation commands on the host, and tests under the launcher."""
 import shlex
 import subprocess
 import sys

@@ -148,7 +148,8 @@ class Upgrade(unittest.TestCase):
         cluster.assert_intact()
         run_job_with_variable("known")
 
-        # As a new node it cannot present a token, so it joins only without strict enforcement.
+        # After a purge, the old client registers as a new node. It cannot present an introduction token, so the servers
+        # admit it only without strict enforcement.
         cluster.leader().put(node + "/purge")
         wait_for("the refusal", lambda: "no introduction token" in client.log())
         upgrade_servers("warn")
@@ -157,7 +158,8 @@ class Upgrade(unittest.TestCase):
         self.assertEqual(client.get("/v1/client/identity")["Claims"]["nomad_node_pool"], "default")
 
     def upgrade_without_one_server(self, cluster: SecureCluster) -> SecureServer:
-        """Returns the old server, which held the level back while it was stopped and has been removed."""
+        """Upgrades two servers and removes the third, which blocks the new feature level even while it is stopped.
+        Returns the removed server."""
         a, b, c = cluster.servers
         for server in (a, b):
             restart(cluster, server, DROVER)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Matrix rows for services, checks and the resources that an allocation holds."""
+"""Features for matrix_test.py: services, checks and the resources that an allocation holds."""
 import json
 import urllib.request
 from dataclasses import replace
@@ -52,7 +52,8 @@ volume_mount {
 }
 """
 LOCK = ("@drover", "var", "lock", "-address=@agent", "-ttl=3m", "-verbose", "-shell=false", "locks/@id")
-# Exits, and so ends the allocation, if it gets the lock or gives up. As the leader, it is stopped first.
+# A second task that waits for the main task's lock. If it gets the lock or gives up, it exits, which ends the
+# allocation. It is the group's leader task, so it is stopped before the lock's holder.
 STANDBY = f"""
 task "standby" {{
   driver = "raw_exec"
@@ -142,7 +143,8 @@ def checked(name: str, provider: str, check: str) -> Feature:
 
 
 def stored(name: str, directory: str, group: str) -> Feature:
-    """The first allocation writes its ID into the directory, where its replacements must find it."""
+    """Returns a feature that tests persistent storage: the first allocation writes its ID into the directory, and its
+    replacements must find that ID there."""
     def stored_data(w: Workload) -> str:
         return Path(f"/proc/{w.pid()}/root{directory}/{w.id}").read_text()
     return replace(SERVICE, name=name, driver="exec", group=group + SERVICE.group, constant=stored_data,

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Matrix columns. A fault is a generator that begins the fault, yields, and ends it."""
+"""The disturbances under which matrix_test.py runs each feature. Each consists of faults: generators that begin a
+fault, yield, and end it."""
 import os
 import signal
 from dataclasses import dataclass, replace
@@ -16,10 +17,10 @@ PLUGINS = ("drover-driver-raw_exec", "drover-driver-exec", "drover-device-mock",
 class Disturbance:
     name: str
     faults: tuple[Callable[[Cluster], Iterator[None]], ...] = ()  # begun in this order, ended in reverse
-    unwritable: tuple[str, ...] = ()  # systems that accept no change meanwhile
-    ticks: int = 8  # its duration; see Cluster.wait_ticks
+    unwritable: tuple[str, ...] = ()  # systems that accept no writes during the disturbance
+    ticks: int = 8  # the disturbance's duration, in the unit of Cluster.wait_ticks
     prepare: Callable[[Cluster], None] = nothing
-    changes: str = "during"  # the timing of the workloads that are changed meanwhile
+    changes: str = "during"  # workloads with this `timing` are changed while the faults are active
 
 
 def agent_killed(cluster: Cluster) -> Iterator[None]:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""In-place updates of a task at moments that the matrix reaches only by chance."""
+"""Updates a task in place at moments in its lifecycle that matrix_test.py hits only by chance."""
 import os
 import shutil
 import signal
@@ -34,7 +34,7 @@ class InPlaceUpdate(unittest.TestCase):
         self.agent.start()
 
     def submit(self, tasks: list[dict[str, Any]], tag: str) -> None:
-        """Gives each task a service of its name."""
+        """Submits a job in which each task has a service with the task's name and the given tag."""
         self.agent.run_job(job("app", [dict(one, Services=[{"Name": one["Name"], "Provider": "nomad", "Tags": [tag]}])
                                        for one in tasks]))
 

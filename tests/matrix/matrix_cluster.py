@@ -76,7 +76,7 @@ job "ticker" {
 
 
 class RateLimitingProxy(FakeConsulProxy):
-    """Consul 1.7.3 cannot limit the request rate of a server."""
+    """Responds with 429 while `limiting` is set. Consul 1.7.3 itself cannot limit the request rate of a server."""
     limiting = False
 
     def respond(self, request: Request) -> Response:
@@ -99,7 +99,7 @@ class ArtifactHandler(BaseHTTPRequestHandler):
 
 
 class Cluster:
-    """The test's cleanup stops and removes all of it."""
+    """The agents and external services of one run. The test's cleanup stops and removes all of them."""
 
     def __init__(self, test: unittest.TestCase) -> None:
         require(os.geteuid() == 0, "needs root")
@@ -167,7 +167,7 @@ class Cluster:
         wait_for(f"{count} runs of a script check", lambda: self._ticks.stat().st_size >= target, every=0.2)
 
     def purge_jobs(self) -> None:
-        """Keeps the CSI plugin until it has detached all volumes."""
+        """Purges all jobs, but keeps the CSI plugin's job until the plugin has detached all volumes."""
         volumes = [self.api.get(f"/v1/volume/csi/{stub['ID']}") for stub in self.api.get("/v1/volumes?type=csi")]
         in_use = any(volume["WriteAllocs"] or volume.get("AttachedTo") for volume in volumes)
         for job in self.api.get("/v1/jobs"):

@@ -21,7 +21,7 @@ SPLAY_TICKS = 5  # the default splay of a template
 
 
 class Column(unittest.TestCase):
-    """One disturbance. A workload that fails is left out of the later phases, and the others continue."""
+    """Runs all features under one disturbance. A workload that fails skips the later phases; the others continue."""
 
     def __init__(self, disturbance: Disturbance, features: list[Feature]) -> None:
         super().__init__()
@@ -39,7 +39,8 @@ class Column(unittest.TestCase):
                           for feature in self.features for timing in self.timings(feature)]
 
     def timings(self, feature: Feature) -> list[str]:
-        """Each timing gets its own job, because a later change would hide the loss of an earlier one."""
+        """Returns when to change the feature's value, relative to the disturbance. Each timing gets its own job,
+        because a later change would hide the loss of an earlier one."""
         writable = feature.change.needs not in self.disturbance.unwritable
         return sorted({"before", "after", self.disturbance.changes} if writable else {"before", "after"})
 

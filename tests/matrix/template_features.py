@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Matrix rows for templates and credentials."""
+"""Features for matrix_test.py: templates and credentials."""
 import base64
 import json
 from dataclasses import replace
@@ -23,8 +23,8 @@ secret "s" {
 }
 env { SECRET = "${secret.s.value}" }
 """
-# Renewing the first identity must not renew the second. Its signal can arrive before the task has set its trap, so it
-# is one that processes ignore by default.
+# Renewing the identity "short" must not renew "long". The change signal is SIGWINCH, which processes ignore by default,
+# because it can arrive before the task has set its trap.
 IDENTITIES = """
 identity {
   name          = "short"
@@ -96,7 +96,7 @@ def env_rendered(w: Workload) -> None:
 
 
 def fixed_text(w: Workload) -> str:
-    """Returns the first line of the second template."""
+    """Returns the first line of the template whose output must never change; see fixed()."""
     return w.read("secrets/fixed").partition("\n")[0]
 
 
@@ -159,7 +159,8 @@ def templated(source_name: str, mode: str) -> Feature:
 
 
 def fixed(name: str, data: str, options: str = "", blocks: str = "", constant: Step = fixed_text) -> Feature:
-    """A second template that must keep its text, and not restart the task, while the first follows a variable."""
+    """Returns a feature with two templates. One follows a changing variable. The other, rendered from `data`, must keep
+    its text and not restart the task."""
     base = templated("variable", "noop")
     return replace(base, name=name, task=base.task + blocks + template(data, options, "secrets/fixed"),
                    constant=constant)

@@ -103,7 +103,7 @@ class Workload:
         self.id = f"{feature.name}-{timing}"
         self.version = 0
         self.changed_at = time.time()
-        self.alloc: dict[str, Any] = {}  # the newest one
+        self.alloc: dict[str, Any] = {}  # the job's newest allocation
         self.alloc_ids: set[str] = set()
         self.failure = ""
         # As of the last successful verify():
@@ -172,14 +172,15 @@ class Workload:
                 for name, state in (self.alloc.get("TaskStates") or {}).items() for event in state["Events"] or ()]
 
     def verify_in_progress(self) -> None:
-        """The client has received the change. Its effect waits for the template's splay, or for release()."""
+        """Checks that the client has received the change, whose effect still awaits the template's splay or
+        release()."""
         if self.feature.effect is Effect.REPLACE:
             expect("task is stopping", bool(self.journal("stopping")), True)
         elif self.feature.effect is not Effect.NONE:
             self._run_checks()
 
     def verify(self) -> None:
-        """The changes since the last call have had their effect, and nothing else has happened to the task."""
+        """Checks that the changes since the last call took effect, and that nothing else happened to the task."""
         effect = self.feature.effect
         changes = self.version - self._verified_version
         counts = self._verify_allocations(changes)
@@ -203,7 +204,7 @@ class Workload:
             check(self)
 
     def _verify_allocations(self, changes: int) -> dict[Effect, int]:
-        """Returns the numbers of restarts and replacements. Overlapping changes may share one."""
+        """Returns the numbers of restarts and replacements. One restart or replacement may cover several changes."""
         allocs = sorted(self.cluster.api.allocs(self.id), key=lambda alloc: int(alloc["CreateIndex"]))
         expect("job is placed", bool(allocs), True)
         self.alloc_ids.update(alloc["ID"] for alloc in allocs)

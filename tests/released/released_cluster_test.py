@@ -30,7 +30,7 @@ CORRECTED: dict[str, Any] = {
     **{f"node_pools.{i}.NodeIdentityTTL": 24 * 3600 * 10**9 for i in range(len(RELEASE.response("node_pools")))},
 }
 
-# Fields that change by running, as regular expressions over Difference.path.
+# Fields that legitimately change once the cluster runs, as regular expressions over Difference.path.
 RUNNING_ALLOC = rf"(allocation|volume_host.Allocations.\d|allocations.({'|'.join(one['ID'] for one in RUNNING)}))"
 BLOCKED_EVAL = "evaluations.d20f5ab1-5dd8-41d9-ae69-a553aff2fba8"
 NODE = r"(node|nodes.[\w-]+)"
@@ -128,7 +128,7 @@ class ReleasedCluster(unittest.TestCase):
         self.assert_credentials_work(agree(servers))
 
     def test_each_server_has_all_data(self) -> None:
-        # Each is recovered alone, since replication would hide data that one server failed to read.
+        # Start each server as a cluster of one, since replication would hide data that it failed to read.
         RELEASE.extract(PLACE, "server")
         for name in SERVERS:
             with self.subTest(name):
@@ -155,7 +155,8 @@ class ReleasedCluster(unittest.TestCase):
     def test_client_restarts_its_tasks(self) -> None:
         # The release's processes are gone, as after a reboot.
         RELEASE.extract(PLACE)
-        # Passes the TCP check of job db. It serves no HTTP, so the job's artifact cannot be downloaded again.
+        # This listener makes the TCP check of job db pass. It serves no HTTP, so a second download of the job's
+        # artifact would fail.
         self.enterContext(socket.create_server(("127.0.0.1", RELEASE.response("service_db")[0]["Port"]), backlog=1024))
         leader = agree([self.start(name) for name in SERVERS])
         client = self.start("client")

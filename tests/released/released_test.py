@@ -70,7 +70,7 @@ class Released(unittest.TestCase):
         self.assertEqual([node["ID"] for node in self.agent.get("/v1/nodes")],
                          [node["ID"] for node in RELEASE.response("nodes")])
         running = {a["ID"] for a in RELEASE.response("allocations") if a["ClientStatus"] == "running"}
-        # The stored state says "running" too, until the client reports that the tasks are gone.
+        # Wait for a new start time. The state "running" proves nothing, since the release's data already has it.
         for alloc in RELEASE.response("allocations"):
             for name, state in alloc["TaskStates"].items():
                 if state["State"] == "running":

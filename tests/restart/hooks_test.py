@@ -237,7 +237,7 @@ plugin "mock" {{
 
         self.check_and_purge()
 
-        # An allocation stops only once, so each failpoint during the stop needs a new one.
+        # An allocation stops only once, so each failpoint during the stop needs a new allocation.
         for turn in range(began, 200):
             self.start(turn)
             runs = self.runs("again")

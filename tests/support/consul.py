@@ -11,7 +11,8 @@ from typing import Any
 from external_server import ExternalServer
 from ports import free_ports
 
-# Services imply Consul 1.8 or later, and tools/setup installs 1.7.3. Add this to each group or task with a service.
+# Add this constraint to each group or task with a service. It overrides the implicit requirement of Consul 1.8 or
+# later, since tools/setup installs 1.7.3.
 VERSION_CONSTRAINT = """constraint {
   attribute = "${attr.consul.version}"
   operator  = "semver"

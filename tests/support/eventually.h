@@ -45,7 +45,8 @@ template <class Condition>
     return eventually([&] { return static_cast<bool>(condition()); }, true);
 }
 
-// For work that can outlast the default deadline, or a condition that would become true by itself before it.
+// Like eventually(), with a custom time limit. Use it for work that can outlast the default deadline, or for
+// a condition that would become true within that deadline even if the tested code were broken.
 template <class Condition>
 [[nodiscard]] ::testing::AssertionResult eventually_within(std::chrono::seconds limit,
                                                            Condition&& condition) {

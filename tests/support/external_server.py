@@ -16,7 +16,8 @@ from require import require_program
 
 
 class ExternalServer:
-    """Keeps its port and directory across restarts. The test's cleanup stops it and removes the directory."""
+    """A server process that keeps its port and directory across restarts. The test's cleanup stops the process and
+    removes the directory."""
 
     def __init__(self, test: unittest.TestCase, program: str, headers: dict[str, str] | None = None) -> None:
         self.program = require_program(program)

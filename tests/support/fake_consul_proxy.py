@@ -47,7 +47,7 @@ class FakeConsulProxy:
 
         class Handler(BaseHTTPRequestHandler):
             def handle(self) -> None:
-                # Tests kill both peers. The other one then sees a closed connection.
+                # Tests kill the agent or Consul in mid-request. The survivor just sees a closed connection.
                 with contextlib.suppress(OSError, http.client.HTTPException):
                     super().handle()
 

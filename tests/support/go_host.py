@@ -16,7 +16,7 @@ def _remove_cgroups(name: str) -> bool:
 
 
 def run_go_host(env: dict[str, str]) -> str:
-    """Returns the host's output. Removes the cgroup parent, and the sockets of the plugins that the host kills."""
+    """Runs the Go plugin host and returns its output. Then removes its cgroup, and the sockets of plugins it killed."""
     command = [require_prepared("interop/bin/host.test"), "-test.v", "-test.timeout=120s"]
     with tempfile.TemporaryDirectory(prefix="drover-host-") as directory:
         os.chmod(directory, 0o755)

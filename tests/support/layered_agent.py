@@ -17,7 +17,8 @@ class LayeredAgent(TokenAgent):
             del self.env[name]
 
     def write(self, text: str, name: str = "more.hcl") -> None:
-        """Files are merged by name, and the base configuration is agent.hcl."""
+        """Writes a configuration file. The agent merges its files in name order; the base configuration is
+        agent.hcl."""
         Path(self.dir, name).write_text(text)
 
     def _try_start(self) -> bool:

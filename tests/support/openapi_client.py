@@ -76,7 +76,8 @@ class OpenApiClient:
         self.ids: dict[str, str] = {}  # the values of {placeholders} in targets
         self.succeeded: set[str] = set()  # keys of OPERATIONS
         self.tokens: dict[str, str] = {}  # by capability
-        self.on_heartbeat: Callable[[], object] = lambda: None  # can give an idle stream something to send
+        # Called at each heartbeat of a streaming response. A test can use it to make an idle stream send data.
+        self.on_heartbeat: Callable[[], object] = lambda: None
 
     def token_for(self, operation: Any) -> str:
         """Returns a token with only the documented capability, or the management token if the rule is more complex."""

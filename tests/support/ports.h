@@ -28,7 +28,7 @@ inline int free_port() {
             const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + 1 + name.size());
             UniqueFd lease(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
             if (::bind(lease.get(), reinterpret_cast<sockaddr*>(&address), size) != 0) continue;
-            (void)lease.release();  // stays open
+            (void)lease.release();  // keep the socket open, so that the ports stay reserved
             next = first;
             end = first + kBlock;
         }

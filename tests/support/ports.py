@@ -32,7 +32,7 @@ def _own_ports() -> Iterator[int]:
                 lease.bind(f"\0drover-test-ports-{first}")
             except OSError:
                 continue
-            lease.detach()  # stays open
+            lease.detach()  # keep the socket open, so that the ports stay reserved
         yield from filter(_unused, range(first, first + BLOCK))
     raise OSError(f"all ports from {FIRST} to {FIRST + BLOCKS * BLOCK - 1} are leased or in use")
 

@@ -105,7 +105,8 @@ class SecureCluster:
         self._task = (pid, process_start(pid))
 
     def assert_intact(self) -> None:
-        """The variable has `value`, a new value reaches the template, and the task is still the same process."""
+        """Checks that the variable has `value`, that a new value reaches the template, and that the task never
+        restarted."""
         found = wait_for("the variable is readable", self.read_variable)
         assert found == self.value, f"the variable is {found!r}, expected {self.value!r}"
         self._writes += 1

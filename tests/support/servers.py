@@ -53,7 +53,8 @@ def agree(servers: list[Server], but: str = "") -> Server:
 
 
 def wait_configured(server: Server) -> None:
-    """Waits for a new cluster's initial settings. Writing them would fail the check-and-set of a `set-config`."""
+    """Waits until a new leader has written the initial autopilot and scheduler settings. A concurrent `set-config`
+    would fail its check-and-set."""
     wait_for("the initial settings", lambda: server.get("/v1/operator/autopilot/configuration")["ModifyIndex"]
              and server.get("/v1/operator/scheduler/configuration")["SchedulerConfig"]["ModifyIndex"])
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The job for service tests with either provider: a web server with an HTTP check and a script check."""
 
-# The grace period covers the server's start, and the timeout a slow response, on a busy machine.
+# On a busy machine, `grace` allows for the web server's slow start, and `timeout` for a slow response.
 CHECK_RESTART = """timeout  = "5s"
         check_restart {
           limit = 2

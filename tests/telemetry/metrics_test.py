@@ -255,7 +255,7 @@ class MetricsApi(unittest.TestCase):
         wait_for("its restart", lambda: samples(agent, "client.plugin.restarts", plugin="java") == [1])
 
     def test_the_calls_of_nomad_sd_configs(self) -> None:
-        """Replays the requests, since Debian builds Prometheus without Nomad service discovery."""
+        """Sends the requests that Prometheus's nomad_sd_configs makes. Debian's Prometheus is built without it."""
         agent = self.agent("")
         agent.wait_ready()
         agent.put("/v1/namespace/team", {"Name": "team"})
@@ -279,7 +279,8 @@ class MetricsApi(unittest.TestCase):
                                 "ServiceName": "web"}
                     self.assertEqual({key: one[key] for key in expected}, expected)
                     self.assertIn(alloc["ID"], one["ID"])
-                # A service can disappear between the two requests, and the Go client requires these headers.
+                # A service can disappear between listing and reading it, which must give an empty list. Nomad's Go
+                # client also requires the headers checked below.
                 self.assertEqual(agent.get("/v1/service/gone" + query), [])
                 for path in "/v1/services", "/v1/service/web":
                     with urllib.request.urlopen(agent.address + path + query, timeout=60) as answer:

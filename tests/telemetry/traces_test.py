@@ -103,7 +103,8 @@ class Traces(unittest.TestCase):
         blocked = wait_for("no room", lambda: self.agent.get("/v1/evaluation/" + submitted).get("BlockedEval"))
         self.agent.delete("/v1/job/first")
         root, parts = self.trace(self.agent.wait_running("second", 1)[0])
-        for name, until in ("placement", parts[2]), ("start", root):  # the histograms count the wait too
+        # The latency histograms include the time spent waiting for capacity.
+        for name, until in ("placement", parts[2]), ("start", root):
             self.assertAlmostEqual(self.latencies()[name] - before[name], (times(until)[1] - times(root)[0]) / 1e9)
         self.assertEqual([span["name"] for span in parts[:3]], ["scheduling", "waiting for room", "scheduling"])
         self.assertEqual(times(parts[0]), tuple(self.agent.get("/v1/evaluation/" + one)["CreateTime"]

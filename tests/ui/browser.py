@@ -31,7 +31,8 @@ const all = [...(document.querySelector('dialog[open]') ?? document).querySelect
     .filter((element) => element.checkVisibility() && element.innerText.includes(text));
 const found = all.find((element) => element.innerText.trim() === text) ?? all[0];
 """
-# A live update can move the element after WebDriver has computed its position. Cancels a click that misses it.
+# Cancels a click that misses its element. A live update of the page can move the element after WebDriver has computed
+# its position.
 GUARD_CLICK = """window.clickPending = true;
 removeEventListener('click', window.clickGuard, true);
 window.clickGuard = (event) => {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Detects an etcd that was rolled back while this server was stopped, by keeping the applied index on disk.
+// Stores this server's applied log index on its own disk. At startup, a shorter log in etcd then reveals that
+// etcd was restored to an older state.
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -21,7 +22,7 @@ std::string applied_index_file(const std::string& dir) {
 Status EtcdLog::check_applied_index() const {
     const auto path = applied_index_file(options_.dir);
     if (options_.dir.empty() || !path_exists(path)) return {};
-    if (!used(options_.dir)) return remove_tree(path);  // left from another cluster
+    if (!used(options_.dir)) return remove_tree(path);  // a previous cluster left this file
     DROVER_TRY(const auto text, read_file(path, kAppliedIndexBytesMax));
     const auto applied = parse_uint(trim(text));
     if (!applied) return make_error(Code::DataLoss, "{} is damaged, expected a log index: delete it", path);

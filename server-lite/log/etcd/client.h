@@ -3,9 +3,9 @@
 // next. A call blocks until the response, its deadline, or stop().
 //
 // The error code says whether the request took effect:
-//   Cancelled    stop() was called; it may have
-//   Unavailable  no response; it may have, or still may
-//   any other    etcd rejected it; it did not
+//   Cancelled    stop() was called; the request may have taken effect
+//   Unavailable  no response; the request may have taken effect, or may do so later
+//   any other    etcd rejected the request, which had no effect
 #pragma once
 #include <functional>
 #include <memory>

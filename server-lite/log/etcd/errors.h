@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The log component and the error that EtcdLog's source files share.
+// The logging component name and the leadership error that EtcdLog's source files share.
 #pragma once
 #include <string_view>
 

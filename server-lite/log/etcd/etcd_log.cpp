@@ -64,7 +64,7 @@ void EtcdLog::start(std::string address, raft::Leadership& leadership) {
 }
 
 void EtcdLog::stop() {
-    if (client_) client_->stop();  // the log thread may be blocked in a call
+    if (client_) client_->stop();  // cancels any etcd call that blocks thread_
     if (!thread_.stop()) return;
     watcher_->stop();
     snapshotter_->stop();
@@ -164,7 +164,8 @@ Status EtcdLog::register_server() {
     return {};
 }
 
-// Fatal for the server that notices the duplicate; the other one continues.
+// Returns the error for two servers with the same ID. It takes the server that notices the duplicate out of
+// service; the other server continues.
 Error EtcdLog::duplicate_id_error(const Registration& other) const {
     return make_error(
         Code::DataLoss,

@@ -73,7 +73,7 @@ class EtcdLog final : public raft::Consensus {
     };
     struct Pending {
         std::string record;
-        size_t commands = 0;  // how many of `writing_` the record holds, fully or in part
+        size_t commands = 0;  // how many proposals from `writing_` the record holds, fully or in part
     };
     struct Transfer {
         std::string to;
@@ -83,7 +83,8 @@ class EtcdLog final : public raft::Consensus {
 
     EtcdLog(EtcdLogOptions options, Runtime& runtime, raft::StateMachine& machine);
 
-    // These run on the log thread, or before it starts. follow.cpp reads from etcd; lead.cpp writes to it.
+    // These methods run on the event loop `thread_`, or before it starts. Those in follow.cpp read from etcd,
+    // and those in lead.cpp write to it.
     void work();
     int64_t idle_ns() const;
     void end();
@@ -136,8 +137,8 @@ class EtcdLog final : public raft::Consensus {
     raft::StateMachine& machine_;
     raft::Leadership* leadership_ = nullptr;
     LogThread thread_;
-    // The term for which proposals are accepted, or 0. Lets a follower reject them without waiting for the
-    // log thread, which may be blocked on etcd.
+    // The term for which proposals are accepted, or 0 if none are. A follower checks it to reject a proposal
+    // without waiting for `thread_`, which may be blocked on etcd.
     std::atomic<uint64_t> accepting_term_{0};
     const std::unique_ptr<WorkPool> watcher_, snapshotter_;  // one thread each
     std::unique_ptr<Client> client_;
@@ -147,7 +148,7 @@ class EtcdLog final : public raft::Consensus {
     raft::Standing standing_;
     std::vector<raft::Peer> peers_;
 
-    // Accessed only on the log thread.
+    // The remaining members need no lock: they belong to the event loop `thread_`.
     std::string cluster_;
     raft::Peer self_;
     int64_t retry_at_ = 0;  // end of the backoff after a failure
@@ -167,7 +168,7 @@ class EtcdLog final : public raft::Consensus {
     uint64_t watches_ = 0;
     std::map<std::string, Registration> servers_;
     std::optional<Registration> leader_;
-    int64_t leader_revision_ = 0;      // leader events up to this revision are stale
+    int64_t leader_revision_ = 0;      // watch events for the leader key up to this revision are stale
     int64_t registered_revision_ = 0;  // 0 while this server is not registered
     std::vector<Done> reads_;
 
@@ -177,12 +178,13 @@ class EtcdLog final : public raft::Consensus {
     size_t writing_bytes_ = 0;
     size_t written_ = 0;              // bytes of the first proposal that are already stored
     std::optional<Pending> pending_;  // the record in flight, until its outcome is known
-    bool uncertain_ = false;          // an earlier attempt may have stored pending_
+    bool uncertain_ = false;          // a write that got no response may have stored pending_ in etcd
     bool refused_ = false;            // etcd rejects writes, and that has been logged
     std::optional<Transfer> transfer_;
     bool snapshot_running_ = false;
     uint64_t snapshot_tried_ = 0;
-    std::optional<int64_t> reclaim_at_;  // set when etcd was full: the time of the next attempt at a snapshot
+    // Set after etcd was full: when to next try a snapshot, which frees space by deleting log records.
+    std::optional<int64_t> reclaim_at_;
 
     uint64_t stored_index_ = 0;  // the applied index on this server's disk
     int64_t next_index_store_ = 0;

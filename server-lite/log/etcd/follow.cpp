@@ -116,7 +116,8 @@ Status EtcdLog::catch_up() {
                                               hash(last[0]) == record_hash_;
     const int64_t revision = seen.header().revision();
     if (!continues) {
-        // Only a newer snapshot removes a record.
+        // The last applied record is missing from etcd or has changed. Unless a newer snapshot has replaced
+        // it, etcd was restored to an older state.
         if (record_ != 0 && snapshot.record() <= record_)
             log::error(
                 kEtcdComponent,
@@ -238,7 +239,8 @@ void EtcdLog::watch() {
         create.set_range_end(keys_.snapshot());
         create.set_start_revision(from);
         const auto ended = client_->watch(create, [&](rpc::WatchResponse response) {
-            // end_watch() cannot cancel a call that has not started. Its first response ends it here.
+            // end_watch() cannot cancel a watch that has not started yet. Such a watch ends here, at its
+            // first response.
             if (number != watch_) return false;
             return later([this, response = std::move(response)]() -> Status {
                 for (const auto& event : response.events()) DROVER_CHECK(handle_event(event));

@@ -15,7 +15,8 @@ constexpr uint64_t kLogBytesMax = 64u << 20;
 constexpr int64_t kWriteRetryNs = 200 * kMillisecond;
 constexpr int64_t kReclaimRetryNs = kSecond;
 
-// The log size at which a snapshot is due. It grows with the state, so a small state fits a small quota.
+// Returns the log size at which a snapshot is due. The limit grows with the size of the last snapshot, so
+// that a small cluster fits into a small etcd storage quota.
 uint64_t log_bytes_limit(const etcdlog::Snapshot& last) {
     return std::clamp(last.pieces() * kLogBytesPerPiece, kLogBytesPerPiece, kLogBytesMax);
 }
@@ -58,7 +59,9 @@ void EtcdLog::begin_term() {
 
 // Fails all pending proposals, and reports the end of leadership.
 void EtcdLog::end_term(const Error& why) {
-    if (!thread_.failure()) accepting_term_ = 0;  // after a failure, LogThread rejects them with its error
+    // If the log has failed, let proposals through to LogThread, which rejects them with the failure's
+    // reason.
+    if (!thread_.failure()) accepting_term_ = 0;
     auto left = std::exchange(writing_, {});
     writing_bytes_ = 0;
     pending_.reset();
@@ -138,8 +141,8 @@ Status EtcdLog::write() {
     return {};
 }
 
-// Fails the queued proposals after etcd rejects a write. A record that an earlier attempt may still store
-// stays at the front of the queue.
+// Fails the queued proposals after etcd rejects a write. If an earlier attempt at that write got no response,
+// etcd may still store it, so its proposals stay at the front of the queue to be retried.
 void EtcdLog::fail_proposals(Error why) {
     if (is_quota_error(why) && !reclaim_at_) reclaim_at_ = runtime_.mono_now();
     if (is_quota_error(why))
@@ -182,8 +185,8 @@ void EtcdLog::answer(const etcdlog::Record& record, std::vector<Status> results)
             answered[i](results[i] ? Result<uint64_t>(record.index() + i) : std::move(results[i]).error());
 }
 
-// Assigns the leader key to the target's lease in one transaction. If the target is dead, that lease soon
-// expires.
+// Transfers leadership by attaching the leader key to the target server's lease, in one transaction. If the
+// target is dead, its lease soon expires and frees the key.
 void EtcdLog::start_transfer(const std::string& id, Done done) {
     if (leading_ == 0) return done(Error(Code::Unavailable, "this server does not lead"));
     if (id == self_.id) return done(index_);
@@ -265,7 +268,9 @@ Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fen
     *txn.add_compare() = leads;
     put(txn, keys_.snapshot(), snapshot.SerializeAsString());
     remove(txn, keys_.record(0),
-           keys_.record(snapshot.record()));  // Keeps the last record, by which servers recognize their log.
+           // The range above excludes the last record, which servers compare to check that the log is still
+           // theirs. Now delete the pieces of all other snapshots.
+           keys_.record(snapshot.record()));
     remove(txn, keys_.pieces(), keys_.folder(snapshot.folder()));
     remove(txn, keys_.folder_end(snapshot.folder()), keys_.pieces_end());
     DROVER_TRY(const auto done, client_->call(txn));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// This server's etcd lease. Its server key is attached to it, and so is the leader key while it leads. When
-// the lease is lost, EtcdLog requests a new one.
+// This server's etcd lease. The key that registers the server is attached to the lease, and so is the leader
+// key while the server leads. When the lease is lost, EtcdLog requests a new one.
 #pragma once
 #include <atomic>
 #include <memory>

@@ -189,7 +189,9 @@ void RaftCore::on(const ServerId& from, const VoteReply& reply) {
 }
 
 void RaftCore::on(const ServerId& from, const TimeoutNow&) {
-    if (recovering()) return;  // without a pre-vote, it might win a term that it led before the rollback
+    // TimeoutNow skips the pre-vote. A server whose storage was rolled back must ignore it, or that server
+    // might be elected again in a term that it has already led and forgotten.
+    if (recovering()) return;
     if (role_ == Role::Follower && leader_ == from && may_campaign()) campaign(Vote::Transfer);
 }
 

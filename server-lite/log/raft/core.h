@@ -44,15 +44,15 @@ struct Options {
     size_t message_bytes_max = 1u << 20;        // limits the entries in one message or apply batch
     size_t in_flight_max = 64;                  // unacknowledged AppendEntries per follower
     size_t in_flight_bytes_max = 16u << 20;     // total size of those messages
-    size_t uncommitted_bytes_max = 128u << 20;  // further proposals are rejected
+    size_t uncommitted_bytes_max = 128u << 20;  // the leader rejects proposals beyond this backlog
     size_t trailing_bytes_max = 32u << 20;
     uint64_t trailing_entries = 10'000;  // kept after compaction, for followers that lag slightly
     // Returns a nonzero number that this server has never used, even before a rollback of its storage.
     std::function<uint64_t()> nonce = {};
 };
 
-// Must be durable before any message that depends on it is sent. `commit` only speeds up a restart, and never
-// exceeds the stored log.
+// The state that must be on disk before the server sends any message that depends on it. `commit` is stored
+// only to speed up a restart, and never exceeds the last stored index.
 struct HardState {
     uint64_t term = 0;
     ServerId vote;
@@ -64,7 +64,7 @@ struct Stored {
     HardState state;
     SnapshotMeta snapshot;
     std::vector<LogEntry> entries;  // contiguous; may overlap the snapshot
-    bool commit_exact = false;      // no entry after state.commit was ever applied here
+    bool commit_exact = false;      // true if this server never applied an entry after state.commit
 };
 
 struct ReadResult {
@@ -78,10 +78,11 @@ struct Ready {
     std::vector<Message> early_messages;
 
     std::optional<SnapshotMeta> install;  // the received snapshot replaces the state and the log
-    // written first, so that no stored entry is newer than the stored term
+    // Write this before `entries`, so that no stored entry has a later term than the stored term.
     std::optional<HardState> state;
     std::vector<LogEntry> entries;         // replace the stored log from their first index on
-    std::optional<InstallSnapshot> chunk;  // part of the incoming snapshot; verify it after the last
+    // Part of an incoming snapshot. Verify the whole snapshot after writing its last chunk.
+    std::optional<InstallSnapshot> chunk;
 
     std::vector<Message> messages;
     std::vector<LogEntry> committed;
@@ -115,9 +116,9 @@ class RaftCore {
     // Starts a linearizable read. Its result arrives in a later Ready.
     void read(uint64_t ticket);
 
-    // Without `flush`, the leader saves messages: a new commit index waits for the next entries or heartbeat,
-    // and followers outside the fastest majority get their entries in batches. While needs_flush() is true,
-    // the caller must soon call again with `flush`.
+    // Returns the work that the caller must do next. With `flush` false, the leader sends fewer messages: a
+    // new commit index waits for the next entries or heartbeat, and followers outside the fastest majority
+    // get their entries in batches. While needs_flush() is true, the caller must soon call ready(true).
     Ready ready(bool flush = true);
     bool needs_flush() const;
     void advance();
@@ -139,8 +140,10 @@ class RaftCore {
     uint64_t snapshot_index() const { return snapshot_.index; }
     const SnapshotMeta& snapshot() const { return snapshot_; }
     bool recovering() const { return recovery_ != 0; }
-    bool unanimity_suffices() const;  // recovering servers count if all voters agree
-    // Whether the state at index `applied` may be older than one that this server has had before.
+    // Whether a decision of all voters is valid even if some are recovering from a storage rollback.
+    bool unanimity_suffices() const;
+    // Whether the state at index `applied` may be older than a state that this server had before a restart or
+    // a storage rollback.
     bool outdated(uint64_t applied) const;
     // Leader only: whether that server is accepting entries, and needs neither a snapshot nor recovery.
     bool replicates_to(const ServerId& id) const;
@@ -171,8 +174,8 @@ class RaftCore {
         size_t in_flight_bytes = 0;
         uint64_t offset = 0;  // snapshot offset to send next; 0 until the follower responds
         bool chunk_sent = false;
-        uint64_t recovery = 0;  // the nonce of its latest recovery
-        uint64_t barrier = 0;   // the entry that completes that recovery
+        uint64_t recovery = 0;  // nonce of the follower's latest recovery from a storage rollback
+        uint64_t barrier = 0;   // index of the no-op entry that must commit to complete that recovery
     };
     struct Incoming {
         ServerId from;
@@ -234,7 +237,8 @@ class RaftCore {
     HardState saved_, writing_;
     bool busy_ = false;                         // between ready() and advance()
     uint64_t recovery_ = 0;                     // the recovery nonce, or 0 if not recovering
-    std::pair<uint64_t, uint64_t> read_floor_;  // term and index; a state before it is outdated
+    // The (term, index) that the state machine must reach before outdated() returns false.
+    std::pair<uint64_t, uint64_t> read_floor_;
 
     Role role_ = Role::Follower;
     bool pre_vote_ = false;

@@ -66,8 +66,8 @@ void RaftCore::on(const ServerId& from, InstallSnapshot& request) {
     send(from, SnapshotReply{incoming_->snapshot.index, incoming_->offset});
 }
 
-// If the log caught up while the snapshot was being written, keep it: entries after the snapshot may already
-// be acknowledged.
+// Installs a completely received snapshot, unless the log has caught up with it during the write. In that
+// case the log is kept, because this server may have acknowledged entries that follow the snapshot.
 void RaftCore::finish_install() {
     auto snapshot = std::exchange(incoming_, std::nullopt)->snapshot;
     if (log_.term_at(snapshot.index) == snapshot.term) commit_ = std::max(commit_, snapshot.index);

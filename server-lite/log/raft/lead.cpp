@@ -67,8 +67,8 @@ Result<uint64_t> RaftCore::propose(std::string command) {
 Result<uint64_t> RaftCore::change_members(Members members) {
     if (role_ != Role::Leader) return make_error(Code::Unavailable, "this server is not the leader");
     if (!transfer_to_.empty()) return make_error(Code::Unavailable, "leadership is being transferred");
-    // Until it commits an entry of its own term, a leader may miss a competing change, which could create
-    // disjoint majorities (Ongaro's erratum to 4.1).
+    // A new leader must commit an entry of its own term first. Until then, it may not know of an earlier
+    // leader's membership change, and two changes could create disjoint majorities (Ongaro's erratum to 4.1).
     if (commit_ < term_start_)
         return make_error(Code::Unavailable, "the new leader has not committed an entry of its term yet");
     if (log_.members_index() > commit_)
@@ -139,8 +139,8 @@ void RaftCore::check_quorum() {
     }
 }
 
-// Returns the highest value that a majority of voters has reached. Recovering voters count only if all voters
-// have reached it.
+// Returns the highest match index or read round (`value`) that a majority of voters has reached; `own` is the
+// leader's. Voters that are recovering from a storage rollback count only if all voters have reached it.
 uint64_t RaftCore::quorum_value(uint64_t own, uint64_t Follower::*value) const {
     std::vector<uint64_t> values;
     uint64_t unanimous = UINT64_MAX;
@@ -203,8 +203,8 @@ bool RaftCore::can_send_entries(const Follower& follower) const {
            follower.in_flight_bytes < options_.in_flight_bytes_max;
 }
 
-// Whether this follower's entries can be deferred because faster voters already form a majority. Every few
-// entries, all followers get the same one at once, which updates the ranking.
+// Whether sending entries to this follower can wait, because faster voters already form a majority. Every few
+// entries, all followers are sent the same entry at once, which shows again who is fastest.
 bool RaftCore::can_defer(const Follower& follower) const {
     if (follower.due || !transfer_to_.empty() || log_.last_index() + 1 - follower.next >= kDeferredMax)
         return false;
@@ -254,7 +254,8 @@ void RaftCore::on(const ServerId& from, const AppendReply& reply) {
     const auto found = followers_.find(from);
     if (role_ != Role::Leader || found == followers_.end()) return;
     Follower& follower = found->second;
-    // A follower that rejects what it has acknowledged cannot help to commit.
+    // A follower that rejects entries it had acknowledged cannot help to commit, so it does not count as
+    // active.
     if (reply.ok || reply.index > follower.match) follower.active = true;
     follower.round = std::max(follower.round, std::min(reply.round, round_));
     if (reply.ok) {

@@ -41,7 +41,9 @@ struct RequestVote {
     uint64_t last_term = 0;
     bool pre = false;       // a pre-vote, which changes no term or vote (9.6)
     bool transfer = false;  // a leadership transfer: vote even though the leader is alive (4.2.3)
-    uint64_t nonce = 0;     // echoed, so that a candidate ignores replies from before a rollback
+    // Echoed in the reply. A candidate whose storage was rolled back uses it to ignore replies to its earlier
+    // requests.
+    uint64_t nonce = 0;
 };
 struct VoteReply {
     bool pre = false;
@@ -56,7 +58,7 @@ struct AppendEntries {
     uint64_t round = 0;  // echoed in the reply, to confirm leadership for reads (6.4)
     std::vector<LogEntry> entries;
     uint64_t match = 0;      // the last entry that the follower has acknowledged to this leader
-    uint64_t recovered = 0;  // the follower's recovery with this nonce is complete
+    uint64_t recovered = 0;  // tells the follower that its recovery (recover.cpp) with this nonce is complete
 };
 struct AppendReply {
     bool ok = false;

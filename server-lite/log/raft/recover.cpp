@@ -8,8 +8,9 @@
 // The server then has every committed entry that it once acknowledged. A candidate that holds one of its
 // forgotten votes lacks the barrier, so the majority that stored the barrier rejects it.
 //
-// The exception to 1 is a decision of all voters, since no voter with a better log is left out. It lets a
-// cluster of two recover, and one whose servers were all restored from copies.
+// As an exception to step 1, recovering servers do count when all voters agree, since no voter with a better
+// log is then left out. This lets a cluster recover if it has only two servers, or if all its servers were
+// restored from copies.
 #include <algorithm>
 
 #include "server-lite/log/raft/core.h"
@@ -21,7 +22,8 @@ void RaftCore::track_own_recovery(const AppendEntries& request) {
         if (request.recovered == recovery_) end_recovery();
         return;
     }
-    // The storage cannot detect every rollback: a disk image, for example, looks unchanged.
+    // Start a recovery if this log lacks entries that the leader has seen it acknowledge. This catches
+    // rollbacks that the storage cannot detect itself, such as a restored disk image.
     const bool conflicts = request.prev_index > commit_ && request.prev_index <= request.match &&
                            log_.term_at(request.prev_index) != request.prev_term;
     if (conflicts || request.match > log_.last_index()) recovery_ = options_.nonce();
@@ -33,7 +35,8 @@ void RaftCore::track_peer_recovery(const Message& message) {
     const auto* reply = std::get_if<AppendReply>(&message.body);
     if (found == followers_.end() || !reply) return;
     Follower& follower = found->second;
-    // On each rejection: a delayed acknowledgement from before the rollback may have raised it again.
+    // Reset the match index at every rejection. A delayed acknowledgement, sent before the follower's storage
+    // was rolled back, may have raised the index again.
     if (!reply->ok) follower.match = 0;
     if (follower.recovery == message.recovery) return;
     follower.recovery = message.recovery;
@@ -46,7 +49,7 @@ void RaftCore::end_recovery() {
     read_floor_ = {log_.last_term(), log_.last_index()};
 }
 
-// Whether that server counts for a majority.
+// Whether server `id` counts toward a majority. It does not while it recovers from a storage rollback.
 bool RaftCore::trusted(const ServerId& id) const {
     if (id == options_.id) return !recovering();
     const auto found = followers_.find(id);
@@ -54,8 +57,9 @@ bool RaftCore::trusted(const ServerId& id) const {
     return commit_ >= found->second.barrier && found->second.match >= found->second.barrier;
 }
 
-// Not during an uncommitted change to fewer than three voters: a deposed leader may have proposed it, and the
-// removed voter may be the only one left with a committed entry.
+// Returns false during an uncommitted membership change that reduces the voters to fewer than three. A
+// deposed leader may have proposed that change, and the removed voter may be the only server that still has
+// some committed entry.
 bool RaftCore::unanimity_suffices() const {
     if (log_.members_index() <= commit_) return true;
     const auto voters = [](const Members& members) {
@@ -68,12 +72,13 @@ bool RaftCore::unanimity_suffices() const {
 bool RaftCore::outdated(uint64_t applied) const {
     const auto term = log_.term_at(applied);
     if (recovering() || !term) return true;
-    // A server that lost its storage rejoins under a new ID. The entry that adds it follows all it has
-    // served.
+    // A server that lost its storage rejoins under a new ID. It is outdated until it has applied the entry
+    // that adds this ID, which is newer than any state that it served under the old ID.
     const auto& members = log_.members_at(applied);
     const auto is_self = [&](const Peer& member) { return member.id == options_.id; };
     if (std::none_of(members.begin(), members.end(), is_self)) return true;
-    // The floor's entry may never be committed. An applied entry of a later term then passes it.
+    // Compare terms first: the entry at read_floor_ may never commit, and in that case any applied entry of a
+    // later term is new enough.
     return std::pair(*term, applied) < read_floor_;
 }
 

@@ -145,7 +145,7 @@ bool read_writer_ack(int fd, uint64_t& highest) {
     return true;
 }
 
-// The log survives a restart.
+// Engines whose log survives a restart.
 using DurableEngines = ::testing::Types<Raft, etcd::EtcdEngine>;
 template <class Engine>
 class DurableConformance : public Conformance<Engine> {
@@ -157,13 +157,13 @@ class DurableConformance : public Conformance<Engine> {
 };
 TYPED_TEST_SUITE(DurableConformance, DurableEngines);
 
-// A single server can lose its leadership.
+// Engines in which even a single server can lose its leadership.
 using FailoverEngines = ::testing::Types<FaultyRaft, etcd::EtcdEngine>;
 template <class Engine>
 class FailoverConformance : public Conformance<Engine> {};
 TYPED_TEST_SUITE(FailoverConformance, FailoverEngines);
 
-// The log is on the server's own disk. etcd/etcd_faults_test.cpp covers a full etcd.
+// Engines that keep the log on the server's own disk. etcd/etcd_faults_test.cpp covers a full etcd.
 using LocalDiskEngines = ::testing::Types<Raft>;
 template <class Engine>
 class LocalDiskConformance : public Conformance<Engine> {};

@@ -17,8 +17,8 @@ namespace {
 constexpr size_t kWaitingMax = 256;
 constexpr size_t kWaitingBytesMax = 96u << 20;  // enough for the largest entry
 constexpr int kMessageBytesMax = 72 << 20;
-// For a connection attempt, and for TCP to acknowledge data. Reconnecting is faster than TCP's backoff, which
-// grows with the length of a partition.
+// The timeout for a connection attempt, and for the peer's TCP acknowledgement of sent data. After a
+// partition, reconnecting is faster than waiting for TCP's retransmission backoff.
 constexpr int kUnreachableMs = 2000;
 
 }  // namespace
@@ -93,8 +93,9 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
         arguments.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);
         arguments.SetInt(GRPC_ARG_MINIMAL_STACK, 1);
         arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kUnreachableMs);
-        // With any finite keepalive time, gRPC uses the timeout as TCP_USER_TIMEOUT. Raft's messages are the
-        // probes: older servers answer frequent pings with GOAWAY.
+        // Enable keepalive only because gRPC then uses its timeout as TCP_USER_TIMEOUT. The interval is huge
+        // because older drover servers answer frequent pings with GOAWAY. Raft's own messages test the
+        // connection instead.
         arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, INT_MAX - 1);
         arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kUnreachableMs);
         arguments.SetMaxSendMessageSize(kMessageBytesMax);

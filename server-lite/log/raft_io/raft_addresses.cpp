@@ -8,7 +8,7 @@
 namespace drover::server::raft {
 namespace {
 
-constexpr int64_t kSilentNs = 2'000'000'000;  // after this silence, a server may change its address
+constexpr int64_t kSilentNs = 2'000'000'000;  // a server that is silent this long may use a new address
 // largest plausible term jump: one per second for 136 years
 constexpr uint64_t kTermJumpMax = 1ull << 32;
 constexpr int64_t kFirstReportNs = 5'000'000'000;  // time without a leader before the first warning
@@ -16,7 +16,8 @@ constexpr int64_t kReportEveryNs = 30'000'000'000;
 
 }  // namespace
 
-// Two servers with one ID could vote twice, so only the first address seen is accepted until it falls silent.
+// Rejects a message with a duplicate server ID or an implausible term. Two servers with one ID could vote
+// twice, so an ID is accepted from a second address only after the first has fallen silent.
 Status RaftLog::check_sender(const std::string& address, const Message& message) {
     if (message.from == self_.id)
         return Error(Code::FailedPrecondition,
@@ -52,7 +53,8 @@ bool RaftLog::silent(const ServerId& id) const {
            runtime_.mono_now() >= found->second.last_seen + kSilentNs;
 }
 
-// Applies only while there is no leader. A leader records new addresses in the log instead.
+// Tries the addresses that gossip reports for servers that do not respond. Does nothing while there is a
+// leader, which records new addresses in the log instead.
 void RaftLog::suggest_addresses(const std::vector<Peer>& servers) {
     thread_.post(
         [this, servers] {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// RaftLog's public requests. Each becomes an event on the log thread.
+// RaftLog's public methods. Each request is queued as an event for RaftLog's event loop (LogThread).
 #include <algorithm>
 
 #include "server-lite/log/raft_io/raft_log.h"

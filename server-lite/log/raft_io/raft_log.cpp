@@ -44,7 +44,7 @@ Result<std::unique_ptr<RaftLog>> RaftLog::open(RaftLogOptions options, Runtime& 
     // The first release stored no members, because it supported only one server.
     if (used && stored.snapshot.members.empty() && named == stored.entries.rend())
         stored.snapshot.members = {log->self_};
-    // A sole voter's stored entries are all committed, provided that its configuration is.
+    // If this server is the only voter in a committed configuration, all its stored entries are committed.
     const auto& members = named == stored.entries.rend() ? stored.snapshot.members : named->members;
     const uint64_t since = named == stored.entries.rend() ? 0 : named->index;
     if (members.size() == 1 && members[0].id == log->self_.id &&
@@ -83,8 +83,8 @@ Status RaftLog::open_core(Stored stored) {
     return {};
 }
 
-// All initial servers store the same first entry. Starts a new term, since this server may have voted in the
-// last.
+// Writes the log's first entry, which is the same on all initial servers. Also starts a new term, since this
+// server may already have voted in the current one.
 Status RaftLog::bootstrap_log(Members members) {
     std::sort(members.begin(), members.end(), [](const auto& a, const auto& b) { return a.id < b.id; });
     Ready first;
@@ -134,8 +134,8 @@ void RaftLog::stop() {
     snapshotter_->stop();
 }
 
-// Schedules one tick; publish() schedules the next. Missed ticks are not made up, since a busy thread has not
-// processed heartbeats either.
+// Schedules one Raft tick; publish() schedules the next. Ticks missed while the event loop was busy are
+// skipped: the loop handled no heartbeats in that time either, so they could cause a needless election.
 void RaftLog::schedule_tick() {
     timers_->schedule(runtime_.mono_now() + options_.tick_ns, [this] {
         thread_.post([this] {
@@ -151,8 +151,8 @@ int64_t RaftLog::turn() {
     const int64_t now = runtime_.mono_now();
     work(flush_at_ != 0 && now >= flush_at_);
     const bool waits = !thread_.failure() && !todo_ && core_->needs_flush();
-    // Postpone the flush while entries keep coming: every follower gets a message at least every eighth
-    // entry.
+    // Postpone sending deferred messages while new entries keep coming. Every follower still gets a message
+    // at least every eighth entry.
     const bool more = std::exchange(last_seen_, core_->log().last_index()) != core_->log().last_index();
     flush_at_ = !waits ? 0 : flush_at_ == 0 || more ? now + kFlushDelayNs : flush_at_;
     return waits ? std::max<int64_t>(flush_at_ - now, 0) : LogThread::kNoDeadline;
@@ -198,7 +198,7 @@ Status RaftLog::store_todo() {
     return store_->write(*todo_, core_->outdated(applied));
 }
 
-// Syncs the watermark in the background, so that a log write costs one fsync instead of two.
+// Syncs the watermark file (watermark.h) in the background, so that a log write costs one fsync, not two.
 void RaftLog::sync_watermark_later() {
     if (!store_->stores() || sync_scheduled_.exchange(true)) return;
     timers_->schedule(runtime_.mono_now() + kWatermarkSyncNs, [this] {

@@ -25,7 +25,7 @@ struct RaftLogOptions {
     // Whether an empty log starts a single-server cluster. Otherwise it waits for bootstrap() or a leader.
     bool bootstraps = true;
     int64_t tick_ns = 50'000'000;  // the election timeout is 10 to 20 ticks
-    // Simulations let time pass here before entries or a vote are written, or fail that write.
+    // A hook that runs before entries or a vote are written. Simulations use it to delay or fail the write.
     std::function<Status()> before_write = {};
     bool expects_peers = false;  // the configuration says that this server is one of several
 };
@@ -66,7 +66,7 @@ class RaftLog final : public Consensus {
     bool alone() const;
     bool leads_alone() const;
 
-    // These run on the log thread, or before it starts.
+    // These methods run on the event loop `thread_`, or before it starts.
     void schedule_tick();
     int64_t turn();
     void work(bool flush = false);
@@ -112,7 +112,7 @@ class RaftLog final : public Consensus {
     Standing standing_;
     std::vector<Peer> peers_;
 
-    // Accessed only on the log thread.
+    // The remaining members need no lock: they belong to the event loop `thread_`.
     std::unique_ptr<RaftStore> store_;
     std::optional<RaftCore> core_;
     std::optional<Ready> todo_;  // the Ready in progress; stays set while the disk is full
@@ -133,7 +133,7 @@ class RaftLog final : public Consensus {
     std::optional<std::pair<ServerId, Done>> transfer_;
     bool recovering_ = false;                   // the recovery state that was last logged
     int64_t report_at_ = 0;                     // when to log unreachable voters
-    std::atomic<bool> sync_scheduled_ = false;  // a watermark sync is pending; the snapshotter clears it
+    std::atomic<bool> sync_scheduled_ = false;  // a sync of the watermark file is pending
     bool snapshot_running_ = false;             // a snapshot is being written or verified
     bool snapshot_damaged_ = false;
     int64_t snapshot_retry_at_ = 0;

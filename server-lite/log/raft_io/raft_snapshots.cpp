@@ -18,7 +18,8 @@ size_t RaftLog::log_bytes_max() const {
     return std::max<size_t>(kLogBytesMax, snapshot_bytes_ / 2);
 }
 
-// A larger state is snapshotted less often, or a busy server would do little else.
+// Whether to take a snapshot now. The larger the state, the rarer the snapshots; otherwise a busy server
+// would spend most of its time writing them.
 bool RaftLog::snapshot_due() const {
     if (snapshot_damaged_) return runtime_.mono_now() >= snapshot_retry_at_;
     if (core_->log().bytes() > log_bytes_max()) return applied_ > snapshot_tried_;
@@ -77,7 +78,8 @@ bool RaftLog::fill_chunk(InstallSnapshot& chunk) {
     return static_cast<bool>(filled);
 }
 
-// Runs after each transfer, since a follower that rejects the file just requests it again.
+// Checks the stored snapshot for damage after each transfer to a follower. A follower does not report a
+// damaged snapshot; it only requests the same file again.
 void RaftLog::verify_snapshot() {
     if (!store_->stores() || std::exchange(snapshot_running_, true)) return;
     snapshotter_->post([this] {

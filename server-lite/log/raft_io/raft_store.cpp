@@ -22,7 +22,7 @@ uint64_t stored_kind(LogEntry::Kind kind) {
     return static_cast<uint64_t>(kind) + 1;
 }
 
-// Also covers the index and term, to detect a misdirected write.
+// Returns an entry's checksum. It includes the index and term, to detect a write to the wrong place.
 uint32_t checksum(uint64_t index, uint64_t term, uint64_t kind, std::string_view bytes) {
     return kind == 0 ? crc32(bytes) : crc32(bytes, crc32(fmt::format("{} {} {} ", index, term, kind)));
 }
@@ -56,7 +56,8 @@ Result<std::unique_ptr<RaftStore>> RaftStore::open(std::string dir, const std::s
     auto opened = store->open_db();
     if (opened) opened = store->load();
     if (opened) return store;
-    // A checkpoint would discard everything behind a damaged WAL frame.
+    // Preserve the files for repair: SQLite's checkpoint on close would discard everything after a damaged
+    // WAL frame.
     if (store->db_) store->db_->skip_checkpoint_on_close();
     return with_repair_advice(std::move(opened).error());
 }
@@ -281,7 +282,8 @@ Status RaftStore::write_log(const Ready& todo) {
     return exec("COMMIT");
 }
 
-// The watermark has the current commit index, so it need not be written with each entry.
+// Whether `state` must be written to the database. A new commit index alone is written only occasionally,
+// because the watermark file (watermark.h) has the current one.
 bool RaftStore::needs_write(const HardState& state) const {
     return state.term != written_.term || state.vote != written_.vote ||
            state.commit >= written_.commit + kCommitEvery;
@@ -342,8 +344,8 @@ Status RaftStore::write_snapshot(const SnapshotMeta& snapshot,
     return write_snapshot_file(path("snapshot.own"), snapshot.index, snapshot.term, writer);
 }
 
-// Stores the members first, since they have no effect without the snapshot. Always keeps one entry, or a
-// server with a missing snapshot would look new.
+// Stores the snapshot's members before renaming its file, so that a crash in between has no effect. Always
+// keeps one log entry; otherwise a server that lost its snapshot file would look like a new server.
 Status RaftStore::adopt_snapshot(const SnapshotMeta& snapshot, uint64_t first_index) {
     DROVER_CHECK(put_members(snapshot));
     DROVER_CHECK(replace_file(dir_, path("snapshot.own"), path("snapshot")));

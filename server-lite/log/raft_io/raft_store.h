@@ -17,7 +17,7 @@
 
 namespace drover::server::raft {
 
-// Adds the operator's next step to a DataLoss error.
+// Appends recovery instructions for the operator to a DataLoss error.
 Error with_repair_advice(Error error);
 
 class RaftStore {

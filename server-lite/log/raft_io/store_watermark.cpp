@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// RaftStore: detects a log that is missing or has lost writes, and maintains the watermark that proves it.
+// RaftStore: maintains the watermark file (watermark.h), and uses it to detect a log that is missing or has
+// lost writes.
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -31,7 +32,8 @@ Status RaftStore::load_watermark() {
              .last_index = entries.empty() ? stored_.snapshot.index : entries.back().index,
              .last_term = entries.empty() ? stored_.snapshot.term : entries.back().term};
     if (!found) return {};
-    // A log in a later term is newer than the watermark, and a leader may have truncated it.
+    // Skip the check if the log has a later term than the watermark: a newer leader may have legitimately
+    // truncated the log.
     if (state.term <= found->term) {
         const uint64_t expected = std::max(found->last_index, found->applied);
         const bool differs = std::any_of(entries.begin(), entries.end(), [&](const LogEntry& entry) {
@@ -53,7 +55,8 @@ Status RaftStore::load_watermark() {
     return {};
 }
 
-// Runs before entries are removed, so that a crash in between does not look like data loss.
+// Lowers the watermark's last index before log entries are removed, so that a crash right after the removal
+// does not look like data loss.
 Status RaftStore::lower_watermark(const Ready& todo) {
     if (!todo.install && todo.entries.empty()) return {};
     const uint64_t kept = todo.install ? mark_.applied : todo.entries.front().index - 1;

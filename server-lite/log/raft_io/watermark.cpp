@@ -25,7 +25,8 @@ uint64_t current_boot() {
     return std::bit_cast<std::array<uint64_t, 2>>(id)[0];
 }
 
-// Survives a rename, but not a copy. The birth time is preferred because inode numbers are reused.
+// Returns a number that identifies the file: a rename keeps it, but a copy gets another. Uses the birth time
+// if available, because inode numbers are reused.
 Result<uint64_t> file_identity(const std::string& path) {
     struct statx info {};
     if (::statx(AT_FDCWD, path.c_str(), 0, STATX_BTIME | STATX_INO, &info) != 0)
@@ -46,7 +47,8 @@ std::string encode_watermark(const Watermark& mark, uint64_t identity, uint64_t 
 WatermarkFile::WatermarkFile(std::string path) : path_(std::move(path)), boot_(current_boot()) {}
 
 WatermarkFile::~WatermarkFile() {
-    if (written_) (void)overwrite(*written_, kClosedCleanly, true);  // a failure counts as a crash
+    // If this write fails, the next start just assumes an unclean shutdown.
+    if (written_) (void)overwrite(*written_, kClosedCleanly, true);
 }
 
 Result<std::optional<Watermark>> WatermarkFile::read() const {
@@ -89,7 +91,7 @@ Status WatermarkFile::overwrite(const Watermark& mark, uint64_t boot, bool durab
     return {};
 }
 
-// Best effort: it only limits how far the watermark lags after a power failure.
+// Errors are ignored: this sync only limits how far the watermark lags behind the log after a power failure.
 void WatermarkFile::sync() const {
     const UniqueFd fd(::open(path_.c_str(), O_WRONLY | O_CLOEXEC));
     if (fd) (void)::fdatasync(fd.get());

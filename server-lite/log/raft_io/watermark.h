@@ -20,7 +20,7 @@ struct Watermark {
     uint64_t last_term = 0;  // 0: unknown
     uint64_t applied = 0;
     bool exact = false;       // no entry after `applied` was ever applied
-    bool recovering = false;  // as in HardState
+    bool recovering = false;  // the storage may have lost votes or acknowledged entries
 
     friend bool operator==(const Watermark&, const Watermark&) = default;
 };
@@ -33,10 +33,11 @@ class WatermarkFile {
     WatermarkFile& operator=(const WatermarkFile&) = delete;
 
     const std::string& path() const { return path_; }
-    // Empty if there is none. A copied or damaged file reads as `recovering`. One that was still open when
-    // the host went down is not `exact`.
+    // Returns the stored watermark, or nullopt if there is none. Sets `recovering` if the file is a copy or
+    // is damaged. Clears `exact` if the file was still open when the host went down.
     Result<std::optional<Watermark>> read() const;
-    // Syncs only the first write, a lower last_index, or a change of `recovering`.
+    // Overwrites the file. Syncs it only on the first write, when last_index decreases, or when `recovering`
+    // changes.
     Status write(const Watermark& mark);
     void sync() const;  // thread-safe
 

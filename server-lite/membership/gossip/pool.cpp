@@ -198,7 +198,8 @@ void Pool::merge(int64_t now, const Member& update, bool from_full_state, const 
         if (update.state() == ALIVE) report_conflict(update);
         return;
     }
-    // This may be the other side's view after a partition. Only suspect the member, so that it can refute.
+    // A peer's full state may list a live member as failed because a partition has just healed. Mark the
+    // member only as suspect, so that it can refute the claim.
     if (from_full_state && update.state() == FAILED && is_up(known)) {
         Member suspected = update;
         suspected.set_state(SUSPECT);
@@ -242,7 +243,7 @@ void Pool::put(int64_t now, Member member) {
     row.accusers.clear();
     row.member = std::move(member);
     broadcast(row);
-    // that member may have missed our leave
+    // If this server has left, announce that again: the updated member may have missed it.
     if (self().state() == LEFT && is_up(row.member)) broadcast(rows_.at(name_));
     announce(before ? &*before : nullptr, row.member);
     if (row.member.state() == SUSPECT) suspect(now, row, accuser);

@@ -28,12 +28,13 @@ struct Address {
     auto operator<=>(const Address&) const = default;
 };
 
-// Part of the refusal between two clusters of one region. Released servers send only text, so it is fixed.
+// Part of the error text with which a server refuses a join from another cluster of its region. Do not change
+// it: released servers send no error code, so the refusal is recognized by this text.
 inline constexpr std::string_view kDifferentClusters = "have states of different clusters";
 
 enum class Channel {
     Datagram,
-    Stream,  // pass the response, if any, to step()
+    Stream,  // a TCP request; pass its response, if any, to Pool::step()
 };
 struct Outgoing {
     Channel channel;
@@ -92,7 +93,7 @@ class Pool {
         Member member;
         int64_t since = 0;  // time of the last state change
         std::set<std::string> accusers;
-        int64_t fails_at = 0;  // when a suspect fails, unless it refutes
+        int64_t fails_at = 0;  // when a suspected member is declared failed, unless it refutes the suspicion
         int transmits = 0;     // how often its queued update has been sent
     };
     struct Probe {

@@ -10,7 +10,7 @@ namespace {
 
 constexpr int kSlownessMax = 8;
 constexpr size_t kIndirectProbes = 3;
-constexpr int kRetransmitFactor = 4;  // an update is sent this many times log10(members)
+constexpr int kRetransmitFactor = 4;  // each update is sent kRetransmitFactor * log10(members) times
 constexpr int64_t kPauseNs = 2 * kSecond;
 
 int log10_up(size_t n) {
@@ -146,7 +146,8 @@ void Pool::end_probe(int64_t now) {
     const Probe probe = std::move(*probe_);
     probe_.reset();
     if (probe.answered) return adjust_slowness(-1);
-    // The relays should at least have sent a nack. Missing nacks suggest that the problem is local.
+    // Members asked to probe indirectly should at least have sent a nack. Missing nacks suggest that the
+    // problem is on this server, so it extends its own timeouts.
     adjust_slowness(probe.nacks_missing);
     const auto row = rows_.find(probe.target);
     if (row == rows_.end() || !is_up(row->second.member)) return;
@@ -190,7 +191,8 @@ void Pool::run_relays(int64_t now) {
 
 // ---- suspicion
 
-// Returns how long a suspect has to refute. The timeout shrinks with each independent accuser.
+// Returns how long a suspected member has to refute the suspicion. The more members suspect it independently,
+// the shorter the time.
 int64_t Pool::suspicion_ns(size_t accusers) const {
     const size_t others = live_peers();
     const double scale = std::max(1.0, std::log10(static_cast<double>(others + 1)));

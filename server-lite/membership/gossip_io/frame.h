@@ -12,8 +12,8 @@
 namespace drover::server::gossip {
 
 Result<std::string> encode(const Packet& packet, const Keys& keys);
-// Errors use few distinct messages, so that they can be throttled. A server with keys accepts no plaintext
-// except refusals, which change no state and explain a key mismatch.
+// Decrypts and parses a frame. A server with keys accepts no plaintext except refusals, which change no state
+// and explain a key mismatch. Errors use few distinct messages, so that their logging can be throttled.
 Result<Packet> decode(std::string_view frame, const Keys& keys);
 std::string refusal(const Error& error);  // encodes the error as a plaintext frame
 

@@ -310,7 +310,8 @@ Status Gossip::force_leave(const std::string& name, bool prune) {
         const int64_t now = mono_now();
         const bool here = impl_->lan->find(name) != nullptr;
         auto done = (here ? impl_->lan : impl_->wan)->force_leave(now, name, prune);
-        // This fails if the WAN pool has not detected the failure yet. handle_event() repeats it then.
+        // Remove the member from the WAN pool too. If that pool still sees it as alive, this call fails, and
+        // handle_event() repeats it once the pool detects the failure.
         if (done && here) static_cast<void>(impl_->wan->force_leave(now, name, prune).has_value());
         impl_->pump();
         return done;

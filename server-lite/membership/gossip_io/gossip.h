@@ -19,8 +19,8 @@ struct Options {
     uint16_t port = 4648;   // 0 picks a free port
     std::string advertise;  // host:port at which other servers reach this one
     std::string name, region;
-    // Polled every few seconds. Servers with the same "region" tag but different "cluster" tags reject each
-    // other.
+    // Returns this server's tags; called every few seconds. Servers with the same "region" tag but different
+    // "cluster" tags reject each other.
     std::function<std::map<std::string, std::string>()> tags;
     std::string dir;                      // stores the keys and the peers to rejoin; empty: nothing is stored
     std::string encrypt;                  // the gossip key, in base64

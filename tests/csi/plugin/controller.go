@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// volumes/ID has data/, size, zone, attached/NODE and staged/NODE; snapshots/ID has data/ and source.
+// The controller service. It stores each volume in a directory volumes/ID, with the entries data/, size, zone,
+// attached/NODE and staged/NODE, and each snapshot in snapshots/ID, with data/ and source.
 package main
 
 import (

@@ -105,14 +105,15 @@ class FaultSimulation {
         }
     }
 
-    // Also submits new job versions, because a failed deployment waits for an operator by design.
+    // Gives the cluster time to recover from the faults. Also submits new job versions, because a failed
+    // deployment waits for an operator by design.
     void recover() {
         pass(2 * kHour);
         for (auto& job : jobs_) change(job);
         pass(kHour);
     }
 
-    // Covers every injected fault and every log entry that any server has applied, each with its time.
+    // Returns a hash of the run: every injected fault and every applied log entry, each with its time.
     std::string digest() const { return fmt::format("{:016x}", digest_); }
     bool healthy() const { return checks_.findings().empty(); }
     std::string findings() const { return join(checks_.findings(), "\n"); }

@@ -17,7 +17,8 @@ static bool has(const Disk& disk, uint64_t index, uint64_t term) {
     return term == 0 || disk.entries[index - disk.entries.front().index].term == term;
 }
 
-// An acknowledgement may arrive after a rollback has removed the entry.
+// Also checks the server's former disks: an acknowledgement may arrive after a disk rollback has removed the
+// entry.
 static bool had(const Server& server, uint64_t index, uint64_t term) {
     return has(server.disk, index, term) ||
            std::any_of(server.former_disks.begin(), server.former_disks.end(),
@@ -149,7 +150,8 @@ void Cluster::check(Server& server) {
         std::none_of(log.members().begin(), log.members().end(),
                      [&](const auto& member) { return member.voter && member.id == server.id(); }))
         violation("{} leads a cluster without being a voter of it", server.id());
-    // This could create disjoint majorities (Ongaro's erratum to 4.1).
+    // A membership change before the leader's first commit could create disjoint majorities (Ongaro's erratum
+    // to section 4.1 of his dissertation).
     if (leads && core.commit() < core.term_start() && named > core.term_start())
         violation("{} changes the members before it has committed an entry of its term", server.id());
     const auto known = leaders_.find(core.term());
@@ -217,9 +219,11 @@ void Cluster::stored(const server::raft::LogEntry& entry, uint64_t prev_term) {
 }
 
 void Cluster::removed(const server::raft::ServerId& id, const server::raft::LogEntry& entry) {
-    if (at(id).disk.state.recovering) return;  // it may follow a deposed leader, but counts for no majority
-    // A server that has not reached the committing term was not in its majority, and a delayed message of an
-    // earlier leader may still replace the entry there (figure 8 of the paper).
+    // A recovering server is exempt: it may follow a deposed leader, but counts toward no majority.
+    if (at(id).disk.state.recovering) return;
+    // Removing a committed entry is legal on a server that has not reached the term of the commit. That
+    // server was not in the committing majority, and a delayed message from an earlier leader may still
+    // replace its copy (figure 8 of the Raft paper).
     if (entry.index < commits_.size() && commits_[entry.index].term == entry.term &&
         at(id).disk.state.term >= commits_[entry.index].by)
         violation("{} removes entry {} of term {}, which is committed", id, entry.index, entry.term);

@@ -77,7 +77,7 @@ class Cluster final : public Observer {
     std::map<uint64_t, server::raft::ServerId> leaders_;
     std::map<std::pair<uint64_t, server::raft::ServerId>, server::raft::ServerId>
         votes_;                                       // by term and voter
-    std::set<std::pair<uint64_t, Link>> votes_cast_;  // including those that a rollback erased
+    std::set<std::pair<uint64_t, Link>> votes_cast_;  // all votes, even those erased by a disk rollback
     std::map<std::pair<uint64_t, uint64_t>, std::pair<uint64_t, std::string>> entries_;
     std::vector<Commit> commits_{{}};  // by index
     std::vector<uint64_t> sums_{0};

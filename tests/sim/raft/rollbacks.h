@@ -10,11 +10,12 @@ class Rollbacks {
     explicit Rollbacks(Cluster& cluster) : cluster_(cluster) {}
 
     void copy(const Server& server) { copies_[server.id()] = server.disk; }
-    // Stops the server and restores its copy, which its storage detects. False if that is not survivable now.
+    // Stops the server and replaces its disk with the saved copy, in a way that the server detects. Returns
+    // false if the cluster could not survive that rollback now.
     bool restore(Server& server);
     bool recovering() const;  // whether any server is recovering
-    // A recovery has met a change to fewer than three voters. The cluster stays safe, but may need
-    // peers.json.
+    // Whether a server is recovering during a membership change to fewer than three voters. The cluster stays
+    // safe, but may make no progress until an operator supplies peers.json.
     bool needs_operator() const;
 
  private:

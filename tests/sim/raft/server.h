@@ -67,7 +67,7 @@ class Server {
     const server::raft::RaftCore& core() const { return *core_; }
     const Machine& machine() const { return machine_; }
     Disk disk;
-    std::vector<Disk> former_disks;     // as they were before each rollback
+    std::vector<Disk> former_disks;     // the disk's contents before each rollback
     uint64_t max_applied = 0;           // the highest index that it has ever applied
     bool flush = true;                  // the argument for RaftCore::ready()
     uint64_t installed = 0;             // number of snapshots received from leaders

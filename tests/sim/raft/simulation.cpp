@@ -111,7 +111,7 @@ class Simulation {
         options.id = name(hosts_.size());
         options.message_bytes_max = 64 + below(400);
         options.in_flight_max = 1 + below(6);
-        // One leader may need to send a snapshot where the next still has the entries.
+        // Vary log retention, so one leader must send a snapshot where another still has the entries.
         options.trailing_entries = chance(70) ? below(8) : 100;
         auto& server = cluster_.add(std::move(options));
         if (std::any_of(members.begin(), members.end(), [&](auto& m) { return m.id == server.id(); })) {

@@ -135,7 +135,8 @@ TEST_F(Trio, ARecoveringServerDoesNotCommitAChangeToTwoVoters) {
     EXPECT_LT(of("a").core().commit(), index);
 }
 
-// A rolled-back follower of an older version behaves this way.
+// A follower rejects entries that it has acknowledged if it runs an older drover and its disk was rolled
+// back.
 TEST_F(Trio, ALeaderStepsDownIfItsMajorityRejectsAcknowledgedEntries) {
     const uint64_t index = write();
     auto& leader = of("a").core();
