@@ -105,7 +105,8 @@ Status AuditSink::put(std::string_view lines) {
     return options_.socket ? send(lines) : file_.append(lines);
 }
 
-// A closed connection shows only when sending, so reconnect and retry once.
+// Sends lines over the socket. A connection that the reader has closed is detected only when a send fails, so
+// this reconnects and retries once.
 Status AuditSink::send(std::string_view lines) {
     if (socket_) {
         const auto sent = send_all(lines);

@@ -23,7 +23,7 @@ class AuditSink {
     struct Options {
         std::string name;  // sink name for log messages
         RotatingFile::Options file;
-        bool socket = false;  // `file.path` is a listening Unix socket
+        bool socket = false;  // if true, `file.path` names a Unix socket to connect to
         int64_t reader_timeout_ns = 1'000'000'000;
     };
     using Done = std::function<void(const Status& written)>;
@@ -31,8 +31,8 @@ class AuditSink {
     // Fails if the file cannot be opened. A socket is connected on first use.
     static Result<std::unique_ptr<AuditSink>> open(Options options);
     ~AuditSink();  // flushes the queue
-    // Thread-safe. Calls `done`, which must not block, on the sink's thread, or immediately if the queue is
-    // full.
+    // Queues a line for writing. Thread-safe. `done` receives the result and must not block. It runs on the
+    // sink's thread or, if the queue is full, immediately with an error.
     void write(std::string line, Done done);
     // Reopens the file after external log rotation.
     void reopen();

@@ -18,7 +18,8 @@ namespace {
 using google::protobuf::FieldDescriptor;
 
 constexpr std::string_view kReceived = "OperationReceived", kComplete = "OperationComplete";
-constexpr int64_t kCallerCacheNs = 30 * kSecond;  // caching is safe, since only a token's name can change
+// How long a token's accessor ID and name are cached. Of the two, only the name can become stale.
+constexpr int64_t kCallerCacheNs = 30 * kSecond;
 constexpr size_t kCallerCacheMax = 16'384;
 
 std::string text_in(const google::protobuf::Message& message, const char* name) {
@@ -55,7 +56,7 @@ std::string object_in(const google::protobuf::Message& request) {
     return "";
 }
 
-// Picks the namespace in the same order as the servers' authorization.
+// Returns the request's namespace. Checks the fields in the same order as the servers do for authorization.
 std::string namespace_in(const google::protobuf::Message& request) {
     for (const auto& [part, name] : {std::pair{"job", "namespace"},
                                      {"query", "namespace"},
@@ -65,7 +66,8 @@ std::string namespace_in(const google::protobuf::Message& request) {
     return "";
 }
 
-// Builds the query for the namespace of the object that a request names by ID.
+// Builds the RPC request that looks up the namespace of the allocation, evaluation or deployment that
+// `request` names by ID.
 cluster::JudgeRequest namespace_lookup(const google::protobuf::Message& request, const std::string& right,
                                        bool changes) {
     cluster::JudgeRequest lookup;
@@ -150,7 +152,8 @@ void AuditRecord::describe(const google::protobuf::MethodDescriptor& method, con
 void AuditRecord::call(const google::protobuf::MethodDescriptor& method,
                        std::shared_ptr<const Message> request, Done done,
                        std::shared_ptr<ports::CancelToken> cancel) {
-    // A multiregion registration lists the regions first. The record describes the call that follows.
+    // Do not audit Regions.List. Registering a multiregion job calls it first, and the record must describe
+    // the registration that follows.
     if (&method == &ports::cluster_method("Regions.List"))
         return cluster_.call(method, std::move(request), std::move(done), std::move(cancel));
     const bool first = right_.empty();
@@ -178,7 +181,8 @@ void AuditRecord::forward(const google::protobuf::MethodDescriptor& method,
     });
 }
 
-// Commands in tasks and garbage collection change state by GET. A filter for reads must not drop them.
+// Returns whether the audit filters let this stage be logged. Some GET requests change state (exec, garbage
+// collection). They are dropped only if the filters also drop PUT.
 bool AuditRecord::wanted(std::string_view stage) const {
     const bool changes_by_get = changes_ && (operation_ == "GET" || operation_ == "HEAD");
     return trail_.wants(endpoint_, stage, operation_) ||
@@ -198,7 +202,8 @@ void AuditRecord::received(Then then) {
 
 void AuditRecord::complete(int status, Then then) {
     if (!refused_ || !wanted(kComplete)) return then(refused_);
-    // A change that was already logged as received keeps its real response, even if this entry is lost.
+    // In enforced mode, a failure to write this entry fails the request, unless OperationReceived was logged:
+    // the change may then have been applied, so the client gets the real response.
     const bool must = trail_.enforced_ && !received_;
     trail_.sink_->write(line(kComplete, status), [must, then = std::move(then)](const Status& written) {
         then(must ? written : Status());

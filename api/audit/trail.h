@@ -31,7 +31,8 @@ class AuditRecord final : public ports::ClusterPort, public std::enable_shared_f
  public:
     using Then = std::function<void(const Status& written)>;
 
-    // `right` is the capability that a local route requires. For RPCs it comes from the method's policy.
+    // `right` is the ACL capability that the route requires, if the agent serves the route itself. Otherwise
+    // it is empty, and the record takes it from the policy of the RPC that the handler calls.
     AuditRecord(AuditTrail& trail, const Exchange& exchange, std::string_view right, bool changes,
                 const std::shared_ptr<ExchangeSink>& strand);
     // Resolves the token to its accessor ID and name, then calls `then`.
@@ -41,10 +42,10 @@ class AuditRecord final : public ports::ClusterPort, public std::enable_shared_f
     void in_namespace(const std::string& name) {
         if (!name.empty()) namespace_ = name;
     }
-    // Logs OperationReceived before a change is made. `then` runs on the session's strand.
+    // Logs OperationReceived before a change is made. `then` runs on the HTTP connection's strand.
     void received(Then then);
-    // Logs OperationComplete. An error passed to `then` must replace the response. `then` runs on any thread
-    // and must not block.
+    // Logs OperationComplete, then calls `then`. If `then` receives an error, the client must get that error
+    // instead of the response. `then` runs on any thread and must not block.
     void complete(int status, Then then);
 
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,

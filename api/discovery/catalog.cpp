@@ -50,7 +50,8 @@ Catalog::Catalog(InstanceList services, const NodeList& nodes, const Catalog* be
     index_ = std::max({index_, source_->meta().index(), nodes->meta().index()});
     const bool was_reset = before != nullptr && source_->meta().index() < before->source_->meta().index();
     if (was_reset) before = nullptr;
-    // Nodes and services are read separately, so a late response may have an old index. Advance it anyway.
+    // Give every snapshot a higher index than the previous one. Nodes and services are read separately, so a
+    // late response can bring a change without raising the highest index.
     if (before != nullptr) index_ = std::max(index_, before->index_ + 1);
     for (const auto& stub : nodes->nodes()) {
         const auto node = intern(node_of(stub), before);

@@ -46,11 +46,12 @@ struct Service {
 using ServicesByName = std::map<std::string, Service>;  // by lower-case name: DNS ignores case
 
 // Decides which namespace an unqualified service name refers to: the first of `namespaces` that has the
-// service. An empty list means the default namespace and then, only without ACLs, the one other namespace
-// that has it.
+// service. If the list is empty, the default namespace is tried first. With ACLs disabled, a name that is
+// missing there also resolves if exactly one other namespace has the service.
 struct SearchPath {
     std::vector<std::string> namespaces;
-    bool acl_enabled = false;  // in this agent's configuration; servers report their own setting
+    // Whether this agent's configuration enables ACLs. They also count as enabled if the servers report so.
+    bool acl_enabled = false;
 };
 
 class Catalog {
@@ -60,15 +61,19 @@ class Catalog {
     // `before` is the previous snapshot, or null. It is used to detect which services changed.
     Catalog(InstanceList services, const NodeList& nodes, const Catalog* before, const SearchPath& path = {});
 
-    // Increases with every change, and decreases only if the cluster's state was reset.
+    // The index for blocking queries on the whole catalog. It increases with every change, and decreases only
+    // if the cluster's state was reset.
     uint64_t index() const { return index_; }
-    // Returns the index of one service. A missing service has one too, so that a query can wait for it.
+    // Returns the index at which a service last changed. For a missing service, returns the index of the
+    // latest removal of any service, so that a blocking query can wait for the service to appear.
     uint64_t index_of(const std::string& ns, std::string_view service) const;
 
-    // An empty `ns` selects the unqualified names. All instances of a Service belong to one namespace.
+    // Finds a service by name. If `ns` is empty, the SearchPath decides the namespace. All instances of a
+    // Service belong to one namespace.
     const Service* find(const std::string& ns, std::string_view service) const;  // null if there is none
     const ServicesByName& services(const std::string& ns) const;
-    // Maps a DNS label to a namespace. Of namespaces that differ only in case, only a lower-case one matches.
+    // Maps a DNS label to a namespace, ignoring case. If several namespaces differ only in case, the label
+    // refers to the all-lower-case name.
     std::string namespace_of_label(std::string_view label) const;
     const std::multimap<std::string, NodePtr>& nodes() const { return nodes_; }  // by lower-case name
 

@@ -32,7 +32,8 @@ class CatalogCache {
     CatalogPtr current() const;  // null until the first successful read
 
     struct Wait {
-        uint64_t min_index = 0;                            // 0 accepts the current catalog
+        // the index to exceed; with 0, any catalog ends the wait
+        uint64_t min_index = 0;
         std::function<uint64_t(const Catalog&)> index_of;  // returns the index of the watched data
         int64_t wait_ns = 0;
         std::shared_ptr<ports::CancelToken> cancel;

@@ -15,7 +15,7 @@
 namespace drover::discovery {
 namespace {
 
-constexpr int kThreads = 2;  // one can build a new catalog while the other serves
+constexpr int kThreads = 2;  // one thread can build a new catalog while the other serves queries
 
 std::string answer_dns(const CatalogCache& cache, std::string_view bytes, dns::Transport transport) {
     thread_local std::minstd_rand random(std::random_device{}());
@@ -52,7 +52,8 @@ class Discovery::Impl {
             api_.emplace(*cache_, std::move(self));
             api::HttpOptions options;
             options.cluster = &cluster;
-            options.limits.connections_per_client_max = 0;  // clients open one connection per watched service
+            // No limit, because Consul clients open one connection per watched service.
+            options.limits.connections_per_client_max = 0;
             options.handler = [this, loopback_only = !http_->beyond_this_machine()](const auto& exchange) {
                 if (loopback_only && !api::check_browser_host(exchange->request, {}))
                     return exchange->fail(403, "browsers must use localhost or an IP address");

@@ -101,7 +101,8 @@ TEST_F(DiscoveryTest, NamespacesAreNeverMerged) {
         EXPECT_EQ(qualified.find(R"("v1")"), std::string::npos) << path;
     }
 
-    // A blocking query returns when its name moves to another namespace, although that service is unchanged.
+    // Removing "web" from the default namespace makes the unqualified name resolve to namespace "red". That
+    // wakes a blocking query, although the service in "red" has not changed.
     const auto index = index_of(get("/v1/catalog/service/web"));
     cluster_.set_services({red});
     EXPECT_HAS(body(fmt::format("/v1/catalog/service/web?index={}", index)), R"("ServiceID":"r")");

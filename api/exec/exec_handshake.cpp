@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The handler of the second request, local or remote, sends its own 101 and expects the handshake message. It
-// therefore gets one end of a socket pair. Its 101 is consumed from the other end, which is then tunneled to
-// the client.
+// Once the token arrives, the exec request is dispatched a second time. Its handler, on this agent or
+// another, expects a fresh connection: it sends a 101 response and then reads the handshake message. The
+// client has already received a 101, so the handler gets one end of a socket pair instead. This file discards
+// the handler's 101 at the other end, and then tunnels that end to the client.
 #include "api/exec/exec_handshake.h"
 
 #include <fcntl.h>
@@ -26,7 +27,8 @@ using drover::http::Connection;
 using drover::http::Socket;
 using drover::http::Stream;
 
-// Runs on the session's strand.
+// Waits for the token on a WebSocket, then connects the client to the exec handler. Runs on the connection's
+// strand.
 class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_shared_from_this<TokenWait> {
  public:
     TokenWait(ExchangePtr exchange, std::function<void(const ExchangePtr&)> dispatch)
@@ -116,10 +118,11 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
                                });
     }
 
-    // No data can follow the 101, because the handler waits for the handshake message.
+    // Handles the exec handler's HTTP response, whose header is `head` bytes long. No data can follow a 101
+    // yet, because the handler is waiting for the handshake message.
     void on_response(size_t head) {
         if (!ended_) return;
-        constexpr size_t kBefore = 9, kStatus = 3;  // "HTTP/1.1 101"
+        constexpr size_t kBefore = 9, kStatus = 3;  // offset and length of the status in "HTTP/1.1 101"
         const auto status = parse_int(response_.substr(std::min(head, kBefore), kStatus)).value_or(500);
         if (status != 101)
             return refuse(static_cast<int>(status), response_.size() > head
@@ -150,7 +153,7 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
     std::optional<Stream> near_;   // our end of the socket pair, until the tunnel takes over
     std::string first_;            // raw bytes of the client's first frame
     std::string response_;
-    std::shared_ptr<ports::CancelToken> cancel_;  // cancels the second request
+    std::shared_ptr<ports::CancelToken> cancel_;  // cancels the request that redispatch() created
     std::shared_ptr<Upgrade> handler_;
     std::shared_ptr<Upgrade> tunnel_;
 };

@@ -11,7 +11,8 @@ namespace drover::api {
 
 bool has_deferred_token(const Request& request);
 
-// Calls `dispatch` on the session's strand with the request and its token.
+// Accepts the WebSocket and reads the token from its first message. Then calls `dispatch`, on the
+// connection's strand, with a copy of the request that carries the token.
 void await_token(const ExchangePtr& exchange, std::function<void(const ExchangePtr&)> dispatch);
 
 }  // namespace drover::api

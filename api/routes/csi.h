@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// CSI handlers for shared paths, selected by ?type=csi.
+// Handlers for the volume and plugin lists, used when the request has ?type=csi.
 #pragma once
 #include "api/server/exchange.h"
 

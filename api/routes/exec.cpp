@@ -40,7 +40,8 @@ bool read_exec(const ExchangePtr& exchange, ports::ExecRequest& request) {
 bool read_alloc_param(const ExchangePtr& exchange, std::string_view name, std::string& value) {
     value = exchange->request.param_or(name, "");
     if (!exchange->request.same_origin()) exchange->fail(403, "request origin not allowed by this server");
-    // With a task parameter, authorization covered only that task, but another may need alloc-node-exec.
+    // Reject a task parameter. It would limit the ACL check to that task, although the request affects all
+    // tasks, and another one may require the alloc-node-exec capability.
     else if (exchange->request.param("task"))
         exchange->fail(400, "unexpected task parameter: this request applies to the whole allocation");
     else if (value.empty())

@@ -17,7 +17,8 @@ ports::MetricLabels labels_of(const Metric& metric, const std::string& host) {
     return ports::with_label({metric.labels().begin(), metric.labels().end()}, "host", host);
 }
 
-// Returns "x" for the counter "x.sum", or an empty string unless it belongs to a summary or histogram.
+// Returns the name of the summary or histogram that a counter belongs to, such as "x" for "x.sum". Returns an
+// empty string for a plain counter.
 std::string family_of(const Metric& counter) {
     const auto& name = counter.name();
     const bool part = name.ends_with(".sum") || name.ends_with(".count") || name.ends_with(".bucket");

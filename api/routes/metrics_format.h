@@ -11,7 +11,7 @@ class MetricsResponse;
 
 namespace drover::api {
 
-// Both add the label `host` to every metric.
+// Both functions add the label `host` to every metric.
 std::string metrics_json(const cluster::MetricsResponse& metrics, const std::string& host, int64_t unix_ns);
 std::string metrics_text(const cluster::MetricsResponse& metrics, const std::string& host);
 

@@ -6,8 +6,8 @@
 namespace drover::api {
 namespace {
 
-// Calls each region in turn, starting with the request's own, so that an invalid job usually fails before any
-// region has it.
+// Sends an RPC to each of a job's regions in turn, and stops at the first error. The region that the request
+// addresses goes first, so an invalid job usually fails before any region has stored it.
 template <class Response, class Request>
 class RegionFanout : public std::enable_shared_from_this<RegionFanout<Response, Request>> {
  public:

@@ -5,7 +5,8 @@
 
 namespace drover::api {
 
-// Both respond with the result from the request's own region, which must be one of the job's.
+// Both functions respond with the result from the region that the request addresses, which must be one of the
+// job's regions.
 void register_everywhere(const ExchangePtr& exchange, cluster::JobRegisterRequest request);
 // Also works for a single-region job.
 void deregister_everywhere(const ExchangePtr& exchange, cluster::JobDeregisterRequest request);

@@ -94,7 +94,8 @@ void server_health(const ExchangePtr& exchange) {
                                  });
 }
 
-// Leaves `key` empty without the header. Returns false after responding with an error.
+// Decodes the X-Drover-Data-Key header into `key`, which is empty if the header is absent. If the header is
+// invalid, responds with 400 and returns false.
 bool read_data_key(const ExchangePtr& exchange, std::string& key) {
     const auto header = exchange->request.header("x-drover-data-key");
     key = base64_decode(header).value_or("");

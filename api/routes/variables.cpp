@@ -36,7 +36,8 @@ void get_variable(const ExchangePtr& exchange) {
                                       });
 }
 
-// Clients decide by status whether to retry: 409 returns the conflicting variable, and 400 is permanent.
+// Writes a variable. Clients use the status to decide whether to retry: 409 is a conflict and carries the
+// conflicting variable, while 400 is a permanent error.
 void write(const ExchangePtr& exchange, VariableWriteRequest request) {
     const auto action = request.action();
     ports::call<cluster::VariableWriteResponse>(

@@ -23,7 +23,8 @@ std::string content_security_policy(const std::map<std::string, std::string>& co
     for (const auto& [name, default_sources] : kDefaults) {
         const auto found = configured.find(name);
         std::string sources = found == configured.end() ? default_sources : found->second;
-        // Browsers ignore 'none' and 'unsafe-inline' beside a nonce.
+        // Do not add the nonce to 'none' or 'unsafe-inline', because browsers would then ignore those
+        // keywords.
         if (std::string_view(name) == "style-src" && sources != "'none'" &&
             sources.find("'unsafe-inline'") == std::string::npos)
             sources += fmt::format(" 'nonce-{}'", nonce);

@@ -6,7 +6,8 @@
 namespace drover::api {
 namespace {
 
-// Runs on the session's strand, except that a reader thread owns `next_` while `reading_` is set.
+// Copies chunks from `next_` to the response body. Runs on the connection's strand, except that a reader
+// thread owns `next_` while `reading_` is set.
 class BodyPump : public std::enable_shared_from_this<BodyPump> {
  public:
     BodyPump(ExchangePtr exchange, std::shared_ptr<BodyStream> body, NextChunk next)
@@ -54,7 +55,7 @@ class BodyPump : public std::enable_shared_from_this<BodyPump> {
         });
     }
 
-    // Releases the source, which may hold a reference back to this object.
+    // Stops streaming and releases `next_`, which may hold a reference back to this object.
     void end() {
         ended_ = true;
         if (!reading_) next_ = nullptr;

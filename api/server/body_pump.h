@@ -16,7 +16,7 @@ struct Chunk {
     bool failed = false;  // reading failed: abort the response, so that it does not look complete
 };
 // Returns the next chunk and may block on disk I/O. Calls never overlap. If no data is ready, returns nullopt
-// and later calls `more` once.
+// and calls `more` once when it is time to try again.
 using NextChunk = std::function<std::optional<Chunk>(std::function<void()> more)>;
 
 // Streams the chunks from `next`, and destroys it after the last one or when the client disconnects.

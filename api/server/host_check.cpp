@@ -10,7 +10,8 @@
 namespace drover::api {
 namespace {
 
-// A same-origin GET over plain HTTP has no Origin or Sec-Fetch-Site, so the other headers count too.
+// Detects a browser by its headers. Origin and Sec-Fetch-Site are not enough, because a same-origin GET over
+// plain HTTP has neither.
 bool is_from_browser(const Request& request) {
     for (const char* name : {"origin", "sec-fetch-site", "referer", "accept-language"})
         if (request.headers.contains(name)) return true;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Guards against DNS rebinding: a web page whose own name resolves to the agent passes the same-origin check.
+// Guards against DNS rebinding, in which an attacker points a web page's host name at the agent so that the
+// page passes the same-origin check.
 #pragma once
 #include <span>
 

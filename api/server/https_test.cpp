@@ -191,7 +191,7 @@ TEST_F(HttpsTest, AgentsVerifyEachOthersRoleNames) {
                             R"({"Signal":"SIGUSR1","Task":"server"})"));
     EXPECT_EQ(node_.last_call, "signal server SIGUSR1");
     names = {"client.eu.nomad"};
-    EXPECT_HAS(logs(), "client.global.nomad");  // the certificate is for another region
+    EXPECT_HAS(logs(), "client.global.nomad");  // the error names the certificate of the wrong region
 }
 
 TEST_F(HttpServerTest, RateLimitedRequestsGet429) {

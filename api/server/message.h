@@ -12,7 +12,7 @@ namespace drover::api {
 
 using Message = boost::beast::http::request<RequestBody>;
 
-// Leaves the path segments and query parameters to parse_target().
+// Does not fill in the path segments and query parameters; parse_target() does that.
 Request to_request(Message message);
 
 // How a client knows where the body ends.

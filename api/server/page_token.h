@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Pagination tokens contain IDs that users choose, and travel in an HTTP header. A token that a header cannot
-// carry intact is encoded; all others stay as Nomad has them.
+// Encodes pagination tokens for an HTTP header. Tokens contain user-chosen IDs, so those with characters that
+// are unsafe in a header are hex-encoded. Other tokens keep Nomad's format.
 #pragma once
 #include <string>
 #include <string_view>
@@ -8,7 +8,7 @@
 namespace drover::api {
 
 std::string encode_page_token(std::string_view token);
-// Returns text that is not a valid encoding unchanged.
+// Reverses encode_page_token(). If `text` is not an encoded token, returns it unchanged.
 std::string decode_page_token(std::string_view text);
 
 }  // namespace drover::api

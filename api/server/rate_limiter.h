@@ -22,7 +22,8 @@ class RateLimiter {
  private:
     const int64_t per_second_max_;
     std::mutex mutex_;
-    // Each client's theoretical arrival time (GCRA). A missing or past entry allows a full burst.
+    // For each client, the time at which its quota is fully replenished (generic cell rate algorithm). A
+    // missing entry or a time in the past allows a full burst.
     std::unordered_map<size_t, int64_t> busy_until_;
     size_t sweep_at_ = 1024;
 };

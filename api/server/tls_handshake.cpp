@@ -14,7 +14,8 @@ using Done = std::function<void(Handshake)>;
 
 constexpr char kHandshake = 0x16;  // the first byte of a TLS connection
 
-// The session may also close the stream between the wait completing and its handler running.
+// Checks the descriptor as well as `error`, because the stream can be closed after a wait has succeeded but
+// before its handler runs.
 bool is_closed(const Stream& stream, error_code error) {
     return error || stream.fd() < 0;
 }

@@ -243,7 +243,8 @@ Body agent_self(const Query& query) {
 }
 
 struct Route {
-    std::string_view path;  // under /v1; a trailing '/' is followed by Query::subject
+    // The path below /v1. If it ends in '/', the rest of the request's path becomes Query::subject.
+    std::string_view path;
     Body (*answer)(const Query&);
     bool of_service = false;  // blocking queries watch only the named service
 };
@@ -346,7 +347,8 @@ void Api::handle(const ExchangePtr& exchange) {
             answer(exchange, *route, subject, self_, catalog);
         };
         if (exchange->request.param_or("filter", "").empty()) return exchange->post(respond);
-        // A filter can take seconds, which would stall other connections.
+        // Evaluating a filter can take seconds, so run it on a worker thread to avoid stalling other
+        // connections.
         exchange->post([exchange, respond] { exchange->run_blocking(respond); });
     };
     cache_.wait(std::move(wait));

@@ -163,7 +163,7 @@ TEST_F(DnsNamespaceTest, ConfiguredNamespacesAreSearchedInOrder) {
     EXPECT_EQ(address("db.service"), "192.0.2.4");
     EXPECT_EQ(address("web.service"), "192.0.2.2");
     services_[3].set_status(std::string(model::kServiceCritical));
-    EXPECT_EQ(address("db.service"), "NXDOMAIN");  // an unhealthy service keeps its name
+    EXPECT_EQ(address("db.service"), "NXDOMAIN");  // no fallback to "red" when Blue's "db" is unhealthy
     path_.namespaces = {"default"};
     EXPECT_EQ(address("queue.service"), "NXDOMAIN");
 }

@@ -38,7 +38,7 @@ class Reader {
         }
         at_ += count;
     }
-    // Rejects compression pointers, since the question's name is the first in the packet.
+    // Reads the question's name. Rejects compression pointers: the packet has no earlier name to point to.
     Name plain_name() {
         Name name;
         size_t total = 1;
@@ -71,7 +71,7 @@ void read_additional(Reader& in, size_t records, Question& question) {
     for (; records > 0 && !in.failed(); --records) {
         in.skip_name();
         const auto type = static_cast<Type>(in.number());
-        const uint16_t udp_bytes = in.number();  // an OPT record reuses the class field
+        const uint16_t udp_bytes = in.number();  // an OPT record stores the UDP size in the class field
         in.skip(1);
         const uint8_t version = in.byte();
         in.skip(2);

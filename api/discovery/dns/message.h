@@ -66,7 +66,8 @@ struct Answer {
     std::vector<Record> additional;
 };
 
-// Omits the records that exceed `bytes_max`, and sets the TC flag if an answer record is among them.
+// Serializes a response of at most `bytes_max` bytes. Omits the records that do not fit, and sets the TC
+// (truncated) flag if an answer record is among them.
 std::string write_answer(const Question& question, const Answer& answer, size_t bytes_max);
 
 }  // namespace drover::discovery::dns

@@ -56,7 +56,7 @@ struct Scope {
     std::string datacenter;
 };
 
-// `name` has at least two labels.
+// Finds the kind label, namespace and datacenter in `name`, which must have at least two labels.
 std::optional<Scope> parse_scope(const Name& name) {
     const auto is_kind = [&](size_t at) {
         return same_text(name[at], "service") || same_text(name[at], "node") || same_text(name[at], "addr");
@@ -104,7 +104,8 @@ class Resolver {
         const Name& name = question_.name;
         const auto scope = parse_scope(name);
         if (!scope) {
-            // Resolvers that minimize queries stop at NXDOMAIN, so the parents of qualified names must exist.
+            // Report names such as "red.ns.consul" as existing. Resolvers that use QNAME minimization query
+            // them on the way to a service name, and would stop at NXDOMAIN.
             exists_ = same_text(name[name.size() - 2], "ns") || same_text(name[name.size() - 2], "dc");
             return;
         }
@@ -112,7 +113,7 @@ class Resolver {
         const std::string kind = to_lower(name[scope->kind_at]);
         const Name what(name.begin(), name.begin() + static_cast<std::ptrdiff_t>(scope->kind_at));
         if (what.empty()) {
-            exists_ = true;  // an empty non-terminal
+            exists_ = true;  // a name such as "service.consul" exists but has no records
         } else if (kind == "service") {
             find_service(catalog_.namespace_of_label(scope->ns), what);
         } else if (kind == "node") {
@@ -181,7 +182,8 @@ class Resolver {
         const auto bytes = address_bytes(service.address());
         Name target = bytes.empty() ? host_name(service.address()) : Name{hex(bytes), "addr", domain_};
         if (target.empty()) return;
-        // Repeat the record for instances that share an address, because HAProxy uses each one only once.
+        // Add one address record per SRV record, even if instances share an address, because HAProxy uses
+        // each address record only once.
         if (!bytes.empty()) answer_.additional.push_back({target, Address{bytes}});
         answer_.answers.push_back(
             {question_.name, Srv{static_cast<uint16_t>(service.port()), std::move(target)}});
