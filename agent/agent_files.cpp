@@ -10,7 +10,8 @@
 namespace drover::agent {
 namespace {
 
-// Tasks cannot run without these. With `-config /etc`, only the files that the agent loads are hidden.
+// Returns whether `path` is a directory that tasks need, and that is therefore never hidden. With `-config
+// /etc`, for example, only the files that the agent loads are hidden.
 bool is_system_directory(const std::string& path) {
     std::error_code missing;
     for (const char* dir : {"/", "/etc", "/usr", "/usr/local", "/usr/local/etc"})

@@ -29,7 +29,7 @@ class VaultClient;
 
 // One `plugin "label" { args = [...] config { ... } }` block of the agent's configuration.
 struct PluginBlock {
-    std::string label;  // the driver's name or the file's
+    std::string label;  // the name of the driver or of its executable
     std::vector<std::string> args;
     std::shared_ptr<const model::MapValue> config;  // null: no config block
     // Source locations for errors, by path in the block ("" is the block itself): "agent.hcl:29,5-23".
@@ -37,10 +37,11 @@ struct PluginBlock {
 };
 
 struct ClientOptions {
-    std::shared_ptr<const agentconfig::AgentConfig> config;  // complete: with defaults
+    std::shared_ptr<const agentconfig::AgentConfig> config;  // with all defaults applied
     std::string data_dir;  // absolute; the configured one, or one made by -dev
     bool dev = false;  // nothing survives stop(): tasks, plugins and logd are stopped, directories removed
-    // The lock on the client's state directory, if -dev created data_dir. Its contents may then be deleted.
+    // The lock on the client's state directory. Set only if -dev created data_dir, in which case the agent
+    // may delete the directory's contents.
     std::shared_ptr<UniqueFd> lock;
 
     // The node as fingerprinted and configured: Name, Datacenter, NodeClass, NodePool, Meta, Attributes,
@@ -49,19 +50,22 @@ struct ClientOptions {
     std::shared_ptr<const model::Node> node;
     std::string intro_token;  // from the flag or the environment; may be empty
 
-    std::string bundled_plugin_dir;  // P/lib/drover/plugins; its executables are always loaded
-    std::string libexec_dir;         // P/libexec/drover: drover-shim, drover-logd
+    std::string bundled_plugin_dir;  // <prefix>/lib/drover/plugins; its executables are always loaded
+    std::string libexec_dir;         // <prefix>/libexec/drover, which holds drover-shim and drover-logd
     std::vector<PluginBlock> plugins;
     std::vector<std::string> config_paths;  // configuration files and directories, to hide from tasks
-    // By cluster name. Without "default", services of the Consul provider go to the built-in catalog.
+    // Consul clients by cluster name. If there is no "default" cluster, services with provider = "consul" are
+    // registered in the built-in catalog.
     std::map<std::string, std::shared_ptr<const ConsulClient>> consuls;
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults;  // by cluster name
     std::shared_ptr<ports::TaskSockets> sockets;                       // serves the Task API
     std::shared_ptr<const http::Client> peers;                         // for requests to other agents
 };
 
-// Orderly leaves tasks and plugins running, as kill -9 would. Dev stops them and removes all state. Node
-// stops them but keeps their state, so that they start again with the agent, as after a reboot.
+// How the agent shuts down.
+// Orderly: leaves tasks and plugins running, as kill -9 of the agent would.
+// Dev: stops tasks and plugins, and removes all state.
+// Node: stops them but keeps their state, so that they start again with the agent, as after a reboot.
 enum class StopKind { Orderly, Dev, Node };
 
 }  // namespace drover::agent

@@ -54,7 +54,8 @@ std::vector<AllocHook> alloc_hooks(const AgentComponents& agent) {
     const NetworkDeps network{agent.pool, agent.networks, agent.driver, agent.node, agent.region};
     const GroupServiceDeps services{agent.services, agent.tokens, agent.node, agent.region};
     return {
-        {"handover", inject(make_handover_hook, handover)},  // first: predecessors may hold volumes and ports
+        // Runs first, because the allocations that this one replaces may still hold volumes and ports.
+        {"handover", inject(make_handover_hook, handover)},
         {"csi", inject(make_csi_hook, std::ref(agent.csi))},
         {"network", inject(make_network_hook, network)},
         {"transparent_proxy", inject(make_transparent_hook, std::ref(agent.networks), agent.node)},

@@ -68,7 +68,7 @@ void AllocMachine::on(const alloc_event::Restarted&) {
         return task.dead || (task.steady && !task.rebooted);
     });
     if (intact) return prepare_hooks();
-    build_dirs();  // they may be incomplete, or lost from a tmpfs in a reboot
+    build_dirs();  // the directories may be incomplete, or lost with a tmpfs in a reboot
 }
 
 void AllocMachine::on(const alloc_event::Stored&) {
@@ -98,7 +98,8 @@ void AllocMachine::on(const alloc_event::HooksReady& ready) {
         // up yet. Each task start retries the hooks, under the task's restart policy.
         if (!ready.error.empty() && !has_run() && !stopped_before_start())
             record_.set_setup_error(ready.error);
-        if (!has_run()) watched_since_ns_ = now_ns_;  // healthy_deadline excludes the wait for a predecessor
+        // Restart the healthy_deadline clock, since the hooks may have waited for a previous allocation.
+        if (!has_run()) watched_since_ns_ = now_ns_;
         return go_live();
     }
     if (hooks_ != Hooks::Renewing) return;
@@ -256,7 +257,7 @@ void AllocMachine::on(const alloc_event::Updated& updated) {
     if (phase_ == Phase::Setup && stopped_before_start()) actions_.emplace_back(alloc_action::CancelHooks{});
     if (phase_ != Phase::Live) return evaluate();
     actions_.emplace_back(alloc_action::NotifyHooks{Stage::Updated});
-    if (spec_.no_shutdown_delay)  // cuts short the delays that are already running
+    if (spec_.no_shutdown_delay)  // end the shutdown delay of tasks that are already being killed
         for (const auto& task : tasks_)
             if (task.killing) send(task.name, task_event::Kill{{}, true});
     evaluate();
@@ -269,7 +270,8 @@ void AllocMachine::on(const alloc_event::ServerContact&) {
 }
 
 void AllocMachine::on(const alloc_event::Acknowledged& acknowledged) {
-    // "failed" is also reported when the first task fails, so an acknowledgement may predate termination.
+    // Only an acknowledgement after termination is final. The status alone does not show that, because
+    // "failed" is already reported when the first task fails.
     const bool end_reported = phase_ == Phase::Stuck || phase_ == Phase::Ended;
     const bool final = end_reported && acknowledged.client_status == status(tasks_).status;
     if (record_.acknowledged() == final) return;
@@ -287,7 +289,8 @@ void AllocMachine::on(const alloc_event::Destroy&) {
 // ---- termination
 
 void AllocMachine::end() {
-    // Persisted only after a server acknowledges it; until then, a restarted agent repeats this step.
+    // The termination time is persisted only after a server acknowledges the terminal status. Until then, a
+    // restarted agent runs end() again.
     if (record_.terminal_at_ns() == 0) record_.set_terminal_at_ns(now_ns_);
     phase_ = Phase::Ending;
     actions_.emplace_back(alloc_action::StopHooks{});

@@ -40,7 +40,8 @@ struct AllocSpec {
     bool no_shutdown_delay = false;
     int64_t shutdown_delay_ns = 0;    // the group's shutdown_delay
     int64_t max_run_duration_ns = 0;  // 0 means no limit
-    // Starts after a reboot without waiting for the servers: a system job may provide the route to them.
+    // If true, tasks start again after a reboot without waiting for contact with the servers. Set for system
+    // jobs, which may provide the network route to the servers.
     bool starts_offline = false;
     std::string deployment_id;
     model::AllocDeploymentStatus deployment_status;  // as last received from the servers
@@ -64,7 +65,7 @@ struct DirsBuilt {
 struct HooksReady {
     std::string error;
 };
-struct HooksLost {  // a resource that a hook created is missing at a task's start
+struct HooksLost {  // a hook's resource, such as the network, was found missing before a task start
     std::string what;
 };
 struct HooksStopped {
@@ -85,7 +86,7 @@ struct Restart {  // stops the tasks and starts them again, both in lifecycle or
     std::vector<std::string> tasks;
     std::string reason;
     bool dead_too = false;
-    bool counts = false;  // counts as a failure under the restart policy
+    bool counts = false;  // if true, the restart counts as a failure under the restart policy
 };
 struct Pause {  // an operator pauses or resumes a task
     std::string task;
@@ -104,33 +105,34 @@ using AllocInput =
                  alloc_event::ServerContact, alloc_event::Acknowledged, alloc_event::Restart,
                  alloc_event::Pause, alloc_event::Destroy, alloc_event::Removed>;
 
-// ---- actions, to be performed in order; "->" names the event that reports the result
+// ---- actions, to be performed in order
 
 namespace alloc_action {
-struct Persist {  // -> Stored; reaches the disk before any later task record
+struct Persist {  // Stores the record, ahead of any later task record. Completes with the Stored event.
     client::AllocRecord record;
 };
-struct BuildDirs {};     // -> DirsBuilt
-struct PrepareHooks {};  // -> HooksReady
+struct BuildDirs {};     // completes with the DirsBuilt event
+struct PrepareHooks {};  // runs the prestart hooks; completes with the HooksReady event
 struct CancelHooks {};   // interrupts PrepareHooks
 struct NotifyHooks {
     enum class Stage { Running, Updated, BeforeKill, Exited };
     Stage stage;
 };
-struct StopHooks {};   // -> HooksStopped
+struct StopHooks {};   // completes with the HooksStopped event
 struct ResumeStarts {  // unblocks the task starts that are waiting after HooksLost
     std::string error;
 };
-struct SendToTask {  // -> TasksChanged
+struct SendToTask {  // is followed by a TasksChanged event
     std::string task;
     TaskInput input;
 };
 struct Report {};   // sends the status to the servers
 struct Settled {};  // the servers have acknowledged the terminal status
+// Sets the timer, replacing any earlier setting. Its expiry produces a TimerFired event.
 struct ArmTimer {
     int64_t delay_ns = 0;
-};                  // replaces the timer -> TimerFired
-struct Remove {};   // deletes the allocation's files, then its record -> Removed
+};
+struct Remove {};   // deletes the allocation's files, then its record; completes with Removed
 struct Release {};  // the runner can be dropped
 }  // namespace alloc_action
 
@@ -208,7 +210,8 @@ class AllocMachine {
     void send(const std::string& task, TaskInput input);
     void report();
     void persist();
-    bool due(int64_t at_ns);            // if `at_ns` is in the future, schedules a wake-up and returns false
+    // Returns whether `at_ns` has been reached. If not, schedules a wake-up for that time.
+    bool due(int64_t at_ns);
     bool stopped_before_start() const;  // whether the allocation was stopped before any task began
 
     AllocSpec spec_;

@@ -33,7 +33,7 @@ class CredentialsTest : public AgentTest {
         AgentTest::boot();
         overrides_ = {};  // the clients and their connections must end with the agent
     }
-    // Leaves the state of an agent that was killed right after a login.
+    // Stops the agent and stores a token on disk, as if the agent had been killed right after a login.
     void store_token(const Tokens::Owner& owner, const std::string& use, const std::string& secret) {
         agent_.reset();
         client::Token token;

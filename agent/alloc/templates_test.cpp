@@ -236,7 +236,8 @@ TEST_F(Templates, AVariableIsWaitedForAndFollowed) {
     EXPECT_EQ(text("secrets/db"), "three");
 }
 
-// FakeCluster ignores the selector, like a server of feature level 1.
+// FakeCluster returns the task's own variables whatever the request selects, as an older server (feature
+// level 1) does.
 TEST_F(Templates, AnOlderServerServesOnlyTheTasksOwnVariables) {
     cluster_.set_password("x");
     add("local/a", "{{ range nomadVarList }}{{ .Path }} {{ end }}{{ nomadVarExists \"nomad/jobs\" }}");

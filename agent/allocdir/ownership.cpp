@@ -21,7 +21,7 @@ Status change_owners(Result<Directory> top, Owner owner,
     }
 }
 
-// A hard link may name a file outside the allocation.
+// Returns false for a file with several hard links, since one of them may be outside the allocation.
 bool has_one_name(const Directory::Entry& entry) {
     return S_ISDIR(entry.mode) || entry.link_count == 1;
 }

@@ -12,13 +12,16 @@ namespace drover::agent {
 struct InheritingTask {
     std::string task;
     Owner owner;
-    // Earlier versions wrote this task's files as root, and let it bypass their permissions.
+    // If true, root-owned files are also given to `owner`. Set for tasks whose files earlier drover versions
+    // created as root, while letting the task bypass file permissions.
     bool takes_root_files = false;
-    // Whether another task of the allocation runs as this user, and so keeps its files in alloc/.
+    // Returns whether another task of the allocation runs as the given user. If so, that user's files in the
+    // shared alloc/ directory keep their owner.
     std::function<bool(uid_t)> is_sibling;
 };
 
-// Call before AllocDir::build_task(), which records the new owner so that later calls do nothing. Blocking.
+// Gives a task's existing files to `target.owner`. Blocking. Call it before AllocDir::build_task(), which
+// records the new owner and so makes later calls do nothing.
 Status inherit_files(const std::string& alloc_dir, const InheritingTask& target);
 
 }  // namespace drover::agent

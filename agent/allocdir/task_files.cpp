@@ -6,8 +6,9 @@
 namespace drover::agent {
 namespace {
 
-// Looks up secrets/, whose owner is the task's user. AllocDir::build_task() makes it world-readable if the
-// UID is unknown. Unlike the job, this also reflects how a recovered task was started.
+// Looks up the task's secrets/ directory, which shows who the task's user is: AllocDir::build_task() makes
+// that user its owner, or makes it world-readable if the UID is unknown. Unlike the job specification, the
+// directory also shows how a task was started before an agent restart.
 Result<Directory::Entry> find_secrets(const std::string& alloc_dir, const std::string& task) {
     DROVER_TRY(const auto alloc, Directory::open(alloc_dir));
     DROVER_TRY(const auto secrets, alloc.subdir(task + "/secrets"));
@@ -61,7 +62,7 @@ Result<bool> update_file(const ConfinedPath& file, std::string_view text, const 
     const auto old = dir.find(name);
     const auto old_text = old ? old->read(text.size()) : Result<std::string>(old.error());
     const bool changed = !old_text || *old_text != text;
-    // The old file is never changed in place: it may be a hard link to someone else's.
+    // Replace the file even for a new mode or owner, because it may be a hard link to another user's file.
     if (changed || (old->mode & 07777) != permissions.mode ||
         old->owner != permissions.owner.value_or(old->owner))
         DROVER_CHECK(dir.write(name, text, permissions));

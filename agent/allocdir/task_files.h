@@ -23,7 +23,7 @@ struct ConfinedPath {
 // With `create`, creates that directory if it is missing.
 Result<ConfinedPath> confine(const std::string& alloc_dir, const std::string& path, bool create = false);
 
-// Returns the owner for a task's files. None if only the task's image or driver knows the user's ID.
+// Returns the owner for a task's files, or nullopt if only the task's image or driver knows the user's ID.
 std::optional<Owner> task_file_owner(const std::string& alloc_dir, const std::string& task);
 
 // Replaces a file atomically, and creates missing directories for `directory_owner`. Returns false if the
@@ -31,7 +31,8 @@ std::optional<Owner> task_file_owner(const std::string& alloc_dir, const std::st
 Result<bool> update_file(const ConfinedPath& file, std::string_view text, const Permissions& permissions,
                          std::optional<Owner> directory_owner);
 
-// Writes a file that only the task's user can read, or all users of its image if that user is unknown.
+// Writes a file that only the task's user can read. If that user's UID is unknown, the file is
+// world-readable, like the secrets/ directory.
 Status write_secret(const std::string& alloc_dir, const std::string& task, const std::string& destination,
                     std::string_view text);
 

@@ -72,9 +72,10 @@ class Artifacts {
     const agentconfig::Client& client_;
     UserPool& users_;
     const std::string program_, staging_root_;
-    const std::map<std::string, std::string> environment_;  // the agent's variables that fetches may use
+    const std::map<std::string, std::string> environment_;  // environment variables for fetches
     const std::unique_ptr<boost::asio::thread_pool> pool_;
-    // One thread per core, so that when many tasks unpack at once, the first ones can start early.
+    // Unpacks archives. Limited to one thread per core, so that when many tasks unpack at once, the first
+    // ones finish and start early.
     const std::unique_ptr<boost::asio::thread_pool> unpacking_;
     const std::unique_ptr<Downloads> downloads_;
     std::mutex mutex_;

@@ -210,7 +210,8 @@ TEST_F(ArtifactsTest, AppliesHeadersAndTlsOptions) {
     EXPECT_EQ(fetch({wanted}), "ok");
     EXPECT_EQ(there("private"), "token");
 
-    // With a checksum, a cached file is used without a request. An unverified one must not be.
+    // An artifact with a checksum is served from the cache without a request. A file fetched without TLS
+    // verification must not be served to a task that requires verification.
     wanted.options["checksum"] = "md5:94a08da1fecbb6e8b46990538c7b50b2";
     EXPECT_EQ(fetch({wanted}), "ok");
     wanted.insecure = false;

@@ -90,7 +90,8 @@ void Downloads::stop() {
 
 uint64_t Downloads::get(Download wanted, Progress progress, Done done) {
     const std::string sum = wanted.checksum ? wanted.checksum->text() : std::string();
-    // Verified downloads get a prefix too: earlier versions cached unverified files without one.
+    // The cache key says whether TLS was verified. Verified downloads need a prefix too, because earlier
+    // drover versions cached unverified files under the unprefixed key.
     const std::string trust = wanted.insecure ? "insecure\n" : "verified\n";
     const std::string key = hex(crypto::sha256(trust + wanted.identity + '\0' + sum));
     std::lock_guard lock(mutex_);

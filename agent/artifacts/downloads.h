@@ -30,7 +30,7 @@ struct Download {
     std::function<http::Request()> request;  // called for each attempt, since signatures expire
     bool insecure = false;                   // skips TLS certificate verification
     std::optional<Checksum> checksum;
-    int64_t wanted_since_ns = INT64_MAX;  // unix time
+    int64_t wanted_since_ns = INT64_MAX;  // unix time; a file downloaded after it needs no revalidation
     uint64_t bytes_max = UINT64_MAX;
     int64_t timeout_ns = 0;  // covers all attempts
 };

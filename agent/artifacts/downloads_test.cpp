@@ -159,8 +159,8 @@ TEST_F(DownloadsTest, AFileWithoutAChecksumIsRevalidated) {
     EXPECT_EQ(fetch(of(server.url())), "content \"2\"");
 }
 
-// Of many allocations that arrive together, the last requests the file after the download has finished. The
-// server sends no ETag.
+// When many allocations arrive together, the last one may request the file after the download has finished.
+// It must get the cached file, although the server sends no ETag for revalidation.
 TEST_F(DownloadsTest, ATaskThatWasAlreadyWaitingSkipsRevalidation) {
     std::atomic<int> sent = 0;
     Server server([&](Peer& peer) {

@@ -13,7 +13,8 @@
 namespace drover::agent {
 namespace {
 
-// Root is about to change the entry's owner, so it must not be a hard link to another user's file.
+// Rejects an entry that belongs to neither the staging user nor the agent. It could be a hard link to another
+// user's file, and the agent is about to change its owner as root.
 Status check_staged_owner(const Directory& root, const Directory::Entry& entry, const std::string& path) {
     if (entry.owner.uid == root.self().owner.uid || entry.owner.uid == ::geteuid()) return {};
     return make_error(Code::PermissionDenied, "\"{}\" is owned by another user", visible(path));
@@ -37,7 +38,7 @@ Status check_staged(const Directory& root, const Directory& dir, const std::stri
     return {};
 }
 
-// Moves checked entries into an allocation.
+// Moves validated files from a staging directory into an allocation directory.
 class Mover {
  public:
     explicit Mover(const Placement& to)

@@ -19,8 +19,8 @@ struct Sandbox {
     http::Canceller* canceller = nullptr;
 };
 
-// `input` becomes the program's stdin (-1 for /dev/null). A failure returns its last line of output. Any
-// child processes are killed.
+// Runs drover-confined with `input` as its stdin (-1 for /dev/null). If it fails, the error message is taken
+// from its output. Any processes that it leaves behind are killed.
 Status run_confined(const Sandbox& where, std::vector<std::string> arguments, int input = -1);
 
 }  // namespace drover::agent

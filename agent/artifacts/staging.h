@@ -20,7 +20,7 @@ class Staging {
     ~Staging();  // removes the directory and its content
 
     const Directory& directory() const { return dir_; }
-    const std::string& dir() const { return dir_.path(); }     // for the confined program
+    const std::string& dir() const { return dir_.path(); }     // the path, for drover-confined
     uint32_t user() const { return user_ ? user_->id() : 0; }  // 0 means the agent's own user
     // These create entries owned by the staging user. Call them before any confined program runs.
     Result<std::string> make_dir(const std::string& name) const;
@@ -36,8 +36,8 @@ class Staging {
     std::optional<UserPool::Lease> user_;
 };
 
-// The path of the one entry below `dir` that matches the pattern ("a/b", "app-*/bin"); empty if the pattern
-// is. Follows no link.
+// Returns the path of the one entry below `dir` that matches `pattern` ("a/b", "app-*/bin"), or an error if
+// none or several match. An empty pattern gives an empty path. Does not follow symlinks.
 Result<std::string> match_path(const Directory& dir, const std::string& pattern);
 // The name of the directory's only entry, which must be a file.
 Result<std::string> only_file(const Directory& dir);

@@ -27,7 +27,7 @@ constexpr int kRedirectsMax = 10;
 constexpr int64_t kUnpackNs = kHour;
 constexpr uint64_t kMegabyte = 1'000'000;
 
-// The size was validated when the agent started.
+// Parses a size limit from the configuration, which was validated when the agent started.
 uint64_t limit(const std::string& text) {
     return parse_bytes(text).value_or(0);
 }
@@ -150,8 +150,8 @@ Status TaskFetch::begin_object(size_t number, const Source& source) {
     DROVER_TRY(what.checksum, checksum_of(artifact, source));
     download(number, source, std::move(what),
              [self = shared_from_this(), number, as_folder, mode = artifact.mode](Error error) {
-                 // The key may be a folder. S3 reports a missing object as 403 to callers who may not list
-                 // the bucket.
+                 // If the object is missing, retry the key as a folder. A 403 counts as missing too, because
+                 // S3 returns it instead of 404 to callers who may not list the bucket.
                  const bool maybe = error.code() == Code::NotFound || error.code() == Code::PermissionDenied;
                  if (!maybe || mode == "file") return self->end(number, std::move(error));
                  run_on(*self->agent_.pool_, as_folder);

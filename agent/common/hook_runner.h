@@ -18,8 +18,9 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
         // Creates the hook, or returns null if it is not needed. If unset, `steps` handles this entry.
         std::function<std::shared_ptr<LifecycleHook>()> make;
     };
-    // Steps runs the entry at `index`, which has no factory, and optionally the following ones. It then calls
-    // `resume` from any thread, with the index of the next entry or of the one that failed.
+    // A Steps function handles the entries that have no `make` function. It runs the entry at `index` and may
+    // run the following ones too. It then calls `resume`, from any thread, with the index of the next entry
+    // to run or of the one that failed.
     using Resume = std::function<void(size_t index, Status)>;
     using Steps = std::function<void(size_t index, Resume resume)>;
 
@@ -32,7 +33,7 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
     void cancel();  // interrupts the prestart in progress, if any
 
     void make();       // creates the hooks that prestart() has not reached
-    void refresh();    // also retries factories that returned null, since the job may have changed
+    void refresh();    // like make(), but also retries factories that returned null, for a changed job
     bool any() const;  // whether any hook exists
 
     // These notify the existing hooks in order.

@@ -13,7 +13,7 @@
 namespace drover::agent {
 namespace {
 
-Result<std::string> load(const std::string& path) {  // empty: there is none
+Result<std::string> load(const std::string& path) {  // returns "" if the file is missing
     auto text = read_file(path, 4096);
     if (!text && text.error().code() == Code::NotFound) return std::string();
     DROVER_TRY(const std::string whole, std::move(text));
@@ -37,8 +37,9 @@ Result<std::string> instance_id_of(const std::string& client_dir, const std::str
     return fmt::format("{}:{}:{}", boot_id, st.st_dev, st.st_ino);
 }
 
-// A copy on the same machine refers to the original's tasks and plugins, also after a reboot. Its agent would
-// take them over or kill them before a server could refuse it.
+// Rejects a state directory that is a copy of another one on this machine. The copy refers to the original's
+// tasks and plugins, even after a reboot, so its agent would take them over or kill them before a server
+// could reject the duplicate node.
 Status claim_directory(const std::string& client_dir, const std::string& boot_id, const Identity& identity) {
     const std::string path = client_dir + "/last-path";
     const std::string last = read_file(path, 8192).value_or("");

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The job file parser has already unescaped "$${x}" to "${x}", which now looks like a runtime variable such
-// as "${NOMAD_PORT_http}". Only the name tells whether the agent or the task should expand it.
+// The job file parser has already unescaped "$${x}" to "${x}", so text that is meant for the task's shell
+// looks like a runtime variable such as "${NOMAD_PORT_http}". Only the variable's name tells whether to
+// expand it here or leave it to the task.
 #include "agent/host/config_template.h"
 
 #include <algorithm>

@@ -22,10 +22,10 @@ class ConfigTemplates {
     explicit ConfigTemplates(const Variables& variables);
     static ConfigTemplates unknown();  // evaluates every template to HCL's unknown value
 
-    // Evaluates `text`, or returns an unknown value on error. A lone ${ } keeps its type. If there are
-    // variables, unresolvable sequences pass through unchanged, so that `${i}`, `${1:-x}` or `%{http_code}`
-    // reach the task. An undefined reserved name, such as `${NOMAD_PROT_http}` or `${node.clas}`, is an
-    // error.
+    // Evaluates `text`, or returns an unknown value on error. A text that is a single ${ } keeps the
+    // expression's type. In a task's config, sequences that cannot be resolved pass through unchanged, so
+    // that `${i}`, `${1:-x}` or `%{http_code}` reach the task. However, an undefined name that is reserved
+    // for the agent, such as the misspelled `${NOMAD_PROT_http}` or `${node.clas}`, is an error.
     hcl::Value evaluate(const std::string& text, hcl::Diagnostics& diagnostics);
 
  private:

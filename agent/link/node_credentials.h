@@ -21,9 +21,11 @@ class NodeCredentials {
                     const std::string& state_dir, const std::string& intro_token);
     ~NodeCredentials();
 
-    // Reads the token file each time, so that a refused client needs no restart.
+    // Adds the introduction token and node identity to a registration request. Rereads the token file each
+    // time, so that a rejected client picks up a new token without a restart.
     void add_to(cluster::NodeRegisterRequest& request) const;
-    // Renews the identity when it is due. A node gets its first one when it is `required`, or on request.
+    // Renews the node identity when it is due. A node without an identity requests one here only if
+    // `required` is true.
     void on_heartbeat(bool required);
 
     // These wait for the servers: do not call them on a thread of `io`.

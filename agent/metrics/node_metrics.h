@@ -58,9 +58,9 @@ class NodeMetrics {
     TaskCounts counts_;
     std::mutex logd_mutex_;  // guards sources_.logd
     std::mutex mutex_;
-    std::set<std::string>
-        // Executables of reattached plugins. For these, even the first launch counts as a restart.
-        reattached_;
+    // Executables of plugins that survived an agent restart. This agent's first launch of one counts as a
+    // plugin restart.
+    std::set<std::string> reattached_;
 };
 
 }  // namespace drover::agent

@@ -39,8 +39,8 @@ class TaskCounts {
     const std::function<bool(const std::string&)> kept_;
     std::mutex mutex_;
     std::map<std::array<std::string, 4>, Row> rows_;  // by namespace, job, group and task
-    std::map<std::string, std::map<std::string, PerKind>>
-        seen_;             // The time of the last event of each kind, by allocation and task.
+    // The time of the last event of each kind, by allocation and task.
+    std::map<std::string, std::map<std::string, PerKind>> seen_;
     size_t prune_at_ = 0;  // prune when seen_ reaches this size
 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds host ports that programs unknown to the scheduler use. Forwarding such a port would take their
-// traffic, or lose the allocation's to them.
+// Finds host ports that are in use by programs that the scheduler does not know about. Forwarding such a port
+// to an allocation would misdirect either that program's traffic or the allocation's.
 #pragma once
 #include <string>
 #include <string_view>

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Address leases of the built-in bridge, which Nomad and other drover agents on this host may share.
-//
-// The CNI plugin host-local keeps one file per address. drover and Nomad use kLeaseRoot; earlier versions use
-// the plugin's default directory. Each lease therefore gets a symlink in the other directory.
+// IP address leases of the built-in bridge, which Nomad and other drover agents on this host may share. The
+// CNI plugin host-local keeps one file per leased address. drover and Nomad keep these files under
+// kLeaseRoot, but earlier versions use the plugin's default directory. To avoid assigning an address twice,
+// each lease gets a symlink in the other directory.
 #pragma once
 #include <string>
 

@@ -11,8 +11,8 @@ namespace {
 constexpr std::string_view kPluginComponent = "client.driver_mgr.";
 // These fields are never redacted, so that a job cannot hide which task a line is about.
 constexpr std::string_view kIdentifyingFields[] = {"alloc_id", "task", "task_id", "type", "failed"};
-// Minimum match length in plugin output that names no allocation. Redacting the short secrets of all tasks
-// would make it unreadable.
+// Plugin output that names no allocation is checked against the secrets of all tasks. Only matches of at
+// least this length are redacted there, to keep the output readable.
 constexpr size_t kUnattributedMatchMin = 8;
 
 void find_uuids(std::string_view text, std::vector<std::string>& ids) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Removes the secrets of an allocation's tasks from texts about that allocation. Other allocations' secrets
-// do not apply, or a job could confirm a guess by seeing it redacted. Thread-safe; never logs.
+// Removes the secrets of an allocation's tasks from text about that allocation. Other allocations' secrets
+// are not removed, because a job could then confirm a guessed secret by seeing it redacted. Thread-safe;
+// never logs.
 #pragma once
 #include <map>
 #include <mutex>
@@ -19,7 +20,7 @@ class Redactor {
     void set(const std::string& alloc_id, const std::string& task, std::vector<std::string> values);
 
     std::string redact(std::string_view alloc_id, std::string_view text) const;
-    // A log::Filter. Applies the secrets of the allocations whose IDs the line contains.
+    // A log::Filter. Redacts the secrets of every allocation whose ID appears in the line.
     void redact_log_line(std::string_view component, std::string& message,
                          std::vector<log::Field>& fields) const;
 

@@ -13,11 +13,12 @@
 namespace drover::agent {
 namespace {
 
-// Shorter values and parts occur in any text, so they match only between double quotes.
+// Secrets, and parts of secrets, that are shorter than this match only between double quotes, since they
+// would occur in ordinary text by chance.
 constexpr size_t kValueBytesMin = 4, kPartBytesMin = 8;
 constexpr size_t kPrefixBytesMin = 12;  // minimum length at which a truncated secret matches
-// Parsers split a value at one of these sets, and report one part: a line, a JSON string, the password in a
-// URL.
+// Each secret is split at each of these character sets, and the parts are redacted too. A parser's error may
+// quote only one part, such as a line, a JSON string or the password in a URL.
 constexpr std::string_view kPartSeparators[] = {" \t\r\n\"'/:@?#&=,;", "/?#", "@"};
 constexpr int kDecodingsMax = 3;
 
@@ -59,7 +60,8 @@ std::optional<uint32_t> hex_at(std::string_view text, size_t at, size_t digits) 
     return value;
 }
 
-// A decoder appends the meaning of the escape at the start of `text` and returns its length; 0 without one.
+// A decoder unescapes the sequence at the start of `text`, appends the result to `out` and returns the
+// sequence's length. It returns 0 if `text` does not start with an escape.
 using Decoder = size_t (*)(std::string_view text, std::string& out);
 
 size_t decode_percent(std::string_view text, std::string& out) {
@@ -157,8 +159,8 @@ class TextRedaction {
             for (size_t at = 0; at < text.size();) {
                 const size_t length = matcher->match(std::string_view(text).substr(at));
                 if (length >= match_min_) hide(view.offsets[at], view.offsets[at + length]);
-                // Another secret may overlap the end. Searching all of a long match would take quadratic
-                // time.
+                // Skip most of a long match, to avoid quadratic time. Rescan its last bytes, where an
+                // overlapping secret may begin.
                 at += length > kPrefixBytesMin ? length - kPrefixBytesMin : 1;
             }
         if (decodings == 0) return;

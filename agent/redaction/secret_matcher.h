@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds secret values in a text. The text is decoded rather than the secrets encoded, because each program
-// escapes a different set of characters.
+// Finds secret values in text, even if they are escaped or URL-encoded. It decodes the text instead of
+// encoding the secrets, because each program escapes a different set of characters.
 #pragma once
 #include <memory>
 #include <mutex>

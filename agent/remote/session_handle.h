@@ -12,8 +12,8 @@
 
 namespace drover::agent {
 
-// Delivers a session's final output to its reader, whichever of the two arrives first. An error becomes a
-// message on stderr and exit code 1.
+// Delivers a session's final output to its reader. The output and the read request may arrive in either
+// order. An error becomes a message on stderr and exit code 1.
 class SessionEnd {
  public:
     using Reader = std::function<void(Result<ports::ExecOutput>)>;

@@ -37,8 +37,8 @@ Result<std::vector<std::string>> upload_path(const ports::UploadRequest& request
                       request.path);
 }
 
-// The owner of uploads into root's directories: the task's user, or in alloc/ that of the first non-root
-// task.
+// Returns the owner for files uploaded into a root-owned directory: the task's user or, in the shared alloc/
+// directory, the user of the first non-root task.
 std::optional<Owner> upload_user(const std::string& alloc_dir, const std::vector<std::string>& tasks,
                                  const std::string& first_part) {
     for (const auto& task : tasks) {

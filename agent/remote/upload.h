@@ -19,8 +19,8 @@ namespace drover::agent {
 constexpr uint64_t kUploadBytesMax = 1u << 30;
 
 // Accepts only paths below alloc/data, alloc/tmp, or local/ and tmp/ of one of `tasks`, and creates missing
-// directories. New entries get their parent directory's owner, or the task's user if that is root. Blocks
-// while opening the file, then writes on `pool`.
+// directories. New entries get their parent directory's owner or, if root owns the parent, the task's user.
+// Blocks while opening the file, then writes on `pool`.
 Result<std::unique_ptr<ports::ExecSession>> receive_upload(const std::string& alloc_dir,
                                                            const std::vector<std::string>& tasks,
                                                            const ports::UploadRequest& request,

@@ -125,7 +125,8 @@ class CheckRunner::Running : public std::enable_shared_from_this<CheckRunner::Ru
         }
     }
 
-    // A driver plugin that is down says nothing about the task, so the last result stands.
+    // Handles a script check's result. If the driver plugin was down, keeps the previous result and retries,
+    // since that says nothing about the task's health.
     void script_ended(const Result<ScriptResult>& end) {
         if (end || (end.error().code() != Code::Unavailable && end.error().code() != Code::Aborted))
             return found(run_result(end));

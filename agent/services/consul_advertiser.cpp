@@ -47,7 +47,7 @@ std::shared_ptr<const ResolvedService> agent_service(const Advertised& what,
                 .port = static_cast<uint16_t>(row.port()),
                 .path = "/v1/agent/health?type=" + what.role,
                 .tls = what.tls && !what.mutual_tls,
-                // the certificate names a role, not this address
+                // Skip verification, because the agent's certificate names its role and not this address.
                 .tls_skip_verify = what.tls && !what.mutual_tls,
                 .interval_ns = 10 * kSecond,
                 .timeout_ns = 2 * kSecond}};
@@ -85,7 +85,8 @@ class ConsulAdvertiser::Impl {
  public:
     Impl(const agentconfig::AgentConfig& config, const agentconfig::Consul& block,
          std::shared_ptr<const ConsulClient> consul)
-        // Use a different owner than the client's task services, so that neither cleans up the other's.
+        // Register under a different owner ID than the tasks' services, so that neither ConsulCatalog removes
+        // the other's services as stale.
         : catalogue_(
               std::make_shared<ConsulCatalog>(io_, std::move(consul), "agent " + config.advertise().http())) {
         const auto hold = catalogue_->hold();

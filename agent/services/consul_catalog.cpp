@@ -12,8 +12,11 @@ namespace {
 constexpr const char* kConsul = "client.consul";
 constexpr int64_t kDebounceNs = 10 * kMillisecond;
 constexpr int64_t kSyncIntervalNs = 5 * kSecond;
-constexpr int64_t kUnhealthyIntervalNs = kSecond;  // deployments and restarts wait for these checks
-constexpr int64_t kIdleFactor = 50;                // scales the interval with the sync time, to bound CPU use
+// Shorter sync interval while a check is not passing, since deployments and restarts wait for the result.
+constexpr int64_t kUnhealthyIntervalNs = kSecond;
+// The shorter interval grows to this multiple of the time that reading Consul's state takes, to bound CPU
+// use.
+constexpr int64_t kIdleFactor = 50;
 constexpr int64_t kTtlRefreshNs = 10 * kSecond;
 constexpr size_t kRemovedMax = 10'000;  // pending deregistrations
 
@@ -69,7 +72,8 @@ void ConsulCatalog::remove(const std::string& id) {
         self.awaited_.erase(id);
         self.refused_.erase(id);
         self.wanted_.removed.insert(id);
-        // Bound the set during a long outage. The next sync removes this node's unwanted services anyway.
+        // Keep the set of pending deregistrations bounded during a long outage. Dropping entries is safe,
+        // because the next sync deregisters all of this node's unwanted services.
         if (self.holds_ == 0 && self.wanted_.removed.size() > kRemovedMax)
             std::erase_if(self.wanted_.removed,
                           [&](const auto& gone) { return !self.wanted_.services.contains(gone); });
@@ -196,7 +200,8 @@ void ConsulCatalog::send_next() {
     if (calls_.empty()) return sync_finished({});
     const auto& call = calls_.back();
     const auto token = logins_.token(call.service);
-    // A service's token may have expired or been deleted, so the agent's is tried next.
+    // If Consul rejects a deregistration, retry with the agent's token: the service's own token may have
+    // expired or been deleted.
     const bool falls_back = !token.empty() && deregisters_service(call);
     const auto done = [weak = weak_from_this()](const Result<http::Response>& response) {
         if (const auto self = weak.lock()) self->on_response(response);

@@ -233,7 +233,7 @@ TEST_F(ConsulCatalogTest, ConsulRunsChecksAndReceivesScriptResults) {
     EXPECT_FALSE(found.contains("run-script"));
 }
 
-// Consul's old result describes the task's previous run.
+// The passing result in Consul belongs to the task's previous run, so it must not carry over.
 TEST_F(ConsulCatalogTest, AReregisteredServiceMustPassAgain) {
     auto web = make_service("web");
     add_check(*web, Check::Type::Http);

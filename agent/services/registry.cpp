@@ -13,7 +13,7 @@ namespace {
 
 constexpr const char* kComponent = "client.services";
 constexpr int64_t kBatchNs = 10 * kMillisecond;
-constexpr int kPerRequestMax = 5000;  // a full sync is always one request
+constexpr int kPerRequestMax = 5000;  // limits incremental updates only; a full sync is never split
 
 }  // namespace
 

@@ -7,7 +7,8 @@
 
 namespace drover::agent {
 
-// Nomad runs no check in the first half interval, so failures there do not count.
+// Failures in the first half of a check interval do not count. This matches Nomad, which runs no check that
+// early.
 RestartWatch::RestartWatch(const model::ServiceCheck& check, int64_t began_ns)
     : limit_(check.check_restart().limit()),
       allowed_ns_(check.interval() * (limit_ - 1)),

@@ -82,7 +82,7 @@ void ServiceSet::tasks_started() {
     runner_->restart_failing();
 }
 
-// Unchanged checks keep their state.
+// Adds or updates the desired services and their checks. Unchanged checks keep their state.
 void ServiceSet::put(std::vector<ResolvedService> desired, Since since) {
     std::vector<Check> runs;
     for (auto& resolved : desired) {
@@ -154,8 +154,8 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
     if (restart) owner_.restart(why);
 }
 
-// Registers the service once all local checks have a status. Until then the previous registration is more
-// accurate.
+// Registers the service, but only once every check that the agent runs has a status. Until then, the catalog
+// keeps the previous registration and its last known health.
 void ServiceSet::publish(Entry& entry) {
     auto& catalog = services_.catalog(entry.resolved);
     auto resolved = std::make_shared<ResolvedService>(entry.resolved);

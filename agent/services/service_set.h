@@ -29,7 +29,7 @@ struct ServiceOwner {
                                                               const sdk::ExecRequest&)>
         exec;
     std::function<void(const std::string& why)> restart;
-    // the result of CheckResults::healthy() changed
+    // Called when the result of CheckResults::healthy() changes.
     std::function<void()> health_changed;
     std::function<std::string(std::string_view)> redact = {};  // removes secrets; may be null
 };
@@ -47,7 +47,8 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
     bool begun() const { return runner_ != nullptr; }
     // Calls `done` on the strand when the catalogs have confirmed all services; see Catalog::confirm.
     void confirm(const std::function<void()>& done);
-    // The tasks have started after begin(): grace periods start now, and failing checks are retried soon.
+    // Call this if the tasks start later than begin(). It restarts the check_restart grace periods and
+    // retries failing checks soon.
     void tasks_started();
 
  private:

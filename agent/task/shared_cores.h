@@ -19,7 +19,8 @@ class SharedCores : public std::enable_shared_from_this<SharedCores> {
     explicit SharedCores(const model::Node& node);
 
     std::string now() const;  // a cpuset such as "0,1,4"; empty if no core or every core is reserved
-    // Each lasts until the returned handle is released. `changed` must not block or call this object.
+    // A reservation or watch lasts until the returned handle is released. `changed` must not block or call
+    // this object.
     std::shared_ptr<void> reserve(std::vector<uint32_t> cores);
     std::shared_ptr<void> watch(std::function<void()> changed);
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stores the environment of a task's start on tmpfs. Tokens, secret blocks and env templates add values that
-// a restarted agent cannot derive from the job, and that templates, change scripts and services refer to.
+// Saves the environment that a task started with on tmpfs, and restores it after an agent restart. Tokens,
+// secret blocks and env templates add values that cannot be derived from the job, but that templates, change
+// scripts and services still need.
 #pragma once
 
 namespace drover::agent {

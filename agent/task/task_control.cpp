@@ -45,7 +45,7 @@ void TaskRunner::stop_hooks(LifecycleHook::Done done) {
 }
 
 void TaskRunner::stop_existing_hooks() {
-    hooks_->make();  // includes hooks that only an earlier start reached
+    hooks_->make();  // also create hooks that an earlier start ran but the last one did not reach
     hooks_->stop([this](size_t row, const Status& stopped) {
         if (!stopped)
             log::warn(kTaskLog, "cannot stop a hook",
@@ -58,7 +58,8 @@ void TaskRunner::stop_existing_hooks() {
     });
 }
 
-// Also applies an in-place update that arrived while the task was being set up or recovered.
+// Calls running() on the hooks. Also applies an in-place update that arrived while the task was being set up
+// or recovered.
 void TaskRunner::notify_hooks_running() {
     if (!hooks_) hooks_ = make_task_hooks(*this, deps_.pool, deps_.hooks);
     if (!hook_context_) return begin_hooks();
@@ -72,7 +73,8 @@ void TaskRunner::notify_hooks_running() {
 
 void TaskRunner::update_hooks() {
     const LifecycleState now = lifecycle_state();
-    // Setup steps write to the context on other threads; a copy would lose their mounts and variables.
+    // Postpone the update during setup. Updating copies the context, and the copy would miss the mounts and
+    // variables that setup hooks are adding on other threads.
     if (!hooks_ || now.phase == client::SETUP) return;
     if (!hook_context_) return begin_hooks();
     const bool first_service = hook_context_->task->services().empty() && !task_->services().empty();

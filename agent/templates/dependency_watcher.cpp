@@ -81,8 +81,9 @@ cluster::QueryOptions query_of(const Dependency& question, uint64_t index, const
     return query;
 }
 
-// Applies the selector again, since older servers ignore it and return the task's own variables. `own` is
-// true if one of those was requested.
+// Picks the requested variable, or those with the requested prefix, from the response. Older servers ignore
+// the path and prefix, and always return the task's own variables. `own` is true if the requested variable is
+// one of those.
 Result<DependencyData> pick_variable(const Dependency& question, bool own,
                                      const cluster::TaskVariablesResponse& response) {
     if (question.kind == Dependency::Kind::Variables) {
@@ -269,7 +270,7 @@ void DependencyWatcher::on_response(const Dependency& question, uint64_t serial,
         return on_result_(question, std::move(answer));
     }
     auto seen = fmt::format("{} {}", static_cast<int>(answer->state), answer->text);
-    const bool changed = found->second.last != seen;  // changes to other rows also wake the query
+    const bool changed = found->second.last != seen;  // a blocking query also returns for unrelated changes
     found->second.last = std::move(seen);
     fetch(question, std::max<uint64_t>(index, 1));
     if (changed) on_result_(question, std::move(answer));

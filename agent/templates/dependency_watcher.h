@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fetches the data that templates depend on and reports each change, using blocking queries or polling.
-// Without Consul, its service functions read the built-in catalog.
+// Fetches the data that templates depend on and reports each change, using blocking queries or polling. If no
+// Consul is configured, the template functions for Consul services read the built-in catalog instead.
 #pragma once
 #include <functional>
 #include <map>
@@ -35,7 +35,8 @@ struct TaskIdentity {
     std::string alloc_id;
     std::string task;
     std::string job_namespace;
-    std::vector<std::string> own_variables;  // the only paths that servers of feature level 1 return
+    // Paths of the task's own variables, the only ones that older servers (feature level 1) return.
+    std::vector<std::string> own_variables;
 };
 
 class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher> {

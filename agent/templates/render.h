@@ -38,8 +38,10 @@ using TemplateAnswers = std::map<templates::Dependency, templates::DependencyDat
 struct TemplateOutput {
     std::string text;
     TemplateAnswers read;       // all dependencies that were read, even if rendering failed
-    std::string vault_token;    // if it read VAULT_TOKEN
-    bool lacks_secret = false;  // it read an identity or a secret block's value that the environment lacks
+    std::string vault_token;    // the value of VAULT_TOKEN, if the template read it
+    // True if the template read a workload identity or a secret block's value that is missing from the
+    // environment.
+    bool lacks_secret = false;
     std::vector<std::string> missing;
     std::string error;
 };

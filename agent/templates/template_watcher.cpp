@@ -14,8 +14,8 @@ namespace {
 
 constexpr int64_t kReportAfterNs = 3 * kSecond;  // delay before missing data is reported
 constexpr size_t kNamesReported = 3;
-// If the files already exist, a starting task waits this long for newer data, which would otherwise restart
-// it again.
+// If the rendered files already exist, a starting task waits up to this long for fresh data. Data that
+// arrived just after the start would restart the task again.
 constexpr int64_t kRefreshWaitNs = 10 * kSecond;
 
 bool reads_vault(const templates::Dependency& question) {
@@ -186,7 +186,8 @@ void TemplateWatcher::on(const watch_event::FetchFailed& event) {
     auto& source = found->second;
     source.error = event.error;
     ++source.attempts;
-    // Once its files are written, a task survives an outage of any length.
+    // Fail the task only if a template that needs this dependency has never been written. Otherwise retry
+    // indefinitely, so that the task survives an outage of any length.
     const bool needed = std::any_of(templates_.begin(), templates_.end(), [&](const TemplateState& state) {
         return !state.written && state.dependencies.contains(event.question);
     });
@@ -207,7 +208,8 @@ void TemplateWatcher::on(const watch_event::Running& event) {
     for (const auto which : std::exchange(changed_, {})) note_change(which);
 }
 
-// Drops Vault's responses, so that no file mixes secrets of both tokens and a restart waits for the new ones.
+// Fetches all Vault secrets again, so that no file mixes secrets from the old and the new token, and a
+// restarting task waits for the new secrets.
 void TemplateWatcher::on(const watch_event::VaultTokenReplaced&) {
     for (auto& [question, source] : followed_) {
         if (!reads_vault(question)) continue;

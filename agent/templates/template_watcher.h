@@ -63,15 +63,15 @@ struct Rendered {
 struct Fetched {
     templates::Dependency question;
     size_t bytes = 0;
-    std::string denial = {};  // why the task may not read it
+    std::string denial = {};  // if set, why the task may not read this dependency
 };
 struct FetchFailed {  // the watch has ended
     templates::Dependency question;
     std::string error;
     Retry retry = Retry::Yes;
 };
-struct Running {                    // also when the task's driver has reconnected
-    std::set<size_t> pending = {};  // changes that have not been delivered
+struct Running {                    // the task has started, or its driver has reconnected
+    std::set<size_t> pending = {};  // templates whose change_mode has yet to be applied
     bool recovered = false;         // the task started before an agent restart
 };
 struct VaultTokenReplaced {};
@@ -84,19 +84,22 @@ using WatchInput = std::variant<watch_event::Begin, watch_event::Rendered, watch
                                 watch_event::VaultTokenReplaced, watch_event::Ended, watch_event::TimerFired>;
 
 namespace watch_action {
+// Writes the file unless data is missing; yields Rendered.
 struct Render {
     size_t which = 0;
-};  // writes the file unless data is missing; yields Rendered
+};
+// Yields Fetched for each change, or FetchFailed.
 struct Follow {
     templates::Dependency question;
-};  // yields Fetched for each change, or FetchFailed
+};
 struct Forget {
     templates::Dependency question;
 };
 struct Ready {};  // all files are written
+// A task event, such as the list of missing dependencies.
 struct EmitEvent {
     std::string what;
-};  // a task event, such as the list of missing dependencies
+};
 struct Restart {};
 struct Signal {
     std::string signal;
@@ -107,9 +110,10 @@ struct RunScript {
 struct Fail {
     std::string why;
 };
+// Replaces the previous timer; yields TimerFired.
 struct ArmTimer {
     int64_t at_ns = 0;
-};  // replaces the previous timer; yields TimerFired
+};
 }  // namespace watch_action
 
 using WatchAction =

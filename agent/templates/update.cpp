@@ -23,7 +23,7 @@ void erase_everywhere(model::Value& value, const std::vector<std::string>& names
     auto& fields = *value.mutable_map_value()->mutable_fields();
     for (const auto& name : names) fields.erase(name);
     for (auto& [name, item] : fields)
-        if (name != "Meta") erase_everywhere(item, names);  // users choose the keys there
+        if (name != "Meta") erase_everywhere(item, names);  // keys under Meta are user-defined
 }
 
 // Returns a response without the fields that change on every read or repeated registration.
@@ -38,11 +38,12 @@ std::string stable_part(Dependency::Kind kind, const std::string& text) {
         auto& fields = *json->mutable_map_value()->mutable_fields();
         fields.erase("request_id");
         auto& data = *fields["data"].mutable_map_value()->mutable_fields();
-        if (data.contains("last_vault_rotation")) data.erase("ttl");  // a countdown
+        // counts down, so it differs on every read
+        if (data.contains("last_vault_rotation")) data.erase("ttl");
     } else {
         erase_everywhere(*json, {"CreateIndex", "ModifyIndex"});
         if (kind == Kind::Service)
-            erase_everywhere(*json, {"Status", "Checks"});  // nomadService shows neither
+            erase_everywhere(*json, {"Status", "Checks"});  // templates cannot see these fields
     }
     return model::json::encode_value(*json);
 }
@@ -75,7 +76,8 @@ class FileUpdater {
         if (!output_.error.empty()) {
             fail(output_.error);
         } else if (event.missing.empty()) {
-            // Before the write: a restarted agent does not render a written `once` template again.
+            // Hand a `once` template's Vault leases to the LeaseRenewer before writing the file. After the
+            // write, a restarted agent would not render the template again, so nothing would renew them.
             if (block_.once()) renew_unwatched(store_, event.dependencies);
             if (const auto written = write(); !written) fail(written.error().message());
         }
@@ -86,7 +88,8 @@ class FileUpdater {
     uint32_t index() const { return static_cast<uint32_t>(update_.which); }
     bool has_digests() const { return stored_.digests().contains(index()); }
 
-    // Keeps an existing file if the error appeared only because of an outage or an agent restart.
+    // Handles a render or write error. Keeps the existing file instead of failing the task if the error may
+    // be due to unavailable data or an agent restart.
     void fail(const std::string& error) {
         const bool incomplete = std::ranges::any_of(output_.read, [](const auto& entry) {
             return entry.second.state == DependencyData::State::Unknown;
@@ -107,7 +110,9 @@ class FileUpdater {
         if (before.input() == digests.input() && !update_.force) return {};
         const bool changed = before.output() != digests.output();
         if (changed || before.input().empty() || update_.force) {
-            before.clear_input();  // the data may revert while the agent is down
+            // Invalidate the input digest before writing. If the agent crashes after the write and the data
+            // then reverts, the file must still be rewritten.
+            before.clear_input();
             if (has_digests()) save(before, false);
             DROVER_CHECK(write_template(block_, task_, output_.text));
             failpoint("template_written");
@@ -116,8 +121,9 @@ class FileUpdater {
         return {};
     }
 
-    // Takes over the file of a task whose agent stored no digests. A different output need not mean different
-    // data, so the task is restarted only if a variable is newer than the file.
+    // Takes over a file written by an older agent that stored no digests. Different output does not prove
+    // that the data changed, so the task is restarted only if the template reads a variable that is newer
+    // than the file.
     Status adopt(const client::TemplateDigests& digests) {
         bool changed = false;
         const bool outdated =

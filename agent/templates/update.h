@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Brings a template's file up to date. A template has changed only if both the data that it read and its
-// output differ from the stored digests, so timestamps, random values and edits on disk cause no restart.
+// Brings a template's file up to date. Digests (hashes) of the data that a template read and of its output
+// are stored after each render. The template counts as changed only if both differ, so timestamps, random
+// values and edits on disk do not restart the task.
 #pragma once
 #include <set>
 #include <string>
@@ -10,7 +11,9 @@
 
 namespace drover::agent {
 
-// Prepares the task's digests, and returns the templates that were written since this boot.
+// Initializes the task's record of template digests, the hashes used to detect changes, and discards a record
+// from before the host's last reboot. Returns the indexes of the templates that have digests, meaning that
+// their files are already written.
 std::set<size_t> open_template_digests(const TaskStore& store, const std::string& boot_id);
 
 // Returns the key of a template's pending change in the TaskStore.
@@ -19,14 +22,15 @@ std::string template_change_key(size_t which);
 struct TemplateUpdate {
     size_t which = 0;
     bool force = false;      // write the file even if its data is unchanged
-    bool inherited = false;  // an earlier agent wrote the file, and this one has not rendered it yet
+    bool inherited = false;  // the file dates from before an agent restart and was not rendered since
 };
 struct TemplateUpdated {
     watch_event::Rendered event;
     std::string warning;  // for a task event
 };
 
-// Blocking. After a crash at any point, a change is either pending or detected again.
+// Renders one template and writes its file if needed. Blocking. An agent crash cannot lose a change: it is
+// either stored as pending in `store`, or detected again by the next render.
 TemplateUpdated update_template(const model::Template& block, const TemplateUpdate& update,
                                 const TemplateTask& task, const TemplateAnswers& answers,
                                 const TaskStore& store);

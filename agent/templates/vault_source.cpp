@@ -193,7 +193,7 @@ void VaultSource::found(const Dependency& question, Entry& entry, const Result<h
     end(entry, DependencyData{DependencyData::State::Present, answer->body});
 }
 
-// While the previous secret is valid, the caller keeps it and sees no error.
+// Handles a failed read. While the previous secret's lease is valid, retries without reporting the error.
 void VaultSource::read_failed(const Dependency& question, Entry& entry, const Error& why) {
     const auto& held = entry.held;
     if (held.has_lease() && !held.polled() && !is_over(held.lease(), unix_now()))
@@ -205,7 +205,8 @@ void VaultSource::hold(const Dependency& question, Entry& entry) {
     if (task_.read_once) entry.held.set_unattended(true);
     task_.tokens->secrets().change(task_.owner, [&](client::TaskSecrets& secrets) {
         auto& held = *secrets.mutable_held();
-        // A `once` template may share this response, and needs it after the others have dropped it.
+        // Preserve the `unattended` flag, which makes LeaseRenewer renew the secret. A `once` template may
+        // share this secret, and needs it even after other templates stop watching it.
         if (const auto stored = held.find(key_of(question));
             stored != held.end() && stored->second.unattended() && stored->second.text() == entry.held.text())
             entry.held.set_unattended(true);

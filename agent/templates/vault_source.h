@@ -28,7 +28,9 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
         std::shared_ptr<Tokens> tokens;
         Tokens::Owner owner;
         int64_t poll_interval_ns = 0;  // for secrets without a lease
-        bool read_once = false;  // for secret blocks: no polled response is reused, and LeaseRenewer renews
+        // Set for `secret` blocks, which are read once per task start. Stored secrets without a lease are
+        // read again, and LeaseRenewer renews the leased ones.
+        bool read_once = false;
     };
     static std::shared_ptr<VaultSource> create(const Strand& strand, Task task);
 
@@ -81,7 +83,8 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
     uint64_t serials_ = 0;  // never reused, even after forget()
 };
 
-// Hands the stored Vault responses to `questions` over to the LeaseRenewer. Any thread.
+// Makes LeaseRenewer renew the stored Vault secrets of the dependencies `questions`, which their template
+// will no longer watch. Thread-safe.
 void renew_unwatched(const TaskStore& store, const std::set<templates::Dependency>& questions);
 
 // Builds the request for a dependency on the secrets engine at `mount`.

@@ -9,8 +9,8 @@
 namespace drover::agent {
 namespace {
 
-// How long to retry an unreachable or busy plugin. There is no limit on waiting for another allocation's
-// claim or for a controller, since rescheduling would not help.
+// How long to retry an unreachable or busy CSI plugin before the mount fails. The limit does not apply to
+// waiting for another allocation's claim or for a controller plugin, since rescheduling would not help.
 constexpr int64_t kPluginRetryWindowNs = kMinute;
 constexpr int64_t kMountQuietNs = kSecond;  // shorter waits emit no task event
 
@@ -100,7 +100,7 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
 
 }  // namespace
 
-// Volumes are mounted in ID order, so that two allocations that claim the same two cannot deadlock.
+// Volumes are mounted in ID order, so that allocations that claim the same volumes cannot deadlock.
 std::shared_ptr<LifecycleHook> make_csi_hook(AllocControl& control, Csi& csi) {
     const auto& alloc = *control.alloc();
     std::map<std::string, client::CSIMount> by_id;

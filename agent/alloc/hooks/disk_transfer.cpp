@@ -42,7 +42,8 @@ void DiskTransfer::cancel() {
     stop_.set_value();
 }
 
-// Returns false if the predecessor has nothing to add, so that an earlier one is tried.
+// Moves or downloads the disk of one predecessor. Returns false if no data came from it, in which case the
+// caller tries the next older predecessor.
 Result<bool> DiskTransfer::take(const Predecessor& from) {
     if (!is_uuid(from.alloc_id())) return make_error(Code::InvalidArgument, "its ID is not a UUID");
     DROVER_TRY(const auto dir, Directory::open(dir_));
@@ -52,7 +53,9 @@ Result<bool> DiskTransfer::take(const Predecessor& from) {
         DROVER_CHECK(move_disk(*local, dir, parts_));
         return true;
     }
-    if (disk_has_data(dir, parts_)) return false;  // resuming: only a local move can be incomplete
+    // If this allocation already has data, an earlier run() was interrupted. Do not download again: only a
+    // local move can have been left incomplete.
+    if (disk_has_data(dir, parts_)) return false;
     if (!from.disk_error().empty()) return Error(Code::Unavailable, from.disk_error());
     if (from.has_disk()) {
         DROVER_CHECK(fetch(from, dir));

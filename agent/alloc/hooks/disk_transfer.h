@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// DiskTransfer: moves or fetches an ephemeral disk from an allocation's predecessors.
-//
-// An allocation's disk is empty until it has received one, so the newest predecessor with data holds it. The
-// directories are the only state: after a kill at any point, another run() completes the transfer.
+// DiskTransfer: gives an allocation the ephemeral disk of a predecessor (an allocation that it replaces), by
+// a local move or a download. A predecessor that never received the disk is empty, so the newest one with
+// data is used. All state is in the directories: if the agent is killed, another run() completes the
+// transfer.
 #pragma once
 #include <future>
 #include <memory>

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Before an allocation's first task starts, waits for its predecessors on other nodes (AllocRegistry orders
-// those on this one) and takes over their sticky disk. If the disk is unavailable, an event says why and the
-// tasks start with an empty one. After the allocation has ended, releases its own disk for garbage collection
-// once no replacement needs it.
+// Hands an ephemeral disk from one allocation to its replacement. Before an allocation's first task starts,
+// the hook waits for the allocations that it replaces on other nodes to end (AllocRegistry waits for those on
+// this node), and takes over their sticky disk. If the disk is unavailable, a task event says why and the
+// tasks start with an empty one. After the allocation has ended, the hook releases the disk for garbage
+// collection once no replacement needs it.
 #include <thread>
 
 #include "agent/alloc/hooks/disk_transfer.h"
@@ -21,8 +22,9 @@ namespace {
 constexpr int64_t kPredecessorPollNs = 10 * kSecond;
 constexpr int64_t kKeptDiskPollNs = kMinute;
 
-// Falls back to previous_allocation if the servers list no predecessor: it was garbage-collected, or the
-// servers are at feature level 1.
+// Returns the allocation's handover, which lists the allocations that it replaces. If the list is empty, adds
+// previous_allocation. That happens if the previous allocation was garbage-collected, or if the servers are
+// too old to send the list (feature level 1).
 model::Handover with_direct_predecessor(const model::Allocation& alloc) {
     auto handover = alloc.handover();
     if (handover.predecessors().empty() && !alloc.previous_allocation().empty()) {
@@ -64,8 +66,8 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
         return names;
     }
 
-    // Also checks for a task's tmp/, which is created just before its start, in case the state file is stale
-    // or lost.
+    // Returns whether any task has begun to start. In case the state file is stale or lost, also looks for a
+    // task's tmp/ directory, which is created just before the task starts.
     bool has_begun() const {
         const auto dir = Directory::open(join_path(deps_.alloc_root, control_.alloc()->id()));
         return control_.has_run() || std::ranges::any_of(task_names(), [&](const std::string& task) {

@@ -39,7 +39,8 @@ void HandoverWatch::next(const std::string& other, int64_t wait_ns, const Seen& 
             self->index_ = response->meta().index();
             return seen(response->allocs(0));
         }
-        // If the servers have dropped the allocation, the registry is about to destroy it.
+        // Retry, even if the servers no longer have the allocation: AllocRegistry then destroys the
+        // allocation, which ends this watch.
         self->index_ = 0;
         self->retry_timer_.expires_after(kHandoverRetry);
         self->retry_timer_.async_wait([=](const boost::system::error_code& aborted) {

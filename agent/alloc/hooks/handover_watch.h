@@ -20,8 +20,9 @@ class HandoverWatch : public std::enable_shared_from_this<HandoverWatch> {
     HandoverWatch(AllocControl& control, ports::ClusterPort& cluster, std::string node_secret);
     ~HandoverWatch();
 
-    // Calls `seen` once with the servers' view of the allocation. The first call does not block. Later ones
-    // wait until the allocation or `other` (which may be empty) has changed, or for `wait_ns`.
+    // Calls `seen` once with the servers' view of the allocation. The first call queries without blocking.
+    // Later calls wait up to `wait_ns` for a change to this allocation or, if `other` is not empty, to the
+    // allocation with that ID.
     void next(const std::string& other, int64_t wait_ns, const Seen& seen);
 
  private:

@@ -43,8 +43,8 @@ class AllocControl {
  public:
     virtual ~AllocControl() = default;
     virtual Strand strand() const = 0;
-    // Returns the latest version from the servers, including the job. After use_network(), network_status is
-    // the local one.
+    // Returns the allocation as last received from the servers, including its job. After use_network(), its
+    // network_status describes the network that was set there.
     virtual const std::shared_ptr<const model::Allocation>& alloc() const = 0;
     // Sets the network for all later task starts.
     virtual void use_network(const AllocNetwork& network) = 0;

@@ -21,7 +21,7 @@ namespace drover::agent {
 namespace {
 
 constexpr int64_t kCreateRetryNs = kSecond;
-constexpr int kCreateAttemptsMax = 5;  // CreateNetwork calls, each to a new plugin process
+constexpr int kCreateAttemptsMax = 5;  // limit on CreateNetwork calls if the driver plugin keeps dying
 
 const model::TaskGroup& group_of(const model::Allocation& alloc) {
     return *model::find_group(alloc.job(), alloc.task_group());
@@ -104,7 +104,8 @@ void NetworkHook::prestart(Done done) {
             again.make(done);
         }));
     });
-    // Avoids the CNI threads, where each call for another allocation may block for 30 seconds.
+    // Look the network up on the general thread pool. The CNI threads may be busy with other allocations, for
+    // up to 30 seconds per call.
     run_on(deps_.pool, [networks = &deps_.networks, id = id_, found]() mutable {
         auto network = networks->find(id);
         const bool known = networks->known(id);
@@ -191,8 +192,8 @@ void NetworkHook::intend(std::shared_ptr<const model::Allocation> alloc, const s
     });
 }
 
-// Retries if the plugin dies during the call. It may have created the network, so the retry requests the same
-// one.
+// Asks the driver `creator` to create the network, and retries if its plugin dies during the call. The failed
+// call may have created the network, so the retry requests the same one.
 void NetworkHook::create(const std::string& creator, const std::string& hostname, int attempt, Done done) {
     auto driver = deps_.driver(creator);
     if (!driver) return done(std::move(driver).error());
@@ -232,14 +233,15 @@ std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control, const Ne
     return std::make_shared<NetworkHook>(control, deps);
 }
 
-// Order matters: CNI needs the namespace to exist, and the record must outlast both.
+// Runs the CNI teardown first, because it needs the network namespace. Removes the network's stored record
+// last, so that an interrupted removal can be repeated.
 void remove_alloc_network(const AllocNetworks& networks, DriverLookup find_driver,
                           const std::string& alloc_id, std::function<void(Status)> done) {
     networks.post([&networks, find_driver = std::move(find_driver), alloc_id, done = std::move(done)] {
         if (auto detached = networks.detach(alloc_id); !detached) return done(std::move(detached));
         auto network = networks.made_by_driver(alloc_id);
         auto driver = network ? find_driver(network->driver) : make_error(Code::NotFound, "made here");
-        // the agent created it, or the driver was uninstalled
+        // No driver to call: the agent created the network, or the driver was uninstalled.
         if (!driver) return done(networks.remove(alloc_id));
         (*driver)->destroy_network(
             alloc_id, network->isolation, [&networks, alloc_id, done](Status destroyed) {

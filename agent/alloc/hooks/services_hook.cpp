@@ -77,7 +77,7 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
     }
 
  private:
-    // Returns false if the services are registered already, or should not be.
+    // Registers the services. Returns false if they are already registered or should not be registered.
     bool begin() {
         if (services_->begun() || !control_.serving()) return false;
         services_->begin(resolve(),

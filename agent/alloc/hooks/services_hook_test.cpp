@@ -142,7 +142,7 @@ TEST_F(ServicesHookTest, StayRegisteredUntilTheirTasksAreRecovered) {
     EXPECT_TRUE(catalog_->shows({"front:24001", "back:24001"}));
 }
 
-// The task may keep running until its driver returns, but must receive no more traffic.
+// The task may keep running until its driver is available again, but must receive no more traffic.
 TEST_F(ServicesHookTest, AreDeregisteredOnStopWhileTheDriverIsDown) {
     add(*group().mutable_services(), "front");
     add(*group().mutable_tasks(0)->mutable_services(), "back");

@@ -42,7 +42,8 @@ bool allow(int rules, int place, uint64_t access) {
 
 bool write_only_below(int dir, Reads reads) {
     const long version = ::syscall(SYS_landlock_create_ruleset, nullptr, 0, LANDLOCK_CREATE_RULESET_VERSION);
-    if (version < 2) return true;  // ABI 1 forbids all renames across directories
+    // Skip Landlock if it is missing or at ABI 1, which would forbid all renames across directories.
+    if (version < 2) return true;
     const uint64_t writing = version >= 3 ? kWriting | kTruncate : kWriting;
     landlock_ruleset_attr attributes{};
     attributes.handled_access_fs = kReading | writing | kSpecial;

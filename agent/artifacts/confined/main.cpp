@@ -39,7 +39,7 @@ int fail(const std::string& why) {
 int unpack_archive(char** words) {
     const auto bytes = parse_uint(words[2]), files = parse_uint(words[3]);
     if (!bytes || !files) return fail("usage: drover-confined unpack FORMAT NAME BYTES_MAX FILES_MAX");
-#ifndef DROVER_SANITIZED  // sanitizers map terabytes
+#ifndef DROVER_SANITIZED  // sanitizers map terabytes of address space, so they run without the limit
     const rlimit memory{kUnpackMemory, kUnpackMemory};
     ::setrlimit(RLIMIT_AS, &memory);
 #endif
@@ -56,7 +56,7 @@ int main(int argc, char** argv) {
     const bool runs = argc >= 3 && std::strcmp(argv[1], "run") == 0;
     if (!unpacks && !runs)
         return fail("usage: drover-confined unpack FORMAT NAME BYTES_MAX FILES_MAX | run PROGRAM [ARG...]");
-    std::setlocale(LC_CTYPE, "C.UTF-8");  // names in archives
+    std::setlocale(LC_CTYPE, "C.UTF-8");  // for non-ASCII file names in archives
     if (runs) appear_as_nobody();
     if (::fchdir(kDirectory) != 0 ||
         !confine(kDirectory, unpacks ? Reads::OnlyItsDirectory : Reads::Everything))

@@ -17,10 +17,12 @@ namespace drover::confined {
 namespace {
 
 constexpr size_t kBlockBytes = 128u << 10;
-// Guards against decompression bombs. The ratio allows for sparse disk images, which compress 1,000-fold.
+// Guards against decompression bombs: beyond kAnyRatioBytes of output, the compression ratio may not exceed
+// kRatioMax. The limit allows for sparse disk images, which compress 1,000-fold.
 constexpr uint64_t kAnyRatioBytes = 1u << 30;
 constexpr uint64_t kRatioMax = 10'000;
-// An entry's path creates the directories that the archive does not list.
+// The directory limit, as a multiple of the file limit. Directories are counted separately, because an
+// entry's path also creates parent directories that the archive does not list.
 constexpr uint64_t kDirectoriesPerFile = 16;
 
 using Reader = std::unique_ptr<archive, decltype(&archive_read_free)>;
@@ -49,7 +51,8 @@ Status open_archive(archive* in, int fd, const std::string& format) {
     return {};
 }
 
-// Short enough that the reason after it survives in a task event.
+// Names an entry in an error message. Truncates the path, so that the rest of the message still fits in a
+// task event.
 std::string entry_name(std::string_view path) {
     constexpr size_t kShownBytes = 200;
     return fmt::format("entry \"{}{}\"", visible(path.substr(0, kShownBytes)),
@@ -115,7 +118,7 @@ class UnpackBudget {
         earlier_lengths_ += std::exchange(length_, 0);
         return extend_to(static_cast<uint64_t>(archive_entry_size(entry)));
     }
-    // A header may state no size, or a wrong one.
+    // Counts written data against the limits, since an entry's header may state no size or a wrong one.
     Status add_block(uint64_t offset, uint64_t size) {
         written_ += size;
         if (written_ > kAnyRatioBytes && written_ / packed_ > kRatioMax)
@@ -124,7 +127,8 @@ class UnpackBudget {
     }
 
  private:
-    // The holes of a sparse file count: whatever copies the file may fill them.
+    // Grows the current entry to `length` and checks the size limit. The holes of a sparse file count towards
+    // the limit, because copying the file may fill them.
     Status extend_to(uint64_t length) {
         length_ = std::max(length_, length);
         if (what_.bytes_max == 0) return {};
@@ -170,7 +174,7 @@ Status unpack(int archive_fd, const Unpack& what) {
     // trusted path: this process is confined to the staging directory
     const Writer out(archive_write_disk_new(), archive_write_free);
     DROVER_CHECK(open_archive(in.get(), archive_fd, what.format));
-    // trusted path: as above
+    // trusted path: this process is confined to the staging directory
     archive_write_disk_set_options(
         out.get(), ARCHIVE_EXTRACT_PERM | ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_SECURE_SYMLINKS |
                        ARCHIVE_EXTRACT_SECURE_NODOTDOT | ARCHIVE_EXTRACT_SECURE_NOABSOLUTEPATHS);

@@ -76,7 +76,8 @@ void IntegrationClient::call(const Strand& strand, Request request,
     auto finish = [done = std::move(done), service = options_, unreachable = unreachable_,
                    was_unreachable = unreachable_->load(),
                    canceller = request.canceller](Result<http::Response> response) {
-        // Ignore a request that began before the last outage started or ended: its result is outdated.
+        // Update the outage state only if it has not changed since this request began. Otherwise the result
+        // is outdated.
         if (*unreachable == was_unreachable) log_reachability(*service, *unreachable, response);
         if (response && response->status >= 300 && response->status != 404)
             response = error_from(*service, *response);

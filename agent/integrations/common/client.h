@@ -27,7 +27,7 @@ class IntegrationClient {
         std::string token_header;
         std::string token = {};  // default for requests without a token
         int64_t timeout_ns = 0;
-        // extracts the message; null uses the whole body
+        // Extracts the error message from a response body. If null, the whole body is the message.
         std::string (*error_of)(const std::string& body) = nullptr;
     };
     explicit IntegrationClient(Options options);
@@ -41,9 +41,9 @@ class IntegrationClient {
         int64_t wait_ns = 0;  // added to the timeout, for blocking queries
         std::shared_ptr<http::Canceller> canceller = {};
     };
-    // Calls `done` once, asynchronously, on the strand. Statuses below 300 and 404 are responses; others
-    // become errors with the server's message (see classify_response()). Follows a standby server's
-    // redirects.
+    // Sends the request and calls `done` once, asynchronously, on the strand. A 404 or a status below 300 is
+    // returned as a response. Other statuses become errors with the server's message (see
+    // classify_response()). Follows a standby server's redirects.
     void call(const Strand& strand, Request request, std::function<void(Result<http::Response>)> done) const;
 
     const std::string& component() const { return options_->component; }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Polls Consul or Vault for its version and features. They become node attributes, which constrain the
-// placement of jobs that need it.
+// Polls Consul or Vault for its version and features, and turns them into node attributes. The scheduler uses
+// these to place jobs that need Consul or Vault.
 #pragma once
 #include <functional>
 #include <map>

@@ -22,7 +22,8 @@ inline bool is_over(const client::Lease& lease, int64_t now) {
     return end_of(lease) <= now;
 }
 
-// A renewable lease is renewed halfway, which leaves time for retries. Others are replaced after 90%.
+// Returns when to refresh a lease. A renewable lease is renewed halfway through, which leaves time for
+// retries. Any other lease is replaced after 90% of its duration.
 inline int64_t renewal_time(const client::Lease& lease) {
     if (lease.length() == 0) return INT64_MAX;
     return lease.since() + (lease.renewable() ? lease.length() / 2 : lease.length() / 10 * 9);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Renews the Vault credentials of one task that cannot be replaced: those of its secret blocks and `once`
-// templates, and all of them after it has ended while its allocation runs on. Owned by Tokens, and runs on
-// its strand.
+// Renews those Vault credentials of a task that cannot be replaced by new ones, and are marked `unattended`.
+// These are the secrets of `secret` blocks and `once` templates, and all credentials of a task that has ended
+// while its allocation is still running. Owned by Tokens, and runs on its strand.
 #pragma once
 #include <map>
 #include <memory>

@@ -15,14 +15,16 @@ Code classify_response(const http::Response& response);
 
 // Whether the same request may succeed later. A task's start waits for such an error to pass.
 bool is_transient(Code code);
-// Whether a failed renewal proves that the credential is no longer valid. No other error replaces one.
+// Whether a failed renewal proves that the credential is no longer valid. After any other error, the
+// credential is kept and the renewal is retried.
 bool is_revoked(Code code);
 
 // Exponential backoff with jitter, so that rate-limited tasks do not retry in step.
 class RetryBackoff {
  public:
-    // Returns the next delay. It shrinks as `time_left_ns` of a credential runs out, so that a server that
-    // returns in time can still renew it.
+    // Returns the next retry delay. `time_left_ns` is the remaining lifetime of the credential, if any. The
+    // delay shrinks with it, so that the credential is still renewed if the server recovers shortly before
+    // expiry.
     int64_t next(int64_t time_left_ns = 0);
     void reset() { limit_ns_ = 0; }
 
@@ -37,8 +39,8 @@ inline bool is_standby_redirect(const http::Response& response) {
 // Returns the origin at which to repeat a request, token included. Refuses loops and a downgrade to HTTP.
 Result<std::string> redirect_origin(const std::string& origin, const http::Response& response, int followed);
 
-// Whether a stale read must be repeated on the leader: the server lags by more than `max_stale_ns`, or its
-// data is older than `known_index`. Vault reports this itself, with status 412.
+// Whether a stale Consul read must be repeated on the leader: the server lags by more than `max_stale_ns`, or
+// its data is older than `known_index`. Vault needs no such check, since it reports lag with status 412.
 bool is_too_stale(const http::Response& response, int64_t max_stale_ns, uint64_t known_index);
 
 }  // namespace drover::agent

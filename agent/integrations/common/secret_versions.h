@@ -8,9 +8,9 @@
 
 namespace drover::agent {
 
-// A task may still use an earlier version of a secret.
+// How many versions of each secret are redacted. Old versions count because a task may still use them.
 constexpr int kSecretVersionsMax = 8;
-constexpr size_t kSecretVersionsBytesMax = 512u << 10;  // per task; all tasks share the tmpfs
+constexpr size_t kSecretVersionsBytesMax = 512u << 10;  // per task, since all records share one tmpfs
 
 // Records the newest version of `source`, and drops the oldest versions beyond the limits.
 void add_secret_version(client::TaskSecrets& record, const std::string& source,

@@ -28,7 +28,8 @@ class TaskStore {
         change([&](client::TaskSecrets& record) { add_secret_version(record, source, values); });
     }
 
-    // Returns the time of the change that the task has not been notified of, or 0.
+    // If the item `key` (such as a token) has changed and the task has not been notified yet, returns the
+    // time of the change. Otherwise returns 0.
     int64_t pending(const std::string& key) const { return pending_in(read(), key); }
     void set_pending(const std::string& key) const {
         change([&](client::TaskSecrets& record) { (*record.mutable_pending())[key] = unix_now(); });

@@ -118,7 +118,8 @@ void TokenRenewer::failed(const Error& why) {
                    {"of", options_.issuer},
                    {"error", why.message()}});
     }
-    // The issuer decides whether a token has expired: the response to a renewal may have been lost.
+    // Keep renewing even if the token seems expired. An earlier renewal may have succeeded without its
+    // response arriving, so only the issuer knows.
     const bool renewable = token_ && token_->lease().renewable();
     const int64_t now = unix_now();
     wait_until(now + backoff_.next(token_ ? end_of(token_->lease()) - now : 0),

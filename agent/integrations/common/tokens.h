@@ -34,14 +34,16 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     static constexpr const char* kVault = "vault";
     // `use` distinguishes the tokens of one owner, such as "vault" and "consul".
     std::optional<client::Token> find(const Owner& owner, const std::string& use) const;
-    // A token that replaces another one is recorded as a pending change under `use`.
+    // Stores a token. If it replaces a different one, also records under `use` that the task has yet to be
+    // notified (see TaskStore::pending()).
     void put(const Owner& owner, const std::string& use, client::Token token);
     // Calls `callback` on the strand whenever the token is replaced, until the returned handle is destroyed.
     std::shared_ptr<void> on_replaced(const Owner& owner, const std::string& use, const Strand& strand,
                                       std::function<void()> callback);
     SecretStore& secrets() { return store_; }
 
-    // Starts renewing the tokens and secrets of `owner` that are marked as unattended.
+    // Starts a LeaseRenewer for the tokens and secrets of `owner` that are marked `unattended`, meaning that
+    // no hook or template renews them.
     void renew_unattended(const Owner& owner);
 
     // A service's token is stored under a pseudo task name: this prefix and the service ID.
@@ -52,8 +54,8 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     // Drops the task's secrets and queues its tokens for revocation.
     void end(const Owner& owner);
     void end_alloc(const std::string& alloc);  // calls end() for each of its tasks
-    // At agent start: ends the tasks of unknown allocations, and resumes the unattended renewals of the
-    // others.
+    // Called at agent start. Calls end() for the tasks of allocations that no longer exist, and
+    // renew_unattended() for all other tasks.
     void end_unknown(const std::function<bool(const std::string& alloc)>& is_known);
     // For a shutdown that discards the agent's state: tries to revoke all tokens within the timeout, then
     // deletes all records. Must not be called on an io_context thread.

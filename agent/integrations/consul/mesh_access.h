@@ -13,7 +13,7 @@ class Node;
 
 namespace drover::agent {
 
-// Return Consul's HTTP and gRPC addresses as "host:port" or "unix:///path".
+// These return Consul's HTTP and gRPC addresses as "host:port" or "unix:///path".
 std::string consul_http_target(const ConsulClient& consul);
 std::string consul_grpc_target(const ConsulClient& consul, const model::Node& node);
 
@@ -34,7 +34,8 @@ struct EnvoyStart {
 Result<MeshAccess> envoy_bootstrap(const ConsulClient& consul, const model::Node& node,
                                    const EnvoyStart& start);
 
-// `target` is Consul's address and `secrets` the secrets directory, both as the task sees them. Blocks.
+// Returns the environment and TLS files for a Connect-native task. `target` is Consul's address and `secrets`
+// is the secrets directory, both as the task sees them. Blocks.
 Result<MeshAccess> native_access(const ConsulClient& consul, const std::string& target,
                                  const std::string& secrets);
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Relays connections from a Unix socket in a task's secrets/ to the Consul agent, which is otherwise
-// unreachable from an isolated network. TLS passes through. When the agent restarts, Envoy keeps its
-// configuration and reconnects.
+// unreachable from an isolated network. TLS passes through. A restart of the drover agent drops the
+// connections; Envoy keeps its configuration and reconnects.
 #pragma once
 #include <functional>
 #include <memory>

@@ -17,7 +17,8 @@ TEST(ConsulRelay, CopiesBothWaysAndForwardsAHalfClose) {
     namespace asio = boost::asio;
     using Unix = asio::local::stream_protocol;
     using boost::system::error_code;
-    const std::string task_address = '\0' + new_uuid(), consul_address = '\0' + new_uuid();  // abstract
+    // The leading NUL makes these abstract socket addresses.
+    const std::string task_address = '\0' + new_uuid(), consul_address = '\0' + new_uuid();
     asio::io_context io;
     Unix::acceptor for_task(io, task_address), for_consul(io, consul_address);
     const auto relay = relay_to_consul(asio::make_strand(io), UniqueFd(for_task.release()),

@@ -11,7 +11,9 @@ namespace drover::agent {
 struct VaultResponse {
     std::string body;
     bool write = false;       // the request was a write
-    bool key_value = false;   // the data belongs to a user, so its field names mean nothing
+    // True for the KV secrets engine. Users choose its field names, so a field such as "ttl" is not a
+    // lifetime.
+    bool key_value = false;
     int64_t received_at = 0;  // unix ns
 };
 

@@ -16,8 +16,8 @@ struct Csi {
           }),
           mounts(state_dir, boot_id, plugins, servers) {}
 
-    // Unmounts the volumes of unknown allocations (after the state file was lost), as soon as their plugins
-    // run.
+    // Unmounts the volumes of allocations that the agent no longer knows, as happens if its state file was
+    // lost. Retries in the background until their plugins are running.
     void end_unknown(const std::function<bool(const std::string& alloc_id)>& known);
 
     const CsiServers servers;

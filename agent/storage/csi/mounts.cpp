@@ -247,7 +247,8 @@ Status CsiMounts::unmount(const CSIMount& wanted, const IsCancelled& cancelled) 
 
 Status CsiMounts::unpublish(const CSIMount& mount, const IsCancelled& cancelled) {
     const auto plugin = plugins_.find(mount.plugin_id(), CsiRole::Node);
-    if (!plugin && mount.boot_id() == boot_id_) return plugin.error();  // after a reboot, nothing is mounted
+    // The plugin is needed to unmount, unless the host has rebooted and the mount is already gone.
+    if (!plugin && mount.boot_id() == boot_id_) return plugin.error();
     const auto here = csi_plugin_dir(state_dir_, mount.plugin_id());
     const auto undo = [&](const std::string& method, const std::string& path, bool call_plugin) -> Status {
         if (call_plugin) {
@@ -262,8 +263,8 @@ Status CsiMounts::unpublish(const CSIMount& mount, const IsCancelled& cancelled)
         return remove_mount_point(here, path);
     };
     DROVER_CHECK(undo("Node/NodeUnpublishVolume", target_of(mount), plugin.has_value()));
-    // Succeeds only for the allocation's last volume. There is no race, since the hook handles volumes
-    // sequentially.
+    // Remove the allocation's mount directory, which succeeds only after its last volume. This cannot race
+    // with a mount, because an allocation's volumes are handled one at a time.
     static_cast<void>(remove_mount_point(here, parent_of(target_of(mount))));
     if (!mounts_sharing_stage(mount).empty()) return {};
     return undo("Node/NodeUnstageVolume", stage_of(mount),

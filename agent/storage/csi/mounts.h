@@ -11,7 +11,7 @@
 
 namespace drover::agent {
 
-// Return the host paths of a plugin's mount directory and of one allocation's mount point.
+// These return the host paths of a plugin's mount directory and of one allocation's mount point.
 std::string csi_plugin_dir(const std::string& state_dir, const std::string& plugin_id);
 std::string csi_mount_point(const std::string& state_dir, const client::CSIMount& mount);
 client::CSIMount csi_mount_of(const model::Allocation& alloc, const model::AllocVolume& given);

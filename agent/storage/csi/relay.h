@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Relays the leader's CSI calls to this node's plugins: polls the servers for calls, executes them and sends
-// back the responses. A lost call fails on the leader, whose caller retries it.
+// Relays CSI calls from the leader server to this node's plugins: polls the servers for calls, executes them
+// and sends back the responses. If a call is lost, it fails on the leader and is retried by whoever requested
+// it.
 #pragma once
 #include "agent/common/plugin_calls.h"
 #include "agent/storage/csi/mounts.h"

@@ -20,7 +20,8 @@ namespace {
 
 constexpr size_t kDiskChunkBytes = 256 << 10;
 constexpr size_t kDiskBlockBytes = 4096;
-// Memory limit for tracking hard links in one part. Further links are sent as copies.
+// Memory limit for tracking hard links within one disk directory, such as alloc/data. Further links are sent
+// as copies.
 constexpr size_t kLinkNameBytesMax = 32 << 20;
 
 using Archive = std::unique_ptr<archive, int (*)(archive*)>;
@@ -31,7 +32,8 @@ Error archive_error(archive* of, std::string_view what) {
     return make_error(Code::DataLoss, "{}: {}", what, text ? text : "failed");
 }
 
-// Returns nothing if the part is missing, or if a task has replaced it with a link or a file.
+// Opens one of the disk's directories. Returns nullopt if it is missing, or if a task has replaced it with a
+// link or a file.
 Result<std::optional<Directory>> open_disk_part(const Directory& root, const std::string& part) {
     auto dir = root.subdir(part);
     if (dir) return std::optional(std::move(*dir));
@@ -107,7 +109,8 @@ class Packer {
     }
 
     Status open_part() {
-        first_names_.clear();  // hard links must not cross parts, since the receiver may skip one
+        // Do not link to files in another of the disk's directories, since the receiver may skip that one.
+        first_names_.clear();
         name_bytes_ = 0;
         if (left_.empty()) {
             closed_ = true;
@@ -199,7 +202,8 @@ Status unpack_entry(archive* tar, archive_entry* entry, const Directory& root, c
         {static_cast<uid_t>(archive_entry_uid(entry)), static_cast<gid_t>(archive_entry_gid(entry))}));
     if (kind == AE_IFLNK) return {};
     const timespec times[] = {{0, UTIME_OMIT}, {archive_entry_mtime(entry), 0}};
-    // Another node must not create setuid or setgid programs here. Setgid on a directory is harmless.
+    // Clear setuid and setgid, so that the sending node cannot plant privileged programs here. Directories
+    // keep setgid, which is harmless.
     const mode_t allowed = kind == AE_IFDIR ? 03777 : 01777;
     DROVER_CHECK(made.set_mode(archive_entry_perm(entry) & allowed));
     if (::utimensat(AT_FDCWD, made.proc_path().c_str(), times, 0) != 0)

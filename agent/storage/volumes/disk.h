@@ -21,7 +21,8 @@ Status move_disk(const Directory& from, const Directory& to, const DiskParts& pa
 
 // Returns the next chunk of a tar archive, or an empty string at its end.
 using DiskChunks = std::function<Result<std::string>()>;
-// With `hard_links`, the names of one file within a part are sent as links; otherwise as copies.
+// Streams the directories `parts` as a tar archive. If `hard_links` is true, hard links within one of these
+// directories are preserved. Otherwise each link is sent as a copy of the file.
 Result<DiskChunks> pack_disk(Directory alloc_dir, DiskParts parts, bool hard_links);
 // Unpacks into `dir`, which must have no other writer, and returns the total file size. Skips entries outside
 // `parts`. Blocks of zeros become holes.

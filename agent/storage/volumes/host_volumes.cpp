@@ -21,8 +21,8 @@ namespace {
 
 constexpr auto kVolumeRetry = std::chrono::seconds(2);
 
-// Checks a registered volume, or creates or deletes one of the built-in mkdir plugin. Sets a new volume's
-// path.
+// Handles a volume that needs no external plugin. For a registered volume, checks that the directory exists.
+// For a volume of the built-in mkdir plugin, deletes the directory, or creates it and sets the volume's path.
 Status reconcile_builtin(const std::string& root, model::HostVolume& volume) {
     if (volume.plugin_id().empty()) {
         struct stat found {};

@@ -33,8 +33,9 @@ class HostVolumes : public std::enable_shared_from_this<HostVolumes> {
                 const Identity& identity, const agentconfig::Client& client);
     ~HostVolumes();
 
-    // Has the plugins recreate their volumes. Call it once at startup. It blocks only after a reboot, when
-    // tasks need the volumes to start; otherwise it would delay the first heartbeat.
+    // Asks the plugins to recreate their volumes. Call it once at startup. After a reboot it blocks, because
+    // tasks need the volumes to start. Otherwise it works in the background, so that the first heartbeat is
+    // not delayed.
     void restore(const std::string& boot_id);
     void sync();  // fetches pending operations from the servers; thread-safe
 

@@ -86,7 +86,8 @@ Status set_volume_permissions(const Directory& volume, const Permissions& permis
     const std::lock_guard lock(volume_acl_mutex);
     DROVER_TRY(auto acl, PosixAcl::of(dir));
     if (acl.empty()) return dir.set_permissions(permissions);
-    // With an ACL, the mode's group bits mask all grants.
+    // With an ACL, the mode's group bits act as the ACL mask. Store the real group permissions in the ACL and
+    // set all group bits, so that the per-user entries stay effective.
     DROVER_CHECK(acl.set_mode(permissions.mode));
     DROVER_CHECK(acl.store(dir));
     return dir.set_permissions({permissions.mode | S_IRWXG, permissions.owner});

@@ -28,8 +28,8 @@ Result<model::HostVolume> read_volume_record(const std::string& file) {
     return volume;
 }
 
-// Waits up to the plugin timeout for a plugin left over from a killed agent. After that, the holder is hung
-// or is a daemon that inherited the lock, so the lock file is replaced.
+// Locks a volume. If a plugin left over from a killed agent holds the lock, waits up to the plugin timeout.
+// After that, the holder is hung or is a daemon that inherited the lock, so the lock file is replaced.
 Result<UniqueFd> lock_volume(const std::string& file, const std::function<bool()>& given_up) {
     const int64_t end = mono_now() + oneshot::kDefaultTimeoutNs;
     while (!given_up || !given_up()) {
@@ -86,7 +86,7 @@ Status VolumePlugins::reconcile(model::HostVolume& volume) const {
     const auto record = join_path(volume_records(state_dir), volume.id());
     const bool deletes = volume.state() == model::kVolumeDeleted;
     if (deletes) {
-        // The servers may never have received the volume's path.
+        // Take the path from the local record, because the servers may never have received it.
         if (const auto known = read_volume_record(record)) volume.set_host_path(known->host_path());
         DROVER_CHECK(remove_tree(record));
     }
@@ -97,7 +97,8 @@ Status VolumePlugins::reconcile(model::HostVolume& volume) const {
                              .given_up = given_up,
                              .lock_fd = lock.get()};
     auto done = deletes ? oneshot::delete_volume(call) : make_by_plugin(call, record, volume);
-    ::unlink((record + ".lock").c_str());  // a daemon started by the plugin may hold the lock forever
+    // Remove the lock file, because a daemon started by the plugin may hold the lock forever.
+    ::unlink((record + ".lock").c_str());
     return done;
 }
 

@@ -3,7 +3,7 @@
 // recorded and recreated at agent start. Blocking; calls for the same volume must not overlap.
 //
 // The record is <state_dir>/volumes/ID, written after `create` and removed before `delete`. A running plugin
-// holds ID.lock, so that a restarted agent waits for it.
+// holds a lock on ID.lock, so that a restarted agent waits for that plugin to finish.
 #pragma once
 #include <functional>
 #include <string>
@@ -20,8 +20,8 @@ struct VolumePlugins {
 
     // Creates or deletes the volume according to its state, and sets its path and capacity.
     Status reconcile(model::HostVolume& volume) const;
-    // Returns the recorded volumes. Their modify_index is 0, which tells the servers that a result is
-    // unsolicited.
+    // Returns the volumes that are recorded on disk. Their modify_index is 0, which tells the servers that
+    // the reported result comes from a restore and not from an operation that they requested.
     std::vector<model::HostVolume> recorded() const;
 };
 

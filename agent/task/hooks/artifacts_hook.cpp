@@ -36,8 +36,9 @@ std::string display_source(const std::string& source) {
     return text;
 }
 
-// Unprivileged tasks cannot use root's files. The task directory itself is hidden from them, and must stay
-// owned by root.
+// Returns whether an artifact at `path` must be owned by the task's user, because an unprivileged task cannot
+// use root's files. The task directory itself is exempt: such a task cannot see it, and root must keep owning
+// it.
 bool needs_chown(const TaskContext& context, const std::string& path) {
     return (context.is_unprivileged_container() || context.dynamic_user != 0) &&
            (path == "alloc" || path.find('/') != path.npos);

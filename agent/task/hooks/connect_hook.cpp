@@ -82,7 +82,8 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     void cancel() override { finish(make_error(Code::Cancelled, "the task is stopping")); }
     void running() override {
         if (!registered_) report(register_service(ServiceSet::Since::Before));
-        // Posted, so that later hooks get running() before the restart's before_kill().
+        // Defer a pending restart, so that later hooks receive running() before the restart calls their
+        // before_kill().
         run_on(control_.strand(), [weak = weak_from_this()] {
             if (const auto self = weak.lock()) self->restart_if_pending();
         });
@@ -152,7 +153,8 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
                      .signal_failure = {}});
     }
 
-    // The next start uses `token`. If that has been replaced already, the restart stays pending.
+    // Clears the pending restart, because the task is about to start with `token`. If a newer token has
+    // already replaced it, the restart stays pending.
     void acknowledge_token(const std::string& token) const {
         const int64_t pending = service_store().pending(ConsulLogins::kUse);
         const auto current = deps_.tokens->find(token_owner_, ConsulLogins::kUse);
@@ -223,8 +225,8 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
         const auto& context = *control_.context();
         const auto& tasks = context.group->tasks();
         const auto index = std::ranges::find(tasks, context.task->name(), &model::Task::name) - tasks.begin();
-        // In a network namespace, the admin API avoids 127.0.0.1, where the proxy forwards inbound mesh
-        // traffic.
+        // In a network namespace, bind Envoy's admin API to 127.0.0.2. The proxy forwards inbound mesh
+        // traffic to 127.0.0.1, and that traffic must not reach the admin API.
         EnvoyStart start{
             .proxy_id = service.row.id(),
             .gateway = role_ == "proxy" ? "" : role_,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Provides the workload identities of a task's `identity` blocks, as environment variables and files. The
-// start waits for them, and those with a TTL are renewed after half of it. They are stored on tmpfs, so an
-// agent restart causes no early renewal.
+// task's start waits for them. An identity with a TTL is renewed after about half of the TTL. Identities are
+// stored on tmpfs, so an agent restart causes no early renewal.
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <random>
@@ -21,7 +21,8 @@
 namespace drover::agent {
 namespace {
 
-// Agents before 0.2.0 stored only the time of the next renewal, in unix ns, under this name.
+// The hook state key under which agents before 0.2.0 stored the time of the next renewal, in unix ns. They
+// did not store the identities themselves.
 constexpr const char* kIdentityHook = "identity";
 
 class IdentityHook final : public LifecycleHook, public std::enable_shared_from_this<IdentityHook> {
@@ -97,8 +98,9 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         identity.renew_at = life > 0 ? std::max<int64_t>(since + life / 1000 * part(random_), 1) : 0;
     }
 
-    // Schedules renewals for a recovered task whose identities are missing from the store. Each had at least
-    // half its TTL left when the task started. Renewing earlier could restart the task needlessly.
+    // Schedules renewals for a task that survived an agent restart but has no stored identities. Each
+    // identity had at least half its TTL left when the task started, so it is renewed shortly before that
+    // runs out. Renewing at once could restart the task needlessly.
     void schedule_unknown() {
         const int64_t earliest = parse_int(control_.hook_state(kIdentityHook)).value_or(0);
         for (auto& identity : identities_) {

@@ -24,8 +24,9 @@ struct TaskChange {
     std::string signal_failure;  // prefix of the event message if the signal fails
 };
 
-// Restarts or signals the task. A restart stays pending until the hook's next prestart acknowledges it. Any
-// change stays pending while the task or its driver is down, so `hook` must repeat the call in running().
+// Restarts or signals the task according to `change.mode`. The change stays pending in `store` until it is
+// delivered; for a restart, the hook's next prestart() must acknowledge it. Nothing is delivered while the
+// task or its driver is down, so `hook` must repeat the call in running().
 void notify_task(TaskControl& control, const TaskStore& store, std::weak_ptr<LifecycleHook> hook,
                  const TaskChange& change);
 

@@ -70,7 +70,8 @@ TemplateRules rules_of(const model::Template& block, const agentconfig::Template
     return rules;
 }
 
-// nomad_retry also applies to Consul and Vault while their own blocks have the default values.
+// Reads the retry policies. If consul_retry or vault_retry has only default values, nomad_retry applies in
+// its place.
 SourceRetries retries_of(const agentconfig::Template& client) {
     const auto read = [](const agentconfig::Retry& block, const TemplateRetries& fallback) {
         TemplateRetries out;
@@ -97,7 +98,8 @@ bool uses_rolling_restart(const model::TaskGroup& group) {
     return group.update().max_parallel() > 0 && !model::same_message(group.update(), kImplied);
 }
 
-// Copies the data that rendering needs, since the pool reads it concurrently with the strand.
+// Copies the data that rendering needs, because rendering runs on a pool thread while the strand may change
+// `context`.
 TemplateTask task_of(const TaskContext& context) {
     const auto env = std::make_shared<const TaskEnv>(context.env);
     const auto on_host = std::make_shared<const TaskEnv>(with_relative_dirs(context.env));
@@ -143,7 +145,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
 
     void prestart(Done done) override {
         done_ = std::move(done);
-        if (is_restart_due()) control_.set_hook_state(kTemplatesHook, "");  // this start satisfies it
+        // this start counts as the pending restart
+        if (is_restart_due()) control_.set_hook_state(kTemplatesHook, "");
         permit_ = Permit::None;
         wait_reported_ = false;
         permit_timer_.cancel();
@@ -151,7 +154,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         if (first) open();
         const bool force = context_->task->restart_policy().render_templates();
         if (force) inherited_.clear();
-        // A task that was recovered without its environment may have incomplete files.
+        // Decide whether to rewrite files whose data is unchanged. One reason is that the task's environment
+        // was lost in an agent restart, since files rendered without it may be incomplete.
         force_ = std::exchange(environment_lost_, false) || first || force;
         const auto before =
             std::exchange(task_, std::make_shared<const TemplateTask>(task_of(*control_.context())));
@@ -166,7 +170,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         if (recovered) {
             open();
             environment_lost_ = store_.read().environment().env().empty();
-            // including templates without a stored digest
+            // The task is already running, so treat all its templates as written, even those without a stored
+            // digest.
             for (int i = 0; i < blocks_.size(); ++i) inherited_.insert(i);
             task_ = std::make_shared<const TemplateTask>(task_of(*control_.context()));
             step(watch_event::Begin{.written = inherited_});
@@ -186,7 +191,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         ++generation_;
         watcher_.reset();
         data_.clear();
-        store_.change([](client::TaskSecrets& record) { record.clear_templates(); });  // secrets/ is removed
+        // Forget which templates were written, because the files in secrets/ are removed.
+        store_.change([](client::TaskSecrets& record) { record.clear_templates(); });
         done({});
     }
 
@@ -197,7 +203,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         return all;
     }
 
-    // Also runs when a dead task is restarted.
+    // Creates the template watcher. Called on first use, and again if a dead task is restarted.
     void open() {
         ended_ = false;
         watcher_.emplace(all_rules(), retries_of(context_->client->template_()));
@@ -210,7 +216,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
                                                        });
     }
 
-    // Returns the time of each template's undelivered change.
+    // Maps each template whose change_mode has yet to be applied to the time of its change.
     std::map<int, int64_t> pending() const {
         const auto record = store_.read();
         std::map<int, int64_t> all;
@@ -426,7 +432,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     const TaskStore store_;
     std::optional<TemplateWatcher> watcher_;  // set between open() and stop()
     uint64_t generation_ = 0;                 // incremented by stop(), to discard stale results
-    // templates rendered before an agent restart; see TemplateUpdate
+    // Indexes of the templates that were written before an agent restart and not rendered since.
     std::set<size_t> inherited_;
     bool force_ = false, environment_lost_ = false;
     std::string warned_;
@@ -435,7 +441,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     boost::asio::steady_timer permit_timer_;
     const std::shared_ptr<WayBack> way_back_;
     enum class Permit { None, Requested, Waiting } permit_ = Permit::None;  // for a rolling restart
-    // whether the wait has been reported as a task event
+    // Whether a task event has reported the wait for a rolling restart.
     bool wait_reported_ = false;
     std::shared_ptr<const TemplateTask> task_;
     std::shared_ptr<DependencyWatcher> dependencies_;

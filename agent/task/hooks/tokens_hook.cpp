@@ -44,15 +44,16 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
         const auto token = deps_.tokens->find(store_.owner(), use_.name);
         if (!renewer_) {  // the agent was restarted
             if (token && store_.read().environment().env().empty()) set_environment(*token);
-            // Without its record a Vault token cannot be renewed, so the task needs the new one.
+            // If the running task's Vault token is missing from the store, it cannot be renewed. Mark a
+            // change as pending, so that the task is notified of the token from the new login.
             if (!token && use_.name == Tokens::kVault && !use_.options.may_expire)
                 store_.set_pending(use_.name);
             renewer().resume();
         }
         if (token && store_.pending(use_.name) != 0) on_token(*token);
     }
-    // Keeps renewing the Vault token and its leases: other tasks may use credentials that this one wrote to
-    // alloc/.
+    // Keeps the Vault token and its leases renewed after the task has ended, because other tasks may use
+    // credentials that it wrote to alloc/.
     void stop(Done done) override {
         if (renewer_) renewer_->cancel();
         if (use_.name != Tokens::kVault) return done({});
@@ -99,7 +100,7 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
     }
 
     void on_token(const client::Token& token) {
-        // Concurrent writes of one file would collide.
+        // Allow only one write of the token file at a time. A token that arrives during a write is queued.
         if (std::exchange(writing_, true)) {
             queued_ = token;
             return;
@@ -192,8 +193,8 @@ std::shared_ptr<LifecycleHook> make_vault_hook(TaskControl& control, const Crede
     return std::make_shared<TokenHook>(control, deps, std::move(use));
 }
 
-// A task gets a token if it has a Consul identity. If the agent is configured for Consul logins, so does any
-// task with a consul block or templates.
+// A task gets a Consul token if it has an identity block for Consul. If the agent is configured for Consul
+// logins, tasks with a consul block or templates get one too.
 std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control, const CredentialDeps& deps,
                                                 const ConsulClient::All& consuls) {
     const auto& context = *control.context();
