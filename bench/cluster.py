@@ -47,7 +47,7 @@ def row(what: str, pairs: Sequence[tuple[float, float]], promised: str = "-", di
 
 
 def wrk(agents: Sequence[Agent], path: str, connections: int, seconds: int, script: str = "") -> Run:
-    """Sends load to the first agent, and measures the CPU time of all."""
+    """Sends load to the first agent with wrk, and measures the CPU time of all the agents."""
     pids = [agent.process.pid for agent in agents]
     before = common.cpu_seconds(pids)
     command = ["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", agents[0].address + path]
@@ -69,7 +69,9 @@ def compare(what: str, ours: Callable[[], Run], theirs: Callable[[], Run], promi
 # -- reads -------------------------------------------------------------------------------------------------------------
 
 def fill(agent: Agent) -> str:
-    """Registers 100 jobs, one with 100 allocations. Those complete, since running tasks would cost Nomad CPU time."""
+    """Registers 100 jobs, one of them with 100 allocations, and returns the ID of one allocation.
+
+    The tasks exit at once, because running tasks would add to Nomad's measured CPU time."""
     for i in range(99):
         agent.run_job(job(f"waits-{i}", [task()], kind="batch") | {"ParameterizedJob": {"Payload": "optional"}})
     agent.run_job(job("done", [task(command="/bin/true", args=())], kind="batch", count=100))
@@ -177,7 +179,9 @@ def failover(peer: str) -> None:
 # -- clients -----------------------------------------------------------------------------------------------------------
 
 def clients() -> None:
-    """Runs in a new network namespace, since each client needs a distinct server address to get its own connection."""
+    """Measures one server's CPU and memory use with many simulated clients.
+
+    Runs in a new network namespace, since each client needs a distinct server address to get its own connection."""
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
         raise OSError(ctypes.get_errno(), "unshare")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

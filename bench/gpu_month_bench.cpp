@@ -50,7 +50,7 @@ std::vector<Request> month_of_requests(uint64_t seed, double load) {
         const int gpus = size < 0.7 ? 1 : size < 0.8 ? 2 : size < 0.9 ? 4 : 8;
         const double radius = std::sqrt(-2 * std::log(uniform())), normal = radius * wave(uniform());
         const double duration = std::min(7 * kDay, 20 * std::sqrt(gpus) * std::exp(1.8 * normal));
-        // Each request needs 25 to 100% of the CPU and memory in proportion to its GPUs.
+        // A request for N of a node's 8 GPUs also needs 25 to 100% of N/8 of its CPU and memory.
         const auto part = [&](int64_t whole) {
             return static_cast<int64_t>((0.25 + 0.75 * uniform()) * gpus / kGpus *
                                         static_cast<double>(whole));
@@ -191,7 +191,7 @@ struct Row {
     }
 };
 
-// Formats the mean paired difference and its standard error.
+// Formats the mean of more[i] - less[i] and its standard error.
 std::string lead(const std::vector<double>& more, const std::vector<double>& less) {
     const auto count = static_cast<double>(more.size());
     double mean = 0, squares = 0;
@@ -234,7 +234,8 @@ Waits simulate(const std::vector<Request>& requests, Rule&& rule) {
     return out;
 }
 
-// Plots the fraction still waiting on a log scale from 1 to 0.001, because the rules differ only in the tail.
+// Plots the fraction of eight-GPU requests that are still waiting after each length of time. The scale is
+// logarithmic, from 1 to 0.001, because the placement rules differ only in the longest waits.
 std::string curve(const Row& row, int line) {
     const auto& waits = row.waits.of_eight;
     std::string points;

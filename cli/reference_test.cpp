@@ -25,7 +25,7 @@ exits with 0 on success and 1 on failure; one that monitors an evaluation exits 
 
 std::string markdown(std::string_view help) {
     std::string text(help);
-    // Code spans: 'quoted commands', shell lines, and words that Markdown would interpret.
+    // Put backticks around 'quoted commands', shell lines, and words that Markdown would interpret.
     RE2::GlobalReplace(&text, R"(\B'([^']+)'\B|(source <\(.*|drover completion fish.*|\S*[<*$]\S*[^\s.,]))",
                        "`\\1\\2`");
     RE2::GlobalReplace(&text, R"(docs/(\S+\.md))", "[\\1](../\\1)");

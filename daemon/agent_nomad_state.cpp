@@ -19,7 +19,7 @@ bool is_bbolt_file(const std::string& path) {
     return fd && ::pread(fd.get(), &magic, sizeof magic, kMagicOffset) > 0 && magic == kMagic;
 }
 
-// Keeps an unset directory from becoming a path relative to the root or the working directory.
+// Joins `dir` and `name`. Returns "" if `dir` is unset, instead of a path in some unrelated directory.
 std::string path_in(const std::string& dir, std::string_view name) {
     return dir.empty() ? "" : join_path(dir, name);
 }
@@ -42,7 +42,7 @@ Status check_no_nomad_state(const agentconfig::AgentConfig& config) {
     const auto server_dir =
         path_in(server.data_dir().empty() ? config.data_dir() : server.data_dir(), "server");
 
-    // An agent that already has its own state beside Nomad's keeps running.
+    // A server that already has drover state may start even if Nomad's server state is in the same directory.
     const bool own_server =
         path_exists(path_in(server_dir, "raft.db")) || path_exists(path_in(server_dir, "etcd"));
     if (is_bbolt_file(client_db) && (client.enabled() || !own_server))

@@ -21,7 +21,8 @@ std::string server_state_path(const agentconfig::AgentConfig& config, std::strin
     return fmt::format("{}/server/{}", own.empty() ? config.data_dir() : own, name);
 }
 
-// Looks for state and not for the directory, which a package or a failed start may have created.
+// Returns true if the agent has no stored state. The data directory alone does not count, because a package
+// or a failed start may have created it.
 bool is_first_start(const agentconfig::AgentConfig& config, bool dev) {
     if (dev) return true;
     if (config.server().enabled())
@@ -31,12 +32,14 @@ bool is_first_start(const agentconfig::AgentConfig& config, bool dev) {
     return !path_exists(join_path(own.empty() ? join_path(config.data_dir(), "client") : own, "state.db"));
 }
 
-// A server that its peers reject would form its own cluster, whose ACLs anyone could bootstrap.
+// Checks that the server's certificate is for server.REGION.nomad. Otherwise its peers would reject it, and
+// it would form a cluster of its own, whose ACLs anyone could bootstrap.
 Status check_server_certificate(const agentconfig::AgentConfig& config) {
     if (!config.tls().rpc() || !config.tls().verify_server_hostname()) return {};
     const auto& path = config.tls().cert_file();
     const auto chain = tls::read_certificates(read_file(path, kCertificateFileBytesMax).value_or(""));
-    // An unreadable file is reported at startup, and `config validate` may run on another machine.
+    // Ignore an unreadable certificate here. The agent reports it at startup, and `config validate` may run
+    // on a machine that does not have the file.
     if (!chain) return {};
     const auto info = tls::certificate_info(chain->front().get());
     const auto expected = fmt::format("server.{}.nomad", config.region());

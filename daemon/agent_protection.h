@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps an agent from running with less protection than its configuration asks for. A first start is refused.
-// An agent with existing state starts and logs errors, so that an upgrade takes no cluster down.
+// Handles security settings that are configured but would not be enforced. On its first start, an agent with
+// such a setting refuses to run. An agent with existing state starts and logs errors, so that an upgrade
+// cannot take a cluster down.
 #pragma once
 #include <memory>
 #include <string>
@@ -15,20 +16,23 @@ class KeystoreCipher;
 
 namespace drover::cli {
 
-// One message for each protective setting that would not be enforced. Makes no request.
+// Returns one message for each security setting that would not be enforced. Does not use the network.
 std::vector<std::string> protection_problems(const agentconfig::AgentConfig& config,
                                              const jobspec::ProtectiveSwitches& switches);
 
-// Fails on a first start, and logs the problems otherwise. Call it before the agent writes any state.
+// Returns `problems`, if there are any, as an error on the agent's first start, and only logs them on later
+// starts. Call it before the agent writes any state, since a first start is recognized by the lack of state.
 Status check_protection(const agentconfig::AgentConfig& config, bool dev,
                         const std::vector<std::string>& problems);
 
-// Connects to Vault if the `keyring` blocks ask for it. If that fails, an existing server whose keystore is
-// not encrypted yet logs the error and gets null.
+// Creates the cipher that encrypts the root keys on disk, connecting to Vault if a `keyring` block says so.
+// If that fails on an existing server whose keys are still unencrypted, logs the error and returns null, so
+// that the server can start. Any other failure is returned.
 Result<std::shared_ptr<server::KeystoreCipher>> open_keystore_cipher(const agentconfig::AgentConfig& config,
                                                                      bool dev);
 
-// Empty unless the client has server addresses that it does not use.
+// Returns a warning if the client's configured server addresses are ignored because the agent also runs a
+// server. Returns "" otherwise.
 std::string unused_servers_warning(const agentconfig::AgentConfig& config);
 
 }  // namespace drover::cli

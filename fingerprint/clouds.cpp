@@ -45,7 +45,7 @@ class Metadata {
     }
 
     std::string set(std::string_view key, const std::string& value, std::string_view kind = "") {
-        constexpr size_t kValueBytesMax = 1024;  // longer values are scripts or key lists
+        constexpr size_t kValueBytesMax = 1024;  // longer values, such as scripts or key lists, are skipped
         constexpr int kAttributesMax = 512;
         constexpr std::string_view kUnique = "unique.";
         const bool unique = key.starts_with(kUnique);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Replaces the bundle in a build without the web UI.
+// Provides an empty list of web UI files, for a build without the web UI.
 #include "ui/page.h"
 
 namespace drover::ui {

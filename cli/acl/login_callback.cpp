@@ -14,7 +14,8 @@ namespace drover::cli {
 namespace {
 
 constexpr int64_t kLoginTimeoutNs = 10 * kMinute;
-constexpr int64_t kBrowserTimeoutNs = 2 * kSecond;  // browsers open connections that they may never use
+// How long to wait for a request on a new connection. Browsers open connections that they never use.
+constexpr int64_t kBrowserTimeoutNs = 2 * kSecond;
 constexpr size_t kHeadBytesMax = 64u << 10;
 
 bool readable(int fd, int64_t until) {

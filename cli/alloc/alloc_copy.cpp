@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `alloc cp` and its upload direction, which makes one request per file or directory.
+// The `alloc cp` command, and its uploads to an allocation: one request per file or directory.
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -14,7 +14,8 @@
 namespace drover::cli {
 namespace {
 
-// A local file with a colon in its name must be written as ./a:b.
+// Returns true if the argument has the form ALLOC:PATH. A local file with a colon in its name must be written
+// as ./a:b.
 bool is_in_alloc(const std::string& argument) {
     return argument.find(':') != std::string::npos && argument.find_first_of("/.:") != 0;
 }
@@ -35,7 +36,8 @@ class Uploader {
     }
 
  private:
-    // Also returns false if the token may not read the path; a trailing slash then marks a directory.
+    // Returns true if `path` is a directory in the allocation. If the ACL token may not read the path, this
+    // returns false, and the user has to mark a directory with a trailing slash.
     bool is_remote_directory(const std::string& path) {
         model::AllocFileInfo info;
         return client_.get_message("/v1/client/fs/stat/" + alloc_id_, info, {{"path", path}}) &&

@@ -83,7 +83,8 @@ class Downloader {
                error.message().starts_with("Unexpected response code");
     }
 
-    // Reads only the size from the directory listing, because a log may grow faster than it is downloaded.
+    // Downloads a file into the descriptor `out`. Stops after `size` bytes, the size in the directory
+    // listing, because a log file may grow faster than it is downloaded.
     Status content(const std::string& source, int64_t size, int out) {
         if (size == 0) return {};
         int64_t got = 0;

@@ -11,7 +11,8 @@ namespace drover::cli {
 // Returns the last component of a path, or an empty string for "/", "." and "..".
 std::string copied_name(std::string_view path);
 
-// Renames each file into place once it is complete. Reports skipped entries on stderr.
+// Copies a file or directory from an allocation to this machine. Each file gets its final name only once it
+// is complete. Skipped entries are reported on stderr.
 Status download_from_alloc(Invocation& in, api::Client& client, const std::string& alloc_id,
                            const std::string& source, const std::string& destination);
 

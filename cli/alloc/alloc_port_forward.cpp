@@ -21,7 +21,8 @@
 namespace drover::cli {
 namespace {
 
-constexpr size_t kForwardedConnectionsMax = 128;  // five descriptors each, within the usual limit of 1024
+// Each connection uses five file descriptors, so the total stays below the usual limit of 1024.
+constexpr size_t kForwardedConnectionsMax = 128;
 
 struct ForwardedPort {
     uint16_t local = 0;

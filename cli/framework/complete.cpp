@@ -201,7 +201,7 @@ class Completer {
     Streams silent_;
     std::string flag_prefix_;  // the "-job=" prefix when completing "-job=we"
     std::string typed_;
-    bool unreachable_ = false;  // skips further requests after a timeout
+    bool unreachable_ = false;  // the agent did not respond, so no more API requests are sent
 };
 
 int complete(const std::vector<std::string>& words, Streams& streams) {

@@ -9,7 +9,8 @@ void BlockPrinter::print(std::string_view untrusted_text) {
     const std::string block = for_terminal(untrusted_text);
     if (!io_.columns) return io_.out(fmt::format("{}{}\n", separator_, block));
     std::string text;
-    // Counted now: since the last block was drawn the window may have become narrower.
+    // Erase the previous block. Its rows are counted at the current width, since the window may have been
+    // resized.
     if (!last_.empty())
         for (size_t i = terminal_rows(last_, io_.columns()); i > 0; --i) text += "\033[1A\033[2K";
     io_.out(text + block + "\n");

@@ -136,7 +136,7 @@ int deployment_fail(Invocation& in) {
         text += fmt::format("; its job goes back to version {}", response.reverted_job_version());
     in.io.line(text);
     const int code = follow(in, *client, response.eval_id());
-    // The monitor reports a failed deployment as an error, but here it is the intended result.
+    // follow() reports a failed deployment as an error, but failing it is the purpose of this command.
     return in.on("detach") || code != kExitError ? code : kExitOk;
 }
 

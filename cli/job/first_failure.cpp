@@ -20,7 +20,8 @@ struct Failure {
     int event = 0;  // index into state->events()
 
     const model::TaskEvent& what() const { return state->events(event); }
-    // Every task gets the allocation's unhealthy event, so on a tie prefer a task that is not running.
+    // Sort key for choosing the failure to report: the earliest first. All tasks of an unhealthy allocation
+    // get the same event, so on a tie a task that is not running comes first.
     auto order() const {
         return std::tuple(what().time(), state->state() == model::kTaskStateRunning, std::string_view(task));
     }

@@ -88,7 +88,7 @@ int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uin
         if (job.stop() || job.job_modify_index() != modify_index)
             return fail(in, "Job {} was {} after it was submitted", quoted(id),
                         job.stop() ? "stopped" : "changed");
-        // Allocations that are read after the job is dead have their final status.
+        // If the job is already dead, the allocations fetched below have their final status.
         const bool ended = job.status() == model::kJobStatusDead;
         api::QueryParams query;
         if (index > 0 && !ended) query = {{"index", std::to_string(index)}, {"wait", "2000ms"}};

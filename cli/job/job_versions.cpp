@@ -27,7 +27,8 @@ int job_start(Invocation& in) {
     job.clear_version_tag();
     request.set_enforce_index(true);
     request.set_job_modify_index(job.job_modify_index());
-    // Stopping the job created a new version, so the job file is stored with the previous one.
+    // Resubmit the original job file too. Stopping the job created a new version without one, so fetch the
+    // file from the previous version.
     model::JobSubmission submission;
     if (job.version() > 0 && client->get_message(job_path(name->id, "/submission"), submission,
                                                  {scope[0], {"version", std::to_string(job.version() - 1)}}))

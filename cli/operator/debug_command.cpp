@@ -40,8 +40,9 @@ class DebugReport {
  public:
     DebugReport(api::Client& client, ErrorTexts errors) : client_(client), errors_(errors) {}
 
-    // Stores the redacted response and returns the original. A failure is recorded but not fatal, because the
-    // cluster is likely to be unhealthy.
+    // Fetches an API path, adds the redacted response to the archive, and returns the unredacted one. A
+    // failed request is recorded but does not end the collection, because the cluster is likely to be
+    // unhealthy.
     Result<std::string> add(const std::string& name, std::string_view path, api::QueryParams query = {}) {
         query.emplace_back("stale", "true");
         auto reply = client_.get(path, query);

@@ -51,7 +51,8 @@ void hide_values(Document& value) {
 }
 
 void redact_field(const std::string& name, Document& value, ErrorTexts errors) {
-    // These objects have user-defined keys, so the allowlist does not apply. Even a number may be a PIN.
+    // The keys in these objects are chosen by users, so the allowlist of field names does not apply. All of
+    // their values are redacted, even numbers, which may be PINs.
     static const auto kFreeForm = name_set(
         "Config Env Meta CanaryMeta Options GetterOptions GetterHeaders Header Headers "
         "HTTPAPIResponseHeaders Policy Parameters Details Connect Secrets TaggedAddresses");
@@ -76,7 +77,9 @@ Result<std::string> redacted_response(std::string_view json, ErrorTexts errors) 
     if (document.is_discarded()) return Error(Code::DataLoss, "the response is not valid JSON");
     // Keep the agent's statistics, which are numbers encoded as strings.
     const auto stats = document.is_object() ? document.value("stats", Document()) : Document();
-    redact_field("Name", document, errors);  // a top-level string is a server or region name
+    // Redact the document as if it were the allowlisted field "Name". This keeps top-level strings, which are
+    // server or region names.
+    redact_field("Name", document, errors);
     if (!stats.is_null()) document["stats"] = stats;
     return document.dump(2, ' ', false, Document::error_handler_t::replace) + "\n";
 }
@@ -86,7 +89,7 @@ std::string redacted_log(std::string_view json_lines, ErrorTexts errors) {
     for (const auto& text : split(json_lines, '\n')) {
         auto line = Document::parse(text, nullptr, false);
         if (!line.is_object()) continue;
-        // These log messages contain raw plugin output.
+        // Redact the messages from the driver manager, because they contain raw plugin output.
         if (errors == ErrorTexts::Redacted && line["@module"].dump().starts_with("\"client.driver_mgr."))
             line["@message"] = kRedacted;
         redact_field("", line, errors);

@@ -24,7 +24,8 @@ Result<server::KeyProtection> key_protection(const Invocation& in) {
     server::KeyProtection protection{in.text("passphrase-file"), in.text("vault-transit-key"), {}};
     if (in.given("passphrase-file") && in.given("vault-transit-key"))
         return Error(Code::InvalidArgument, "use -passphrase-file or -vault-transit-key, not both");
-    // An unset variable in a script must not produce a backup without keys.
+    // Reject an empty flag value. Otherwise an unset shell variable would silently produce a backup without
+    // the root keys.
     for (const char* flag : {"passphrase-file", "vault-transit-key"})
         if (in.given(flag) && protection.empty())
             return make_error(Code::InvalidArgument, "-{} is empty", flag);
@@ -46,7 +47,8 @@ Result<server::KeyProtection> key_protection(const Invocation& in) {
     return protection;
 }
 
-// Checks the whole file. Returns its wrapped data key, which is empty if it has no root keys.
+// Verifies a snapshot file. Returns the wrapped (encrypted) data key that protects the root keys in it, or an
+// empty string if the snapshot has no root keys.
 Result<std::string> read_wrapped_key(int fd, const std::string& name) {
     std::map<std::string, server::RecordKind> kinds;
     cmd::KeyBundle keys;
@@ -54,7 +56,7 @@ Result<std::string> read_wrapped_key(int fd, const std::string& name) {
     return keys.wrapped_key();
 }
 
-// Writes the file and reads it back. Returns its wrapped data key.
+// Downloads a snapshot into `fd`, then verifies it with read_wrapped_key() and returns that result.
 Result<std::string> download_snapshot(const Invocation& in, api::Client& client, int fd,
                                       const std::string& name) {
     DROVER_TRY(const auto protection, key_protection(in));

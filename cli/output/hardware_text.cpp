@@ -76,7 +76,7 @@ class TopologyTree {
             .named(text);
     }
 
-    // Cores of the same kind that belong to the same task share a line.
+    // Adds the CPU cores to the topology tree. Cores of the same kind that the same task uses share one line.
     void add_cores() {
         using Line = std::tuple<uint64_t, int64_t, std::string>;  // NUMA node, L3 cache, annotation
         std::map<Line, std::pair<std::vector<uint32_t>, std::set<uint64_t>>> lines;

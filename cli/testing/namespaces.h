@@ -33,7 +33,8 @@ inline model::Namespace team_namespace() {
     return team;
 }
 
-// Most writes fail with the parsed request as the error message, so that transcripts show what was sent.
+// Installs fake RPC handlers. Most write RPCs fail on purpose, with the request as the error message, so that
+// the command's output shows what it sent.
 inline void fake_namespaces(api::testing::FakeCluster& cluster) {
     using namespace cluster;
     cluster.on<PutNamespaceRequest, WriteMeta>("Namespaces.Put", [](const auto& r) -> Result<WriteMeta> {

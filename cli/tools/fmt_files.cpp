@@ -26,7 +26,7 @@ Status replace_source(const std::string& path, const std::string& text) {
     return {};
 }
 
-// Continues after an error, so that one run reports all invalid files.
+// One run of `drover fmt`. It continues after an error, so that all invalid files are reported.
 class FmtRun {
  public:
     explicit FmtRun(Invocation& in) : in_(in) {}

@@ -44,7 +44,8 @@ std::optional<model::Variable> variable_from_args(Invocation& in) {
     return std::nullopt;
 }
 
-// Uses the specification's namespace unless a flag or the environment selects one.
+// Returns the query parameter for the namespace named in the variable's specification file. Returns none if a
+// flag or an environment variable selects a namespace, since those take precedence.
 api::QueryParams scope_of(const model::Variable& variable, const api::Client& client) {
     if (variable.namespace_().empty() || !client.options().namespace_name.empty()) return {};
     return {{"namespace", variable.namespace_()}};

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// `var lock`: runs a command while holding a variable's lock. A holder that loses the lock terminates its
-// command before the lock delay expires and another holder can start.
+// `var lock`: runs a command while holding a variable's lock. After a lock expires, nobody can acquire it for
+// a period called the lock delay. If this process loses the lock, it terminates its command within that
+// period, so that two commands never run at once.
 #include <poll.h>
 #include <signal.h>
 #include <sys/signalfd.h>
@@ -18,7 +19,8 @@
 namespace drover::cli {
 namespace {
 
-constexpr int64_t kKillAfter = 5 * kSecond;  // half of the minimum lock delay
+// Time between SIGTERM and SIGKILL for the command when the lock is lost: half of the minimum lock delay.
+constexpr int64_t kKillAfter = 5 * kSecond;
 constexpr int64_t kRenewTimeoutMs = 2'000;
 
 void log_verbose(Invocation& in, std::string_view text) {
@@ -74,8 +76,10 @@ std::optional<int64_t> acquire(Invocation& in, const api::Client& base, model::V
     }
 }
 
-// An outage can begin a whole interval after the last renewal, so the holder retries for the TTL plus one
-// interval. That interval, the last request and the command's end must all fit into the lock's delay.
+// Returns how often to renew the lock. A server outage can begin a whole interval after the last renewal, so
+// renewals are retried for the TTL plus one interval. That extra interval, the last request's timeout and
+// killing the command must together fit into the lock delay, the time for which an expired lock cannot be
+// acquired by anyone else.
 int64_t renewal_interval(const model::Variable& variable) {
     constexpr int64_t kMargin = 2 * kSecond;
     const int64_t spare =

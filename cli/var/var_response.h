@@ -15,7 +15,8 @@ namespace drover::cli {
 std::string variable_path(std::string_view path);  // returns the variable's API path
 
 enum class WriteOutcome { Written, Failed, Conflict };
-// Replaces `variable` with the response. Prints errors prefixed with `lead`, but not conflicts.
+// Sends a write request, and replaces `variable` with the response. Errors are printed with the prefix
+// `lead`. A check-and-set conflict is only returned, for the caller to report.
 WriteOutcome write_variable(Invocation& in, api::Client& client, std::string_view method,
                             model::Variable& variable, const api::QueryParams& query, std::string_view lead);
 // Like write_variable(), but returns an error instead of printing it.

@@ -291,7 +291,8 @@ int volume_deregister(Invocation& in) {
     return kExitOk;
 }
 
-// Resolves the node among the volume's attachments, because it may have been garbage-collected.
+// `volume detach`. The node argument is matched against the volume's attachments instead of the node list,
+// because the node may have been garbage-collected.
 int volume_detach(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The CSI side of commands that handle several volume or plugin types. An int result is the exit code.
+// The CSI implementations of the commands that accept several volume or plugin types. Functions that return
+// an int return the command's exit code.
 #pragma once
 #include "cli/framework/support.h"
 #include "proto/model/csi.pb.h"
@@ -12,7 +13,8 @@ inline const Flag kCsiSecret{"secret", FlagKind::Map, "A secret for the CSI plug
 // Parses a size such as "10GiB". `name` identifies the field in errors.
 Result<int64_t> parse_capacity(std::string_view name, const std::string& text);
 
-// Returns nullopt if the specification is not for a CSI volume.
+// Creates (if `creates`) or registers the volume specified in `text`, and returns the exit code. Returns
+// nullopt if the specification is not for a CSI volume.
 std::optional<int> submit_csi_volume(Invocation& in, const std::string& text, const std::string& file,
                                      bool creates);
 // Returns the exact match if there is one, and otherwise all volumes with this ID prefix.

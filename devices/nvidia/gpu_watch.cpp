@@ -35,7 +35,9 @@ Result<GpuScan> GpuWatch::scan(std::chrono::milliseconds timeout) {
         pending_ = promise.get_future().share();
         std::thread([self = shared_from_this(), promise = std::move(promise)]() mutable {
             auto found = self->query_driver();
-            self.reset();  // release first: once the result is set, the owner may unload the library
+            // Drop this thread's reference before publishing the result, after which the owner may unload
+            // NVML.
+            self.reset();
             promise.set_value(std::move(found));
         }).detach();
     }
@@ -53,7 +55,9 @@ Result<GpuScan> GpuWatch::query_driver() {
     GpuScan out{.nvml = nvml_, .driver_version = {}, .gpus = {}};
     const auto count = nvml_->count();
     if (!count) {
-        nvml_.reset();  // an upgraded driver needs its own library, which the next scan loads
+        // Unload NVML, so that the next scan reloads it: an upgraded NVIDIA driver needs its matching
+        // library.
+        nvml_.reset();
         return count.error();
     }
     DROVER_TRY(out.driver_version, nvml_->driver_version());

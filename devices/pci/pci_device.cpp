@@ -31,7 +31,9 @@ void PciDevice::scan() {
         match.device.healthy = false;
         match.device.health_description = "the device is no longer present";
     }
-    std::map<std::string, std::string> taken;  // exclusive key or device file -> its first owner
+    // Maps each device file and RuleMatch::exclusive key to the first device that uses it, to detect
+    // overlaps.
+    std::map<std::string, std::string> taken;
     for (size_t rule = 0; rule < config_.rules.size(); ++rule) {
         std::set<std::string> seen;
         for (auto& match : find_matches(config_.rules[rule], root_)) {

@@ -76,7 +76,8 @@ std::vector<RuleMatch> path_matches(const PciRule& rule, const std::string& root
             std::error_code ignored;
             for (const auto& part :
                  std::filesystem::read_symlink(root + "/sys/dev/char/" + match.exclusive, ignored))
-                // the last address is the nearest controller
+                // The last PCI address in the sysfs path is that of the controller that the device is
+                // attached to.
                 if (pci_address(part)) match.device.pci_bus_id = part;
         }
         ::globfree(&found);

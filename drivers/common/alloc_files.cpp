@@ -69,7 +69,8 @@ Status PinnedFiles::mount() const {
         } else {
             DROVER_CHECK(points.create(name, {}));
         }
-        // Not recursive: unmounting the copies of shared submounts would unmount the originals too.
+        // The bind mount is not recursive: unmounting copies of shared submounts would unmount the originals
+        // too.
         if (::mount(files_[i].proc_path().c_str(), join_path(dir_, name).c_str(), nullptr, MS_BIND,
                     nullptr) != 0)
             return Error::from_errno("mount " + files_[i].path);

@@ -9,8 +9,8 @@
 
 namespace drover::drivers {
 
-// Looks up a path that real_path() returned. PermissionDenied if a component has become a link since, so
-// whatever the caller checked about the path holds for the result.
+// Looks up a path that real_path() has already resolved. Returns PermissionDenied if a component has since
+// become a symlink, so the caller's earlier checks of the path still hold for the result.
 Result<Directory::Entry> find_resolved(const std::string& path);
 
 // Verifies that the directories which every container mounts are real directories, where they exist.
@@ -20,19 +20,19 @@ Status check_task_dirs(const sdk::TaskConfig& task);
 // older SDK keep their runtime files. `field` names the job's option in the error.
 Status check_not_private(const sdk::TaskConfig& task, const std::string& path, std::string_view field);
 
-// Hands files to a program that opens them by path later (runc, dockerd, qemu). Each file is bind-mounted
+// Passes files to a program that opens them by path later (runc, dockerd, qemu). Each file is bind-mounted
 // from its descriptor into a tmpfs in the driver's state directory, so no task can redirect the path.
 //
-// The tmpfs covers links to the original paths. Those serve where the plugin may not mount, for a daemon that
-// does not see the plugin's mounts, and after sdk::unmount_memory_dir(). Clean up with
-// sdk::remove_memory_dir().
+// The directory underneath the tmpfs holds symlinks to the original paths, under the same names. They are the
+// fallback if the plugin may not mount, if a daemon does not see the plugin's mounts, and after
+// sdk::unmount_memory_dir(). Clean up with sdk::remove_memory_dir().
 class PinnedFiles {
  public:
     explicit PinnedFiles(std::string dir) : dir_(std::move(dir)) {}
 
-    // Returns the path that the file has after mount().
+    // Adds a file, and returns the path at which it will be available after mount().
     Result<std::string> add(Directory::Entry file);
-    // Replaces whatever an interrupted start left in the directory.
+    // Mounts the added files, replacing anything that an interrupted task start left in the directory.
     Status mount() const;
 
  private:

@@ -38,7 +38,8 @@ Status DockerDriver::check_daemon() {
     const std::string file = core->root + "/trial-" + core->owner, name = "drover_trial_" + core->owner;
     DROVER_CHECK(write_file(file, ""));
     auto run = [&]() -> Status {
-        DROVER_CHECK(core->engine->remove(name));  // left over if a plugin was killed during this check
+        // Remove the test container, in case the plugin was killed during an earlier check.
+        DROVER_CHECK(core->engine->remove(name));
         DROVER_TRY(const std::string image, infra_image(*core, config()));
         const nlohmann::json mount{
             {"Type", "bind"}, {"Source", file}, {"Target", "/trial"}, {"ReadOnly", true}};

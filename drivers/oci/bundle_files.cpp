@@ -19,8 +19,8 @@ Status write_config(const std::string& dir, const std::string& secret, const Bun
     DROVER_CHECK(write_file(fresh, config_json(bundle)));
     if (::rename(fresh.c_str(), config_file.c_str()) != 0)
         return Error::from_errno(fmt::format("rename to {}", config_file));
-    // The config holds the task's environment, so it is stored at `secret`. The runtime expects it in the
-    // bundle, also for each exec.
+    // The config contains the task's environment, so it is stored at the path `secret`. Link to it from the
+    // bundle, where the OCI runtime reads it at start and for each exec.
     if (!secret.empty() && ::symlink(secret.c_str(), linked.c_str()) != 0 && errno != EEXIST)
         return Error::from_errno(fmt::format("symlink {}", linked));
     return {};
@@ -34,7 +34,8 @@ Status add_etc_file(const std::string& dir, const std::string& name, const std::
     return {};
 }
 
-// Checked in advance, because the kernel would only report "invalid argument".
+// Overlay layers cannot be stored on overlayfs. Check that here, because the mount would only report "invalid
+// argument".
 Status check_layers(const std::string& dir) {
     constexpr long kOverlayFs = 0x794c7630;
     struct statfs info {};

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// The files in a bundle's directory, which is in the driver's state directory and out of every job's reach.
+// Helpers for the files in an OCI bundle's directory. It is inside the driver's state directory, which no
+// task can access.
 #pragma once
 #include "drivers/oci/bundle.h"
 
 namespace drover::drivers::oci {
 
-// Writes config.json, or a link to `secret` with the content there if that is not empty.
+// Writes the bundle's config.json. If the path `secret` is not empty, the content is written there instead,
+// and config.json becomes a symlink to it.
 Status write_config(const std::string& dir, const std::string& secret, const Bundle& bundle);
 
-// Mounts a generated file over the root's /etc/<name>.
+// Writes `text` to a file in `dir`, and adds a read-only mount of it at /etc/<name> in the container.
 Status add_etc_file(const std::string& dir, const std::string& name, const std::string& text, Bundle& bundle);
 
 // Fails if the directory's file system cannot hold overlay layers.

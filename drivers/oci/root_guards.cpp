@@ -10,8 +10,9 @@
 namespace drover::drivers::oci {
 namespace {
 
-// In a user namespace, the runtime cannot reach a path below a directory that is closed to others. Returns
-// the first such directory on the way, or else the whole suffix.
+// Shortens `suffix`, a path below `source`, so that it ends at the first directory that is not
+// world-searchable, if any. In a user namespace the OCI runtime cannot enter such a directory, so it has to
+// mask all of it.
 std::string reachable_suffix(const std::string& source, const std::string& suffix) {
     for (size_t end = suffix.find('/'); end != std::string::npos; end = suffix.find('/', end + 1))
         if (const auto dir = Directory::open(source + suffix.substr(0, end));
@@ -20,7 +21,8 @@ std::string reachable_suffix(const std::string& source, const std::string& suffi
     return suffix;
 }
 
-// Whether another mount replaces `path`, which `entry` would provide. A mask would hide that mount's files.
+// Returns true if the container path `path` belongs to a mount nested inside the mount `entry`. Such a path
+// must not be masked, since that would hide the nested mount's files instead of the host's.
 bool is_covered(const std::string& path, const HostView::Entry& entry, const Bundle& bundle) {
     return std::ranges::any_of(bundle.mounts, [&](const BindMount& mount) {
         return path_depth(mount.destination) > path_depth(entry.destination) &&

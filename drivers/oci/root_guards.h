@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps host files out of a container's root: those of the agent, and those that a task links to.
+// Keeps two kinds of host files out of a container's root file system: the agent's own files, and the targets
+// of symlinks that a task creates.
 #pragma once
 #include "drivers/oci/bundle.h"
 
 namespace drover::drivers::oci {
 
-// Returns where the task would find the `hidden` host paths in its root. Volumes are not searched: the
-// operator grants them explicitly.
+// Returns the container paths at which the `hidden` host paths would be visible, so that they can be masked.
+// Volumes are not searched, because the operator grants them explicitly.
 std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& host,
                                        const std::vector<std::string>& hidden);
 
-// Replaces the mount sources from an image in the allocation with PinnedFiles in `dir`.
+// Protects the bundle's mounts whose source is in an image inside the allocation directory, where a task
+// could swap it for a symlink. Replaces each such source with a bind mount in `dir` (see PinnedFiles).
 Status pin_task_image(const HostView& host, const std::string& dir, Bundle& bundle);
 
 }  // namespace drover::drivers::oci

@@ -58,7 +58,8 @@ constexpr std::string_view kNamespace[] = {"alloc-exec",
 constexpr std::string_view kVariables[] = {"list", "read", "write", "destroy"};
 constexpr std::string_view kNodePool[] = {"read", "write", "delete"};
 constexpr std::string_view kHostVolume[] = {"mount-readonly", "mount-readwrite"};
-constexpr std::string_view kLevels[] = {"list", "read", "write"};  // for scopes that have only levels
+// Capability names for the scopes whose rules have only a policy level and no list of capabilities.
+constexpr std::string_view kLevels[] = {"list", "read", "write"};
 constexpr std::string_view kOperator[] = {"read",         "write",          "snapshot-save", "license-read",
                                           "keyring-read", "keyring-rotate", "keyring-delete"};
 constexpr std::string_view kSentinel[] = {"read", "write", "sentinel-read", "sentinel-submit",

@@ -23,7 +23,8 @@ class Permissions {
     explicit Permissions(bool management = false) : management_(management) {}
     // Merges in a policy. Unknown levels and capabilities grant nothing.
     void add(const model::PolicyRules& policy);
-    // Lets a workload read one of its own variables, unless a rule for that exact path overrides this.
+    // Lets a workload read the variable at `path`, one of those that belong to its job, group or task. A
+    // policy rule for that exact path takes precedence.
     void add_own_variable(std::string_view ns, std::string_view path);
 
     bool management() const { return management_; }
@@ -55,10 +56,11 @@ class Permissions {
     static size_t at(Scope scope) { return static_cast<size_t>(scope); }
 
     bool management_;
-    Rules named_[kNamed];                 // for scopes whose objects have names
-    CapabilitySet levels_[kScopes] = {};  // for the other scopes
+    Rules named_[kNamed];                 // rules for namespaces, variables, node pools and host volumes
+    CapabilitySet levels_[kScopes] = {};  // granted capabilities for the scopes without named objects
     bool denied_[kScopes] = {};
-    CapabilitySet operator_capabilities_ = 0;  // still granted if a policy sets the level "deny"
+    // Capabilities listed in `operator` rules. They stay granted even if a policy sets that scope to "deny".
+    CapabilitySet operator_capabilities_ = 0;
     std::map<std::string, CapabilitySet, std::less<>> own_variables_;
 };
 

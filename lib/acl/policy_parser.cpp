@@ -88,7 +88,7 @@ void read_rule(const hcl::Block& block, const hcl::EvalContext& context, Message
         else if (!kind->name_characters.empty())
             check_name(*kind, block, diagnostics);
     }
-    hcl::Diagnostics reported;  // decode_block() has already reported these
+    hcl::Diagnostics reported;  // discarded: decode_block() has already reported the same errors
     const auto* reflection = message.GetReflection();
     for (const auto& attribute : block.body->everything(reported).attributes) {
         const auto* field = message.GetDescriptor()->FindFieldByName(attribute.name);

@@ -20,7 +20,8 @@ enum class Jitter { Half = 2, Quarter = 4 };
 constexpr int64_t with_jitter(int64_t delay, uint64_t random, Jitter jitter = Jitter::Quarter) {
     const int64_t range = delay / static_cast<int64_t>(jitter);
     const auto steps = static_cast<int64_t>(random % 1024);
-    return delay - range / 1024 * steps - range % 1024 * steps / 1024;  // two terms avoid overflow
+    // Subtracts range * steps / 1024, split into two terms to avoid overflow.
+    return delay - range / 1024 * steps - range % 1024 * steps / 1024;
 }
 
 // Yields first, 2 * first, 4 * first and so on, up to max.

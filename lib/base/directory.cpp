@@ -17,8 +17,8 @@ namespace {
 
 using DirEntry = Directory::Entry;
 
-constexpr size_t kResolveDepthMax = 256;  // each level holds a descriptor
-constexpr int kResolveLinksMax = 40;      // as in the kernel
+constexpr size_t kResolveDepthMax = 256;  // each directory level keeps a file descriptor open
+constexpr int kResolveLinksMax = 40;      // symlinks followed per lookup, as in the kernel
 
 Error path_error(std::string_view action, std::string_view path, int number = errno) {
     return Error::from_errno(fmt::format("{} {}", action, path), number);
@@ -48,15 +48,17 @@ Result<DirEntry> pin_entry(int dir, const std::string& name, std::string path) {
     entry.device = makedev(st.stx_dev_major, st.stx_dev_minor);
     entry.inode = st.stx_ino;
     entry.link_count = st.stx_nlink;
-    constexpr int64_t kSecondsMax = INT64_MAX / kSecond - 1;  // the file's owner can set any time
+    // Clamp the time so that it fits in nanoseconds: the file's owner can set it to any value.
+    constexpr int64_t kSecondsMax = INT64_MAX / kSecond - 1;
     entry.modified_ns =
         std::clamp<int64_t>(st.stx_mtime.tv_sec, -kSecondsMax, kSecondsMax) * kSecond + st.stx_mtime.tv_nsec;
     entry.is_mount = (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
     return entry;
 }
 
-// One lookup. The kernel only ever sees single names, and never "..". openat2 is not used: container
-// profiles refuse it, and it neither creates directories nor reports the resolved path.
+// Resolves one path by opening one component at a time, without ever passing ".." to the kernel. openat2 is
+// not used: containers' seccomp profiles block it, and it neither creates directories nor reports the
+// resolved path.
 class PathResolver {
  public:
     // With `create`, missing components become directories.
@@ -145,7 +147,7 @@ class PathResolver {
     int followed_ = 0;
 };
 
-// A name in a pinned directory.
+// A path split into its open parent directory and its last component, for the *at() system calls.
 struct NameInParent {
     Directory parent;
     std::string name;
@@ -263,7 +265,8 @@ Result<UniqueFd> Directory::open_file(std::string_view path, int flags, Links li
 }
 
 Result<std::string> Directory::Entry::read(uint64_t bytes_max) const {
-    // Checks the type, and prevents a write lease while read_file() opens the file again.
+    // Opening the file checks that it is a regular file. Keeping it open prevents its owner from taking a
+    // write lease, which would block read_file() when that opens it again.
     DROVER_TRY(const auto held, open(O_RDONLY));
     return with_path_of(*this, read_file(proc_path(), bytes_max));
 }
@@ -285,7 +288,7 @@ Result<UniqueFd> Directory::create(std::string_view path, const Permissions& per
 Status Directory::write(std::string_view path, std::string_view bytes, const Permissions& permissions) const {
     DROVER_TRY(const auto at, resolve_parent(*this, path));
     const auto temporary = fmt::format(".{}.drover", at.name.substr(0, 200));
-    ::unlinkat(at.fd(), temporary.c_str(), 0);  // left by a crash
+    ::unlinkat(at.fd(), temporary.c_str(), 0);  // a crash may have left the temporary file
     auto written = [&]() -> Status {
         DROVER_TRY(const auto file, at.parent.create(temporary, permissions));
         DROVER_CHECK(write_all(file.get(), bytes).context(path));

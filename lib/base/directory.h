@@ -36,13 +36,16 @@ enum class Links {
 };
 
 // Paths are relative to the directory: a leading '/' is ignored, and "" is the directory itself. Methods
-// without a Links parameter follow no link, and act on a link in the last component itself.
+// without a Links parameter never follow symlinks: if the last component is one, they act on the symlink.
 class Directory {
  public:
-    // A file of any type, pinned by a descriptor: replacing its name does not redirect these methods.
+    // A file of any type, held by a descriptor. The methods keep acting on this file even if it is renamed or
+    // another file takes its name.
     struct Entry {
-        UniqueFd fd;       // O_PATH
-        std::string path;  // the directory's path() plus the resolved components; never open it
+        UniqueFd fd;  // opened with O_PATH
+        // The directory's path() plus the resolved components. Never open it: it may name another file by
+        // now.
+        std::string path;
         // Metadata at the time of the lookup:
         mode_t mode = 0;  // type and permissions
         Owner owner;
@@ -62,7 +65,8 @@ class Directory {
         Status set_permissions(const Permissions& to) const;
     };
 
-    // The parents in `path` must be trusted. Its last component must not be a link, unless '/' follows it.
+    // Opens a directory. Symlinks among the parents in `path` are followed, so the parents must be trusted.
+    // Fails if the last component is a symlink, unless `path` ends with '/'.
     static Result<Directory> open(const std::string& path);
     static Result<Directory> from(Entry entry);
 
@@ -74,14 +78,14 @@ class Directory {
     const Entry& self() const { return self_; }
     const std::string& path() const { return self_.path; }
 
-    // With Links::Refuse, a link in the last component is returned itself.
+    // Looks up a path. With Links::Refuse, if the last component is a symlink, returns the symlink itself.
     Result<Entry> find(std::string_view path, Links links = Links::Refuse) const;
     bool exists(std::string_view path) const { return find(path).has_value(); }
     Result<Directory> subdir(std::string_view path, Links links = Links::Refuse) const;
     // Like subdir(), but creates missing directories. Existing ones keep their owner and mode.
     Result<Directory> ensure_dir(std::string_view path, const Permissions& permissions,
                                  Links links = Links::Refuse) const;
-    // Sorted, without "." and "..".
+    // Returns the names in the directory, sorted, without "." and "..".
     Result<std::vector<std::string>> list() const;
 
     // Opens an existing regular file.
@@ -92,8 +96,8 @@ class Directory {
     // Creates a regular file and opens it for reading and writing. Returns AlreadyExists if the name is
     // taken.
     Result<UniqueFd> create(std::string_view path, const Permissions& permissions) const;
-    // Atomically replaces anything but a directory: after a crash, the old or the new content is there.
-    // Calls for the same file must not overlap.
+    // Writes a file atomically, replacing anything at `path` except a directory. After a crash, the file has
+    // either the old or the new content. Calls for the same file must not overlap.
     Status write(std::string_view path, std::string_view bytes, const Permissions& permissions) const;
     Status symlink(const std::string& target, std::string_view path) const;
     Status hard_link(std::string_view path, const Directory& to, std::string_view new_path) const;

@@ -15,7 +15,7 @@ namespace {
 constexpr char kHiddenPathsFile[] = ".hidden-paths";  // each path ends with a NUL byte
 constexpr uint64_t kHiddenPathsBytesMax = 4 << 20;
 
-// Ends with '/'; empty if the path does not exist.
+// Returns the real path with a trailing '/', or "" if the path does not exist.
 std::string resolved_prefix(const std::string& path) {
     char resolved[PATH_MAX];
     return ::realpath(path.c_str(), resolved) ? join_path(resolved, "") : "";
@@ -24,7 +24,7 @@ std::string resolved_prefix(const std::string& path) {
 }  // namespace
 
 Status write_hidden_paths(const std::string& task_state_dir, const std::vector<std::string>& paths) {
-    // An agent must be able to restart on a full disk.
+    // Skip the write if the list is unchanged, so that an agent can restart on a full disk.
     if (const auto stored = read_hidden_paths(task_state_dir); stored && *stored == paths) return {};
     std::string bytes;
     for (const std::string& path : paths) bytes += path + '\0';

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The list of host paths that tasks must not see. The agent stores it in the drivers' state directory, and
-// whatever builds a task's root reads it at each start, so a reload needs no plugin restart.
+// The list of host paths that tasks must not see. The agent stores it in the drivers' state directory. It is
+// read each time a task's root file system is built, so a configuration reload needs no plugin restart.
 #pragma once
 #include <string>
 #include <vector>
@@ -11,11 +11,12 @@ namespace drover {
 
 // `paths` are absolute and need not exist.
 Status write_hidden_paths(const std::string& task_state_dir, const std::vector<std::string>& paths);
-// Empty if no list was written.
+// Returns the stored paths, or an empty list if none were written.
 Result<std::vector<std::string>> read_hidden_paths(const std::string& task_state_dir);
 
-// Returns the hidden paths that a mount of `source` would expose, as suffixes of it: "/drover.d" for "/etc",
-// or "" if `source` itself is hidden. Resolves links, and omits missing paths and those below another result.
+// Returns the `hidden` paths that mounting `source` would expose, without the `source` prefix. For example,
+// source "/etc" and hidden "/etc/drover.d" give "/drover.d"; if `source` itself is hidden, the result is "".
+// Symlinks are resolved. Paths that do not exist or lie below another result are omitted.
 std::vector<std::string> hidden_below(const std::string& source, const std::vector<std::string>& hidden);
 
 }  // namespace drover

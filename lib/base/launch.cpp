@@ -92,8 +92,8 @@ struct InChild {
     }
 };
 
-// Closes all other fds before the child waits at the gate. The parent then holds the pipe's only write end,
-// so the child sees EOF if the parent dies or aborts the launch.
+// Installs the child's file descriptors and closes all others. That includes the write end of the pipe on
+// which the child waits for Launch::gate, so the child sees EOF if the parent dies or aborts the launch.
 bool set_up_descriptors(const Plan& plan) {
     if (::dup3(plan.report.get(), plan.report_at(), O_CLOEXEC) < 0) return false;
     for (size_t i = 0; i < plan.descriptors.size(); ++i)
@@ -276,8 +276,9 @@ Result<Launched> launch(const Launch& what, int* exec_errno) {
         DROVER_TRY(plan.gate, above(plan.gate.get(), plan.end()));
     }
 
-    // Prefer vfork(2), which copies no memory. It blocks this thread until exec, so it cannot be used with a
-    // gate. Nor with a change of user, which would disable core dumps for the shared address space.
+    // Prefer vfork(2), which copies no memory. Two cases need fork(2): a `gate` callback must run on this
+    // thread, which vfork blocks until exec; and changing the user in a shared address space would disable
+    // the parent's core dumps.
     const bool needs_fork = what.gate || what.user;
     DROVER_TRY(const pid_t pid, needs_fork ? start<process::posix::fork_and_forget_launcher>(plan)
                                            : start<process::posix::vfork_launcher>(plan));

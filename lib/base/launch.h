@@ -27,11 +27,12 @@ struct Launch {
     std::vector<std::string> argv;
     std::string file;  // executable; default argv[0]. A name without '/' is searched in the child's PATH
     const std::vector<std::string>* environment = nullptr;  // "K=V" entries; null inherits ours
-    // become the child's fds 0, 1, 2, ...; -1 is /dev/null
+    // These become the child's fds 0, 1, 2 and so on. An entry of -1 stands for /dev/null.
     std::vector<int> descriptors = {-1, 1, 2};
     bool session = true;                    // start a new session (setsid)
     bool terminal = false;                  // make fd 0 the controlling terminal
-    std::vector<std::string> cgroup_files;  // the child joins by writing "0" to each
+    // The child joins its cgroups by writing "0" to each of these files.
+    std::vector<std::string> cgroup_files;
     Join join = Join::OrFail;
     int death_signal = 0;           // sent to the child when the launching thread exits
     std::string network_namespace;  // path of a namespace file; empty inherits ours
@@ -44,7 +45,7 @@ struct Launch {
 
 struct Launched {
     pid_t pid = 0;                    // the caller must reap it
-    UniqueFd pidfd;                   // or a substitute; see process_exit.h
+    UniqueFd pidfd;                   // becomes readable when the child exits; see watch_process_exit()
     std::optional<Error> not_joined;  // why joining a cgroup failed, with Join::IfPossible
 };
 

@@ -128,7 +128,8 @@ TEST_F(LaunchTest, WaitsAtItsGate) {
     };
     EXPECT_EQ(run(), "ran\n0");
     EXPECT_EQ(program, target("/proc/self/exe"));
-    // A child killed at the gate is reported as usual, and causes no SIGPIPE in the parent.
+    // If the child is killed while paused before exec, its exit is reported as usual and the parent gets no
+    // SIGPIPE.
     SetUp();
     what_.gate = [](pid_t pid) -> Status {
         ::kill(pid, SIGKILL);

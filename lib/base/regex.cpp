@@ -47,8 +47,9 @@ void expand_groups(std::string_view replacement, const re2::RE2& pattern, const 
     }
 }
 
-// RE2's memory limit covers only the compiled program. This estimates the work that it misses: building
-// Unicode classes, and flattening optional items, which is quadratic (x{0,1000} has a thousand).
+// Estimates the cost of compiling a pattern, in RegexBudget's unit. RE2's own memory limit covers only the
+// compiled program. It misses building Unicode classes, and flattening optional items, which is quadratic in
+// their number (x{0,1000} has a thousand).
 uint64_t parsing_cost(std::string_view pattern) {
     constexpr uint64_t kClassCost = 500, kPairsPerInstruction = 500, kRepeatMax = 1000;
     uint64_t classes = 0, repeats = 0, number = 0, count = 0;
@@ -66,7 +67,8 @@ uint64_t parsing_cost(std::string_view pattern) {
     return pattern.size() + classes * kClassCost + repeats * repeats / kPairsPerInstruction;
 }
 
-// Weights the program size by its capture groups, whose positions each search state carries.
+// Returns the compiled pattern's size, scaled up for its capture groups: they slow down a search, because
+// each search state carries their positions.
 uint64_t weighted_size(const re2::RE2& pattern) {
     constexpr uint64_t kGroupsPerInstruction = 16;
     return static_cast<uint64_t>(pattern.ProgramSize()) *

@@ -31,8 +31,9 @@ class Regex {
     // Escapes all metacharacters.
     static std::string quote(std::string_view text);
 
-    // The worst case of one search in a text of this size, at about 10 ns a step. A search cannot be
-    // interrupted, so the methods below return ResourceExhausted instead of starting one above the limit.
+    // Returns the worst-case cost of one search in a text of this size, in steps of about 10 ns. A search
+    // cannot be interrupted, so the methods below return ResourceExhausted instead of starting one that could
+    // exceed kSearchStepsMax.
     uint64_t search_steps(size_t text_bytes) const;
     static constexpr uint64_t kSearchStepsMax = 500'000'000;
 

@@ -36,7 +36,8 @@ Status RotatingFile::open() {
     struct statx found {};
     const bool known = ::statx(file_.get(), "", AT_EMPTY_PATH, STATX_SIZE | STATX_BTIME, &found) == 0;
     bytes_ = known ? static_cast<int64_t>(found.stx_size) : 0;
-    // Use the file's creation time. Otherwise an agent that restarts daily would never rotate it.
+    // Measure the file's age from its creation, not from when it was opened. Otherwise an agent that restarts
+    // daily would never rotate it.
     created_ns_ = known && (found.stx_mask & STATX_BTIME) ? found.stx_btime.tv_sec * kSecond : unix_now();
     return {};
 }
@@ -69,7 +70,7 @@ Status RotatingFile::append(std::string_view lines) {
     rotate_if_needed(lines.size());
     const auto before = ::lseek(file_.get(), 0, SEEK_END);
     if (auto written = write_all(file_.get(), lines); !written) {
-        // A partial line would corrupt the next one.
+        // Undo the partial write, since an incomplete line would corrupt the next one.
         if (before >= 0 && ::ftruncate(file_.get(), before) != 0)
             return Error::from_errno("truncate a partial line in " + options_.path);
         return std::move(written).error().context(options_.path);

@@ -30,7 +30,8 @@ class RotatingFile {
     explicit operator bool() const { return file_.valid(); }
     int fd() const { return file_.get(); }
 
-    // Callers that write to fd() directly call the first before each write and the second after it.
+    // A caller that writes to fd() directly must call rotate_if_needed() before each write and wrote() after
+    // it.
     void rotate_if_needed(size_t bytes);
     void wrote(size_t bytes) { bytes_ += static_cast<int64_t>(bytes); }
     // Writes all lines or, if the disk is full, none.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Substring search for untrusted input. std::string::find can take the product of both lengths.
+// Substring search for untrusted input, on which std::string::find can take O(text * pattern) time.
 #pragma once
 #include <cstring>
 #include <string_view>

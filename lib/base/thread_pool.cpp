@@ -88,7 +88,8 @@ ThreadPool::Job ThreadPool::next_job(std::unique_lock<std::mutex>& lock,
     lock.unlock();
     if (auto job = mailbox->take(options_.idle_ns)) return std::move(*job);
     lock.lock();
-    const bool chosen = std::erase(idle_, mailbox) == 0;  // by post() or stop(), just as the wait timed out
+    // If the mailbox is no longer in idle_, post() or stop() picked this thread just as its wait timed out.
+    const bool chosen = std::erase(idle_, mailbox) == 0;
     lock.unlock();
     return chosen ? *mailbox->take(0) : nullptr;
 }
@@ -99,7 +100,8 @@ void ThreadPool::work() {
     while (!stopping_ || !queue_.empty()) {
         if (Job job = next_job(lock, mailbox)) {
             job();
-            job = nullptr;  // the destructors of its captures may call post()
+            // Destroy the job before locking, because the destructors of its captures may call post().
+            job = nullptr;
             lock.lock();
             --unfinished_;
             continue;

@@ -46,7 +46,8 @@ class ThreadPool {
     mutable std::mutex mutex_;
     std::condition_variable exited_;
     std::deque<Job> queue_;
-    // A stack: the most recently used thread has warm caches, and surplus threads time out.
+    // The mailboxes of idle threads, used as a stack: the most recently active thread gets the next job while
+    // its caches are warm, and surplus threads stay idle until they time out.
     std::vector<std::shared_ptr<Mailbox>> idle_;
     size_t threads_ = 0;
     size_t unfinished_ = 0;  // jobs that are queued or running

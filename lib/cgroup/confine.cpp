@@ -14,8 +14,8 @@ namespace {
 
 constexpr int kMoveRoundsMax = 10;
 
-// In cgroup v1, a child's CPUs must be a subset of its parent's. So set `wide` top-down, then `cpus`
-// bottom-up.
+// Sets the CPUs of a cgroup and its descendants. In cgroup v1, a child's CPUs must always be a subset of its
+// parent's, so this first sets the superset `wide` top-down, and then `cpus` bottom-up.
 Status set_cpus_below(const std::string& dir, std::string_view wide, std::string_view cpus, int depth) {
     DROVER_CHECK(set(dir + "/cpuset.cpus", wide));
     if (depth < kDepthMax)
@@ -32,7 +32,8 @@ Status Cgroup::confine(const std::string& cpus) {
         const auto file = dir("") + "/cpuset.cpus";
         if (!cpus.empty()) return set(file, cpus);
         if (!path_exists(file)) return {};
-        // The kernel rejects an empty cpuset for a cgroup that has processes.
+        // To lift the restriction, copy the parent's CPUs: the kernel rejects an empty cpuset for a cgroup
+        // that has processes.
         DROVER_TRY(const std::string all, read_file(dir("") + "/../cpuset.cpus.effective", 65536));
         return set(file, all);
     }
@@ -45,8 +46,8 @@ Status Cgroup::confine(const std::string& cpus) {
     DROVER_CHECK(make_group_dir(root, path_below(root), "cpuset"));
     DROVER_TRY(const std::string all, read_file(own.substr(0, own.rfind('/')) + "/cpuset.cpus", 65536));
     DROVER_CHECK(set_cpus_below(own, trim(all), cpus.empty() ? trim(all) : cpus, 0));
-    // A task that started without a cpuset is not in this hierarchy yet. Repeat, because it may fork while
-    // being moved.
+    // Move the task's processes into the cpuset cgroup, in case it started without one. Repeat, because they
+    // may fork while being moved.
     std::set<pid_t> moved;
     for (int round = 0; round < kMoveRoundsMax; ++round) {
         const size_t before = moved.size();

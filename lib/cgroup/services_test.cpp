@@ -50,7 +50,7 @@ class ServiceGroup : public ::testing::Test {
 };
 
 TEST_F(ServiceGroup, UsesExistingParentCgroup) {
-    // As cgconfigparser(8) does at boot.
+    // Create the parent cgroup from a cgconfig file, as cgconfigparser(8) does at boot.
     ASSERT_EQ(::cgroup_init(), 0);
     ASSERT_EQ(::cgroup_config_load_config(cgconfig("group").c_str()), 0);
     const auto group = make_service_group(parent_ + "/plugins/a", {});

@@ -13,9 +13,9 @@
 namespace drover::cgroup {
 namespace {
 
-// A new v1 cpuset has no CPUs or memory nodes, so no process can join it. This copies the parent's. It also
-// sets clone_children, so that the kernel copies them for descendants at mkdir: writing them for each task
-// would rebuild the scheduling domains and check every sibling.
+// Copies the parent's CPUs and memory nodes to a new v1 cpuset, which starts empty and so accepts no process.
+// Also sets clone_children, so that the kernel does this for descendants at mkdir. That is faster than
+// writing the files for each task, which rebuilds the scheduling domains and checks every sibling.
 Status inherit_cpuset(const std::string& dir) {
     const std::string parent = dir.substr(0, dir.find_last_of('/'));
     bool copied = true;

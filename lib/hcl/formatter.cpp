@@ -69,7 +69,8 @@ std::string join_tokens(TokenSpan tokens) {
     return text;
 }
 
-// A line that leaves brackets open indents what follows by one level, however many they are.
+// Tracks indentation. A line that leaves any number of brackets open indents the following lines by one
+// level.
 class Indentation {
  public:
     size_t of_line(int opened) {
@@ -111,8 +112,8 @@ size_t last_line_width(std::string_view text) {
     return counter.pos().column - 1;
 }
 
-// Appends a column to `front`, aligned within each run of lines that have it. Returns false if `padding_left`
-// runs out.
+// Appends the text in `column` to each line's `front`, padded so that it is aligned across consecutive lines
+// that have this column. Returns false if that needs more than `padding_left` spaces.
 bool append_column(std::vector<FormattedLine>& lines, std::string FormattedLine::*column,
                    size_t& padding_left) {
     for (size_t first = 0; first < lines.size();) {
@@ -134,7 +135,9 @@ bool append_column(std::vector<FormattedLine>& lines, std::string FormattedLine:
 Result<std::string> format_tokens(TokenSpan tokens) {
     const Error too_wide =
         make_error(Code::ResourceExhausted, "the formatted file exceeds {} bytes", kSourceBytesMax);
-    size_t padding_left = kSourceBytesMax;  // one long name among many short ones needs quadratic padding
+    // Limit the total padding, because aligning many short names with one very long name makes the output
+    // quadratic.
+    size_t padding_left = kSourceBytesMax;
     std::vector<FormattedLine> lines;
     Indentation indentation;
     while (!tokens.empty()) {

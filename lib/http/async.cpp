@@ -38,7 +38,7 @@ class Runner : public std::enable_shared_from_this<Runner> {
     }
 
  private:
-    // The state machine owns the descriptor, and may close it in any step.
+    // Detaches the descriptor from Asio without closing it. work_ owns it, and may close it in any step().
     void release_socket() {
         if (socket_.is_open()) socket_.release();
     }
@@ -50,7 +50,9 @@ class Runner : public std::enable_shared_from_this<Runner> {
         if (!wait) {
             timer_.cancel();
             const auto complete = std::move(work_->complete);
-            work_.reset();  // the callback may destroy the canceller
+            // Destroy the work before calling back, because the callback may destroy the Canceller that it
+            // uses.
+            work_.reset();
             return complete();
         }
         wake_at(wait->until);
@@ -64,7 +66,8 @@ class Runner : public std::enable_shared_from_this<Runner> {
         });
     }
 
-    // Most steps share a deadline, so the timer is only reset for an earlier one.
+    // Schedules go() to run no later than `time`. Most steps have the same deadline, so the timer is only
+    // reset for an earlier one.
     void wake_at(int64_t time) {
         if (time >= wake_at_) return;
         wake_at_ = time;

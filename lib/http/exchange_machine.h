@@ -22,8 +22,8 @@ class ExchangeMachine {
     int status() const { return reader_.status(); }
     const Headers& headers() const { return reader_.headers(); }
 
-    // After advance() completes, returns the next part of the body, or "" at its end. Returns nullopt if the
-    // caller must first wait for input().
+    // Call this after advance() has completed. Returns the next part of the body, or "" at its end. Returns
+    // nullopt if no data is available yet: wait for the event from input() and call again.
     Result<std::optional<std::string>> read_now();
     Wait input(int64_t until) const { return {connection_.fd(), input_events_, until}; }
     Result<IoResult> write(std::string_view bytes);

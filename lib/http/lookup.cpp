@@ -89,7 +89,7 @@ Result<Lookup> Lookup::start(const std::string& host, uint16_t port, Canceller* 
             std::lock_guard lock(shared->mutex);
             shared->error = error;
             shared->found = std::move(found);
-        }).detach();  // closes `notify` on exit, which wakes the caller
+        }).detach();  // the thread closes `notify` when it exits, which wakes the caller
     } catch (const std::system_error& error) {
         --lookups;
         return make_error(Code::ResourceExhausted, "lookup {}: {}", host, error.what());

@@ -36,7 +36,7 @@ bool in_network(const std::string& network, const ip::address& address) {
     return !error && ip::network_v6(address.to_v6(), net.prefix_length()).canonical() == net.canonical();
 }
 
-// "host", "host:80", "[::1]:80"; an IPv6 address without brackets has no port.
+// Splits "host", "host:80" or "[::1]:80" into host and port. An IPv6 address without brackets has no port.
 std::pair<std::string, std::string> split_port(const std::string& entry) {
     if (entry[0] == '[') {
         const size_t end = entry.find(']');

@@ -29,7 +29,7 @@ void Stream::State::complete(Handler handler, error_code error, size_t bytes) {
     });
 }
 
-// Tries at once, and again whenever the socket is ready.
+// Runs the non-blocking I/O operation `once`. If it would block, retries when the socket is ready.
 template <class Try>
 void Stream::State::attempt(Try once, Handler handler) {
     if (!connection) return complete(std::move(handler), asio::error::operation_aborted, 0);

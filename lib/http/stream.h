@@ -47,7 +47,8 @@ class Stream {
             token, first<boost::asio::const_buffer>(buffers));
     }
 
-    // For callers that try the operation first and wait only if it would block. `event` is POLLIN or POLLOUT.
+    // These let a caller do non-blocking I/O on the connection directly, and wait only if it would block.
+    // `event` is POLLIN or POLLOUT.
     Connection& connection() { return state_->connection; }
     template <class Handler>
     void async_wait(short event, Handler handler) {

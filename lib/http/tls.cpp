@@ -139,7 +139,7 @@ Result<std::shared_ptr<TlsContext>> TlsContext::make(TlsOptions options, const S
     SSL_CTX_set_min_proto_version(made, TLS1_2_VERSION);
     SSL_CTX_set_mode(
         made, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS);
-    // never prompt on the terminal
+    // Never prompt on the terminal for the password of an encrypted key.
     SSL_CTX_set_default_passwd_cb(made, [](char*, int, int, void*) { return -1; });
     // Accept a configured intermediate CA as a trust anchor, without its root.
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(made), X509_V_FLAG_PARTIAL_CHAIN);

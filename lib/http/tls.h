@@ -57,7 +57,7 @@ class TlsContext {
 struct IoResult {
     size_t bytes = 0;
     short wait_for = 0;  // POLLIN or POLLOUT if the call would block: poll for it and retry
-    // Both are 0 at EOF.
+    // At EOF, `bytes` and `wait_for` are both 0.
 };
 
 // TLS state of one connection. One thread may read while another writes.

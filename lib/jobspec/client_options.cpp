@@ -31,7 +31,7 @@ std::string normalized_list(const std::string& text) {
     return join({entries.begin(), entries.end()}, ",");
 }
 
-// Empty if the option is enforced or protects nothing.
+// Returns why the option `name` cannot be enforced, or "" if it is enforced or is not security-related.
 std::string option_problem(const agentconfig::Client& client, const std::string& name) {
     const auto& options = client.options();
     const auto current = current_option_name(name);

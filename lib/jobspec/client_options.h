@@ -12,11 +12,12 @@ namespace drover::jobspec {
 
 bool is_supported_option(const std::string& name);
 
-// Stores each list under its current name, without white space. A deny list that has both names denies the
-// entries of both. Call it on the merged configuration, before complete_plugin_blocks().
+// Renames allow and deny list options that use a deprecated name, and removes white space from their values.
+// If a deny list is set under both its old and its current name, the entries are combined. Call it on the
+// merged configuration, before complete_plugin_blocks().
 void normalize_list_options(agentconfig::Client& client);
 
-// One message for each protective option that drover cannot enforce.
+// Returns one message for each security-related key in `client.options` that drover cannot enforce.
 std::vector<std::string> unenforced_options(const agentconfig::Client& client);
 
 }  // namespace drover::jobspec

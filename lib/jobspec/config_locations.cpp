@@ -8,7 +8,7 @@ namespace {
 
 // Records locations under the paths that free_form() produces, where blocks of one type form a list.
 void record_locations(const hcl::Body& body, const std::string& path, ConfigPlaces& locations) {
-    hcl::Diagnostics reported;  // already reported when the values were decoded
+    hcl::Diagnostics reported;  // discarded: these errors were reported when the values were decoded
     const auto all = body.everything(reported);
     const std::string prefix = path.empty() ? "" : path + ".";
     for (const auto& attribute : all.attributes) locations[prefix + attribute.name] = attribute.range.text();

@@ -35,7 +35,8 @@ void find_unenforced_server_settings(const agentconfig::AgentConfig& config,
     }
 }
 
-// Rejects what would end the directive or the header.
+// Returns true if the value is safe as a source in a Content-Security-Policy header: it has no character that
+// would end the directive or the header.
 bool is_policy_source(const model::Value& value) {
     const auto& text = value.string_value();
     return !text.empty() &&

@@ -19,7 +19,7 @@ using KeyHandle = std::shared_ptr<const _cjose_jwk_int>;
 class SigningKey {
  public:
     static Result<SigningKey> make(const std::string& id);
-    // Parses the output of secret(). Errors never include it.
+    // Parses the output of secret(). Error messages never include the key material.
     static Result<SigningKey> read(std::string_view secret);
 
     std::string secret() const;      // JWK with the private key; store it encrypted

@@ -137,7 +137,8 @@ void expose_checks(TaskGroup& group, Service& service) {
     }
 }
 
-// In a network namespace, a gateway cannot bind the address that it advertises to Consul.
+// Sets explicit bind addresses for a Connect gateway in a network namespace, where it cannot bind the address
+// that it advertises to Consul.
 void bind_gateway_inside(Service& service) {
     auto& gateway = *service.mutable_connect()->mutable_gateway();
     auto& proxy = *gateway.mutable_proxy();
@@ -188,7 +189,8 @@ std::string_view connect_role(const Service& service) {
 }
 
 std::string connect_name(const Service& service) {
-    std::string name = service.name();  // may contain ${...}, which is unsuitable for a directory name
+    // The name is used for a directory, so remove special characters such as those of ${...}.
+    std::string name = service.name();
     std::erase_if(name, [](unsigned char c) { return std::isalnum(c) == 0 && c != '-' && c != '_'; });
     return fmt::format("connect-{}-{}", connect_role(service), name);
 }
@@ -219,7 +221,8 @@ const Service* transparent_service_of(const TaskGroup& group) {
 }
 
 void add_connect_parts(TaskGroup& group) {
-    // Do this before adding proxy tasks, because it depends on the number of tasks.
+    // Mark Connect-native tasks before adding proxy tasks, because mark_native_task() depends on the number
+    // of tasks in the group.
     for (auto& service : *group.mutable_services())
         if (service.connect().native()) mark_native_task(group, service);
     for (auto& service : *group.mutable_services()) {

@@ -94,7 +94,8 @@ Status Cron::read(Field field, std::string_view part) {
         if (!from || !to) return wrong();
         first = *from;
         if (dash != std::string_view::npos || slash == std::string_view::npos) last = *to;
-        if (field == Weekday && last == 0 && first > 0) last = 7;  // fri-sun
+        // Sunday counts as 7 at the end of a range, as in fri-sun.
+        if (field == Weekday && last == 0 && first > 0) last = 7;
         if (last < first)
             return make_error(Code::InvalidArgument,
                               "\"{}\" ends before it begins: write two ranges with a comma", part);

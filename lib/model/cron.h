@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cron expression in Nomad's dialect: the usual five fields, optionally followed by a year and then
-// preceded by seconds. Supports month and day names, L, W and #.
+// A cron expression in Nomad's dialect. It has the usual five fields, or six with a year at the end, or seven
+// with seconds at the start too. Supports month and day names, L, W and #.
 #pragma once
 #include <absl/time/time.h>
 

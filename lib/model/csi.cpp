@@ -119,7 +119,8 @@ std::string csi_claim_blocked_reason(const CSIVolume& volume, const CSIClaim& cl
         if (csi_claims_conflict(claim, other))
             return fmt::format("allocation {} of job {:?} has it as {}", short_id(other.alloc_id()),
                                other.job_id(), other.mode().access_mode());
-    // A lost node may still write until the storage system has detached it.
+    // A detach in progress blocks exclusive claims and claims on the same node, because a lost node may still
+    // write to the volume until the storage system has detached it.
     const bool alone = is_single_node_mode(mode) || (claim.writes() && is_single_writer_mode(mode));
     for (const auto& one : volume.attachments())
         if (one.state() == CSIAttachment::DETACHING && (alone || one.node_id() == claim.node_id()))

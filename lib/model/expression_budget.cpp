@@ -37,7 +37,8 @@ class ExpressionList {
         RegexBudget budget;
         for (const auto& [attribute, pattern] : patterns_) {
             const auto regex = budget.compile(pattern);
-            // An attribute can be literal text, which the scheduler searches for each node.
+            // Also charge for one search: a constraint's attribute can be long literal text, which the
+            // scheduler matches against the pattern once per node.
             const Status fits =
                 regex ? budget.spend(regex->search_steps(attribute.size()) / kSearchStepsPerInstruction)
                       : Status(regex.error());

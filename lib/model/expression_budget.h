@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Limits the cron expressions and regular expressions of a submitted job or volume. Stored ones are not
-// checked, so they keep working whatever they contain.
+// Limits the number and cost of the cron expressions and regular expressions in a submitted job or volume.
+// Jobs and volumes that are already stored are not checked, so they keep working even above the limits.
 #pragma once
 #include "base/result.h"
 #include "model/fwd.h"
@@ -9,7 +9,7 @@ namespace drover::model {
 
 class HostVolume;
 
-// InvalidArgument above a limit. Syntax errors are left to validation.
+// Returns InvalidArgument if the expressions exceed a limit. Does not report syntax errors; validation does.
 Status check_expression_budget(const Job& job);
 Status check_expression_budget(const HostVolume& volume);
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Feature levels let versions run side by side. Each agent announces the highest level that it supports, and
-// the schema option `(model.feature)` gives the level that a field needs. See docs/operating/upgrades.md.
+// Feature levels let different drover versions run in one cluster. Each agent announces the highest level
+// that it supports, and the schema option `(model.feature)` gives the level that a field needs. See
+// docs/operating/upgrades.md.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -11,13 +12,13 @@ class Message;
 
 namespace drover::model {
 
-inline constexpr uint32_t kBaseFeatureLevel = 1;  // version 0.1.0, which announces none
-inline constexpr uint32_t kFeatureLevel = 2;      // this version
+inline constexpr uint32_t kBaseFeatureLevel = 1;  // assumed for drover 0.1.0, which announces no level
+inline constexpr uint32_t kFeatureLevel = 2;      // the highest level that this build supports
 
 struct RequiredLevel {
     uint32_t server = kBaseFeatureLevel;
     uint32_t client = kBaseFeatureLevel;
-    std::string feature;  // the field that needs the server level, for errors
+    std::string feature;  // name of the field that requires the level in `server`, for error messages
 };
 
 // Returns the highest levels that the fields set in `message` need, at any depth.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Uses a schema of its own, with fields of future levels.
+// Tests required_level() with a test schema whose fields need feature levels that do not exist yet.
 #include "model/feature_level.h"
 
 #include <google/protobuf/dynamic_message.h>

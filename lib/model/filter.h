@@ -36,7 +36,8 @@ class Filter {
 
     // Builds an item's message for a view, on demand. Never returns null.
     using Messages = std::function<std::shared_ptr<const google::protobuf::Message>(size_t view)>;
-    // False for every item once the budget is exhausted: check status() after the last one.
+    // Tests one item. Once the filter has exhausted its budget, this returns false for every item, so check
+    // status() after the last one.
     bool matches(const Messages& item);
     const Status& status() const { return status_; }
 

@@ -99,7 +99,7 @@ TEST(Filter, ReportsSyntaxErrors) {
     EXPECT_FALSE(matches(std::string(10'000, '(')));
 }
 
-// Detected from the message type, so it also fails for an empty list.
+// Unknown fields are detected from the message type, so the filter fails even if there are no items.
 TEST(Filter, AFieldThatDoesNotExistIsAnError) {
     for (const auto& [text, part] : {std::pair{"Type == service or Nonsense == 1", "no field \"Nonsense\""},
                                      {"Staus == running", "did you mean \"Status\"?"},

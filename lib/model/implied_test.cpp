@@ -11,7 +11,8 @@
 namespace drover::model {
 namespace {
 
-// The expected levels were observed with Nomad 1.11.3.
+// `replaced_at` is the block in which an explicit constraint replaces the implied one, as observed with Nomad
+// 1.11.3.
 TEST(Canonicalize, AnExplicitConstraintReplacesAnImpliedOneAtTheSameLevel) {
     struct Case {
         std::string group, attribute, replaced_at;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node's instance ID tells apart agents that share a node ID because a data directory was copied. It is the
-// same after an agent restart, and changes with a reboot or another directory. Version 0.1.0 sends none.
+// The node attribute with the agent's instance ID, which distinguishes agents that share a node ID because a
+// data directory was copied. The instance ID survives an agent restart, but changes with a reboot or a
+// different data directory. drover 0.1.0 does not set it.
 #pragma once
 
 namespace drover::model {

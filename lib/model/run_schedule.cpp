@@ -30,9 +30,10 @@ Result<RunSchedule> RunSchedule::of(const Task& task) {
     return RunSchedule(*start, *end, zone);
 }
 
-// The window is open if a start time has passed at or after the most recent end time.
+// The task should be running if a start time has passed at or after the most recent end time.
 RunSchedule::Span RunSchedule::at(int64_t now) const {
-    // always contains an end time, even across a DST change
+    // How far to look back for the last daily end time. 26 hours are enough even across a daylight saving
+    // change.
     constexpr int64_t kLongestDay = int64_t{26} * 3600;
     const int64_t second = now / kSecond;
     int64_t last_end = second - kLongestDay;

@@ -38,8 +38,8 @@ Result<MkdirParameters> mkdir_parameters(const HostVolume& volume);
 // Validates a volume before it is created or registered.
 Status validate_volume(const HostVolume& volume);
 
-// Authorizes migrating an allocation's ephemeral disk. The servers give it to the replacement's node, and the
-// source node verifies it.
+// Returns the token that authorizes migrating an allocation's ephemeral disk. The servers give it to the node
+// of the replacement allocation, and the node that has the disk verifies it.
 std::string disk_token(std::string_view node_secret, std::string_view alloc_id);
 inline constexpr char kDiskTokenHeader[] = "x-drover-disk-token";
 

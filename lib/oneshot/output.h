@@ -18,7 +18,8 @@ struct CreatedVolume {
     int64_t bytes = 0;
 };
 
-// Requires the output's "type" to equal `type`, unless that is empty.
+// Returns the version from a plugin's `fingerprint` output. If `type` is not empty, fails unless the output's
+// "type" field equals it.
 Result<std::string> read_version(std::string_view output, std::string_view type);
 Result<StringMap> read_secret(std::string_view output);
 Result<CreatedVolume> read_created_volume(std::string_view output);

@@ -84,7 +84,7 @@ std::map<std::string, Result<std::string>> versions(Kind kind, const std::string
     });
     std::map<std::string, Result<std::string>> out;
     for (const auto& name : names) out.emplace(name, std::string());
-    // Run them in parallel, because agent startup waits for this.
+    // Fingerprint the plugins in parallel, because agent startup waits for the results.
     std::atomic<size_t> next = 0;
     const auto worker = [&] {
         for (size_t i = next++; i < names.size(); i = next++)

@@ -26,7 +26,8 @@ struct Call {
     std::string folder, plugin;
     StringMap environment = {};
     std::function<bool()> given_up = {};  // polled; returning true terminates the plugin
-    int lock_fd = -1;                     // inherited, so the lock is held while the plugin runs
+    // a locked file that the plugin inherits, so the lock is held while it runs
+    int lock_fd = -1;
     int64_t timeout_ns = kDefaultTimeoutNs;
 };
 

@@ -13,8 +13,8 @@ namespace drover::ports {
 
 using MetricLabels = std::map<std::string, std::string>;
 
-// An internal marker, never exported. It states that the caller may read jobs in the namespace of its label,
-// so that client metrics can be filtered.
+// Name of an internal counter that the servers add for each namespace in which the caller may read jobs. The
+// HTTP API uses these counters to filter the client's metrics, and removes them from the response.
 inline constexpr std::string_view kReadableNamespace = "readable_namespace";
 
 inline void fill_metric(cluster::MetricsResponse::Gauge& metric, std::string_view name,

@@ -218,7 +218,7 @@ std::shared_ptr<grpc::Channel> ClusterTls::connect(const std::string& address, c
         ExternalCertificateVerifier::Create<Verifier>(identity_, checks_names_ ? name : ""));
     auto named = arguments;
     named.SetSslTargetNameOverride(name);
-    // gRPC also uses this as the minimum connect timeout. A TLS handshake needs extra round trips.
+    // gRPC also uses the minimum backoff as its minimum connect timeout, so allow time for a TLS handshake.
     named.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kHandshakeMs);
     return grpc::CreateCustomChannel(address, TlsCredentials(options), named);
 }

@@ -59,7 +59,7 @@ class ClusterTls {
     std::shared_ptr<grpc::ServerCredentials> credentials() const;  // null if TLS is disabled
     bool accepts_plaintext() const { return !enabled_ || upgrade_; }
     bool checks_names() const { return checks_names_; }
-    // Federation: servers of any region; Servers: only those of this region
+    // Who may call an RPC. Federation allows servers of any region, and Servers only those of this region.
     enum class AllowedPeers { Any, Federation, Servers };
     // Authenticates the peer; call it first for each RPC. Logs rejections.
     grpc::Status admit(const grpc::ServerContextBase& call, AllowedPeers allowed) const;

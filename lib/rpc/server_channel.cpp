@@ -15,10 +15,13 @@ namespace drover::ports {
 namespace {
 
 constexpr int64_t kCallNs = 30 * kSecond;
-constexpr int64_t kHeartbeatNs = 4 * kSecond;  // two attempts fit into the 10 s heartbeat grace period
-constexpr int64_t kStorageNs = 5 * kMinute;    // the leader waits for a CSI plugin
+// Timeout of a heartbeat RPC. Two attempts fit into the 10 s heartbeat grace period.
+constexpr int64_t kHeartbeatNs = 4 * kSecond;
+// Timeout of CSI controller RPCs, during which the leader waits for a CSI plugin.
+constexpr int64_t kStorageNs = 5 * kMinute;
 constexpr int64_t kBlockingDefaultNs = 5 * kMinute;
-constexpr int64_t kBlockingSlackNs = 20 * kSecond;  // on top of the servers' jitter of up to wait/16
+// Added to a blocking query's timeout, on top of the servers' jitter of up to 1/16 of the wait time.
+constexpr int64_t kBlockingSlackNs = 20 * kSecond;
 constexpr int kMessageBytesMax = 256 << 20;
 
 // Returns an RPC's timeout. For a blocking query it depends on the requested wait time.
@@ -64,8 +67,9 @@ grpc::ChannelArguments arguments() {
     out.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
     out.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);  // also the connect timeout; allows for WAN latency
     out.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 2000);
-    // Servers ping more often than this, so a healthy connection needs no ping from here. Older servers
-    // answer frequent pings with GOAWAY. The timeout also limits how long sent data may stay unacknowledged.
+    // Send keepalive pings rarely, because older drover servers answer frequent pings with GOAWAY. Servers
+    // send their own pings more often, so a healthy connection needs none from this side. The keepalive
+    // timeout also limits how long sent data may stay unacknowledged.
     out.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, 30000);
     out.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 5000);
     return out;

@@ -30,14 +30,16 @@ class BudgetScope {
 void spend(uint64_t steps);
 void spend_bytes(size_t bytes);
 
-// These only check that enough budget is left. Value charges it later.
+// These check that enough budget is left for a collection or string of this size, without charging it.
+// Value's constructor charges it later.
 void require_items(uint64_t count);
 void require_text(size_t bytes);  // includes headroom for escaping
 
 // `out += text`, after require_text().
 void append_text(std::string& out, std::string_view text);
 
-// Enforces kOutputBytesMax on an encoder's buffer, also outside a rendering. `problem` begins the message.
+// Throws Failure if `bytes` exceeds kOutputBytesMax, even when no template is being rendered. The error
+// message starts with `problem`.
 void check_output_size(size_t bytes, const char* problem);
 
 void check_time();

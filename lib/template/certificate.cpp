@@ -45,7 +45,8 @@ BioPtr reader(const std::string& text) {
 }
 
 Key read_key(const std::string& pem) {
-    // Signing cannot be interrupted, and its time grows with the cube of the key's size.
+    // Limit the key's size, because signing cannot be interrupted and its time grows with the cube of that
+    // size.
     if (pem.size() > kPrivateKeyBytesMax)
         throw Failure{"the private key is longer than " + std::to_string(kPrivateKeyBytesMax) + " bytes"};
     // Without a callback, OpenSSL would prompt on the terminal for an encrypted key's password.

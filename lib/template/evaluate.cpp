@@ -183,7 +183,7 @@ class Evaluator {
         out_ += text;
     }
 
-    // Handles `break` and `continue` from the loop body.
+    // Executes a {{range}} loop, including any `break` and `continue` in its body.
     Flow range(const Statement& statement, const Value& dot) {
         const auto outside = variables_.size();
         const auto over = pipeline(statement.pipeline, dot);
@@ -344,7 +344,7 @@ class Evaluator {
 
     // ---- calls
 
-    // For a method, `receiver` becomes the first argument.
+    // Evaluates the arguments and calls a function. For a method, `receiver` becomes the first argument.
     template <class At>
     Value call(const Function& function, std::string_view name, const Value& receiver, const Value& dot,
                const Arguments& arguments, At at_call) {
@@ -358,7 +358,9 @@ class Evaluator {
                              arguments.operands.size()));
         if (!variadic && arguments.count() != fixed)
             fail(fmt::format("wrong number of args for {}: want {} got {}", name, fixed, arguments.count()));
-        spend(arguments.count() / 3);  // the call's own step covers two arguments
+        // Charge the budget for long argument lists. The step charged for the call itself covers two
+        // arguments.
+        spend(arguments.count() / 3);
         if (!function.call) return short_circuit(function.name == "or", dot, arguments);
         Call call{run_, {}};
         call.args.reserve(arguments.count() + 1);
@@ -374,7 +376,8 @@ class Evaluator {
             require_text(bytes);
             spend_bytes(bytes);
             auto value = function.call(call);
-            tick();  // the function may have caught the budget's Failure
+            // Check the budget again, in case the function exhausted it and caught the resulting Failure.
+            tick();
             check_time();
             return value;
         } catch (const Failure& failure) {
@@ -454,7 +457,9 @@ class Evaluator {
 
 std::optional<std::string> Run::fetch(const Dependency& dependency, const std::string& label, Wait wait) {
     if (!dependencies.contains(dependency)) {
-        constexpr size_t kCopies = 16;  // callers store a dependency in several tables, and send it
+        // Charge the budget for many copies, since callers store each dependency in several tables and send
+        // it in requests.
+        constexpr size_t kCopies = 16;
         spend_bytes(kCopies * (dependency.name.size() + label.size()));
         for (const auto& parameter : dependency.parameters)
             spend_bytes(kCopies * (sizeof(std::string) + parameter.size()));

@@ -35,7 +35,8 @@ struct Function {
     // []interface {}, M map[string]interface {}, T map[string]string. A trailing * makes the last one
     // variadic.
     std::string_view parameters;
-    // Throws Failure. Null for `and` and `or`, which the evaluator short-circuits itself.
+    // The implementation, which throws Failure on error. Null for `and` and `or`, which the evaluator
+    // short-circuits itself.
     Value (*call)(Call& call);
 };
 
@@ -53,7 +54,7 @@ struct Run {
     // Records a dependency and returns its data, or nullopt if it is absent or not fetched yet.
     std::optional<std::string> fetch(const Dependency& dependency, const std::string& label, Wait wait);
 
-    Value data;  // initial value of dot
+    Value data;  // the initial value of `.` in the template
     Value scratch;
     // Renders a named template to a string.
     std::function<std::string(const std::string& name, const Value& data)> execute;

@@ -148,7 +148,8 @@ constexpr std::string_view kItemNames[] = {"Key", "Value"};
 constexpr Function kItemMethods[] = {{"Metadata", "", metadata},
                                      {"Parent", "", parent},
                                      {"String", "", [](Call& c) -> Value { return c[0].items()[1]; }}};
-// An item has two hidden fields after the named ones: its variable's metadata and all of its values.
+// One key and value of a variable. After the named fields it has two that only its methods use: the
+// variable's metadata and all of the variable's values.
 constexpr Type kItem{.kind = Kind::Struct,
                      .name = "dependency.NomadVarItem",
                      .fields = kItemNames,
@@ -190,7 +191,8 @@ Value items_of(const Value& metadata, const Value& texts) {
     return {std::move(out), kItems};
 }
 
-// Returns the item itself, or the first item of an item map.
+// Given one item of a variable, returns it. Given a variable's map of items, returns the first, or null if
+// there is none.
 const Value* item_of(const Value& value) {
     if (value.kind() == Kind::Struct) return value.items().size() == 4 ? &value : nullptr;
     return value.entries().empty() ? nullptr : &value.entries().begin()->second;

@@ -18,7 +18,8 @@ namespace {
                               value.exists() ? value.type().name : "<nil>")};
 }
 
-// Two integers give an integer, which is unsigned only if both are.
+// Applies `float_op` to the two arguments if either is a float, and otherwise `integer_op`. An integer result
+// is unsigned only if both arguments are.
 template <class Whole, class Real>
 Value calculate(std::string_view function, Call& c, Whole integer_op, Real float_op) {
     const auto &b = c[0], &a = c[1];

@@ -102,7 +102,8 @@ std::vector<std::string> layouts_of(const std::string& kind) {
     if (kind == "basic") return {"aaanaaan", "aannaaan", "aaannaaa"};
     if (kind == "pin") return {"nnnn"};
     if (kind != "long") throw Failure{fmt::format("cannot find password template {}", kind)};
-    // Each layout has three syllable groups. The digit and symbol ("no") follow each group in turn.
+    // Build the 21 patterns for "long" passwords. Each has three groups of consonants (C, c) and vowels (v),
+    // with a digit and a symbol ("no") after the first, second or third group.
     std::vector<std::string> out;
     for (const auto* groups : {"vvv", "cvv", "vcv", "vvc", "ccv", "vcc", "cvc"})
         for (int behind = 0; behind < 3; ++behind) {

@@ -55,7 +55,8 @@ std::string read_label(const std::string& path) {
     return fmt::format("vault.read({}{})", path.substr(0, query), version);
 }
 
-// The written values may be secret, so the label has only a short hash of them.
+// Returns the name of a Vault write for use in messages. The written values may be secret, so it contains
+// only a short hash of them.
 std::string write_label(const Dependency& dependency) {
     std::map<std::string, std::string> data;
     for (const auto& pair : dependency.parameters) {
@@ -117,7 +118,8 @@ Value certificate(Call& c) {
     if (chain.empty() && !fields[2].text().empty()) chain.push_back(with_line_end(fields[2]));
     for (size_t i = 0; i < 3; ++i) fields[i] = with_line_end(fields[i]);
     fields[3] = Value(std::move(chain), kTextList);
-    fields.push_back(Value(fields, kCertificate));  // allows .Data.Cert, as with `secret`
+    // Nest a copy as the field Data, so that templates can write .Data.Cert, as with the `secret` function.
+    fields.push_back(Value(fields, kCertificate));
     return {std::move(fields), kCertificate};
 }
 

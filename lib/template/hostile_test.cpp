@@ -13,14 +13,15 @@ namespace {
 // Limits the address space, so that a function that allocates before checking the budget fails the test.
 class HostileTemplates : public ::testing::Test {
     void SetUp() override {
-#ifndef DROVER_SANITIZED  // sanitizers map terabytes
+#ifndef DROVER_SANITIZED  // sanitizers need terabytes of address space
         constexpr rlimit kMemory{768u << 20, 768u << 20};
         ASSERT_EQ(::setrlimit(RLIMIT_AS, &kMemory), 0);
 #endif
     }
 };
 
-// There is no time limit by default: on a slow machine it could trigger before the limit under test.
+// Renders a template and describes the result or error. There is no time limit by default: on a slow machine
+// it could trigger before the limit under test.
 std::string outcome(std::string text, int64_t cpu_ns_max = INT64_MAX) {
     const auto parsed = Template::parse(std::move(text), {.cpu_ns_max = cpu_ns_max}, job_functions());
     if (!parsed) return parsed.error().message();
@@ -75,8 +76,8 @@ TEST_F(HostileTemplates, MemoryIsBounded) {
         "too long to be printed");
 }
 
-// Leaves about 8 MB of the budget, so that a test reaches its end early. $s has 100 kB, $list holds it
-// 16,384 times, and $map has 1,000 entries.
+// A template prefix that uses all but about 8 MB of the rendering budget, so that a test exhausts it quickly.
+// It defines $s (100 kB), $list (which holds $s 16,384 times) and $map (1,000 entries).
 const std::string kNearlySpent = R"(
     {{ $s := sprig_repeat 100000 "a" }}{{ range 2430 }}{{ $n := len $s }}{{ end }}
     {{ $list := sprig_list $s }}{{ range 14 }}{{ $list = sprig_concat $list $list }}{{ end }}

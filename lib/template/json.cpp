@@ -95,7 +95,7 @@ class JsonBuilder : public nlohmann::json_sax<Json> {
 
     const Numbers numbers_;
     const size_t size_;
-    size_t uncharged_ = 0;  // values in open arrays and objects
+    size_t uncharged_ = 0;  // values in unfinished arrays and objects, not yet charged to the budget
     Value root_;
     std::vector<Level> open_;
 };

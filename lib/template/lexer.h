@@ -76,7 +76,7 @@ class Lexer {
     int line_ = 1;
     int parens_ = 0;
     bool inside_ = false;
-    bool skip_space_ = false;  // after " -}}"
+    bool skip_space_ = false;  // set after " -}}", which trims the white space that follows
     Token error_;
 };
 

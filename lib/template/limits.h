@@ -9,8 +9,8 @@ namespace drover::templates {
 
 inline constexpr size_t kSourceBytesMax = 16u << 20;  // one template
 inline constexpr size_t kNodesMax = 500'000;          // texts, actions and operands of one template
-inline constexpr int kNestingMax = 200;               // parser: blocks and parentheses
-// evaluation: nested blocks, pipelines and template calls
+inline constexpr int kNestingMax = 200;               // nesting of blocks and parentheses when parsing
+// Maximum nesting of blocks, pipelines and template calls during evaluation.
 inline constexpr int kDepthMax = 400;
 inline constexpr int kValueDepthMax = 200;  // nested lists and maps
 inline constexpr size_t kOutputBytesMax = 16u << 20;
@@ -21,9 +21,11 @@ inline constexpr uint64_t kStepsMax = 4'000'000;
 inline constexpr uint64_t kBytesPerStep = 64;
 inline constexpr uint64_t kStepsPerItem = 2;   // per element of a new list
 inline constexpr uint64_t kStepsPerEntry = 3;  // per entry of a new map
-// Escaping makes a string up to six times as long, in a buffer that grows by doubling.
+// Memory to allow per byte of a string: escaping makes it up to six times as long, in a buffer that grows by
+// doubling.
 inline constexpr uint64_t kTextGrowthMax = 12;
-// CPU time limit. Steps underestimate regular expressions, key generation and password hashes.
+// CPU time limit of one rendering. The step count alone underestimates regular expressions, key generation
+// and password hashes.
 inline constexpr int64_t kCpuNsMax = 10'000'000'000;
 
 inline constexpr size_t kErrorBytesMax = 64u << 10;

@@ -9,7 +9,8 @@
 namespace drover::templates {
 namespace {
 
-// Iterative, because maps can be nested deeply enough to overflow the stack.
+// Returns true if `from` is or contains `map`, at any depth. Iterative, because maps can be nested deeply
+// enough to overflow the stack.
 bool reaches(const Value& from, const void* map) {
     std::set<const void*> seen;
     std::vector<const Value*> left = {&from};

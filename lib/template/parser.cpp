@@ -18,7 +18,7 @@
 namespace drover::templates {
 namespace {
 
-// The declared variables. Indexed, since a template can declare and use 100,000 of them.
+// The template variables in scope. Lookups use a set, since a template can declare and use 100,000 of them.
 class VariableScope {
  public:
     size_t size() const { return in_order_.size(); }
@@ -106,7 +106,9 @@ class Parser {
     }
 
     void count() {
-        spend_bytes(sizeof(Statement) + sizeof(Operand));  // `sockaddr` parses during a rendering
+        // Charge the rendering budget, because the `sockaddr` function parses a template while another is
+        // rendered.
+        spend_bytes(sizeof(Statement) + sizeof(Operand));
         if (++nodes_ > kNodesMax) fail(fmt::format("the template has more than {} parts", kNodesMax));
     }
 
@@ -417,7 +419,7 @@ class Parser {
             token.text.find_first_of(".eEpP") != std::string::npos && !starts_with(token.text, "0x");
         if (!out.integer && !out.unsigned_integer && !fraction)
             fail("integer overflow: " + go_quoted(token.text));
-        // 2^63; a literal such as 1e3 is also valid as an integer
+        // A float literal such as 1e3 is also valid as an integer, if it is a whole number below 2^63.
         constexpr double kIntegerMax = 9223372036854775808.0;
         if (!out.integer && *out.real >= -kIntegerMax && *out.real < kIntegerMax &&
             *out.real == std::trunc(*out.real))

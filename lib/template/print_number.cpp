@@ -18,7 +18,7 @@ size_t characters(std::string_view text) {
     return count;
 }
 
-// std::to_chars with the precision, or the shortest digits.
+// Formats a number with std::to_chars. A negative precision gives the fewest digits that round-trip.
 std::string digits(double number, std::chars_format format, int precision) {
     std::string out(precision > 0 ? static_cast<size_t>(precision) + 350 : 400, '\0');
     char* end = out.data() + out.size();

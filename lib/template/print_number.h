@@ -19,7 +19,8 @@ struct Flags {
     // Pads to the width.
     std::string padded(std::string text) const;
     std::string integer(uint64_t magnitude, bool negative, int base, char verb) const;
-    std::string real(double number, char verb, int precision) const;  // precision -1: the shortest
+    // A precision of -1 gives the fewest digits that round-trip.
+    std::string real(double number, char verb, int precision) const;
     std::string character(uint64_t code_point) const;                 // %c
     std::string quoted_character(uint64_t code_point) const;          // %q
     std::string code_point(uint64_t code_point) const;                // %U

@@ -316,7 +316,7 @@ Value unique_by(Call& c) {
     });
 }
 
-// ---- address sources; dot holds all of the machine's addresses
+// ---- functions that list addresses; the template's data (`.`) holds all of the machine's addresses
 
 const List& all_of(Call& c) {
     return addresses_in(c.run.data);

@@ -20,7 +20,8 @@ struct Dependency {
         File,       // name: the path
         Variable,   // a cluster variable; name: its path
         Variables,  // metadata of all variables whose path starts with name
-        Service,    // a service in the built-in registry; choose: "count|key"
+        // a service in the built-in registry; `choose` ("count|key") selects some of its instances
+        Service,
         Services,
         ConsulKey,  // all Consul kinds have the datacenter in `place`
         ConsulKeys,

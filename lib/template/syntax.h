@@ -34,7 +34,7 @@ struct Command {
 
 struct Pipeline {
     size_t at = 0;
-    std::vector<std::string> variables;  // `$i, $x :=`
+    std::vector<std::string> variables;  // the variables being assigned, as in `$i, $x := ...`
     bool declares = false;               // true for :=, false for =
     std::vector<Command> commands;
 };

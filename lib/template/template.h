@@ -29,7 +29,8 @@ struct Options {
 // The result of rendering. Do not use `text` unless `missing` is empty: missing data was rendered as empty.
 struct Rendering {
     std::string text;
-    std::vector<std::string> missing;   // labels: "nomad.var.block(late/one@default.global)"
+    // Descriptions of the data that is not available yet, such as "nomad.var.block(late/one@default.global)".
+    std::vector<std::string> missing;
     std::set<Dependency> dependencies;  // render again when one of these changes
 };
 
@@ -39,9 +40,10 @@ class Template {
     static Result<Template> parse(std::string text, const Options& options,
                                   const std::vector<FunctionTable>& functions);
 
-    // Errors give the line and column: `template: :2:7: executing "" at <parseInt "x">: error calling
-    // parseInt: ...`. An error is final even if data is missing; templates must guard against that with
-    // `with` or `if`. `sources` may be null if no function uses it.
+    // Renders the template. Errors give the line and column: `template: :2:7: executing "" at <parseInt "x">:
+    // error calling parseInt: ...`. Rendering fails even if the error was caused by data that has not arrived
+    // yet, so templates must guard such data with `with` or `if`. `sources` may be null if no function uses
+    // it.
     Result<Rendering> render(Sources* sources, const Value& data = {}) const;
 
  private:

@@ -151,7 +151,8 @@ class YamlParser {
 }  // namespace
 
 Value parse_yaml(std::string_view text) {
-    // libyaml compares each directive with all earlier ones before it returns an event.
+    // Charge the budget for %TAG directives in advance. libyaml compares each with all earlier ones, which
+    // takes quadratic time and cannot be interrupted.
     size_t directives = 0;
     for (size_t at = text.find("%TAG"); at != text.npos; at = text.find("%TAG", at + 1))
         spend_bytes(++directives);

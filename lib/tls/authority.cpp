@@ -12,7 +12,7 @@
 namespace drover::tls {
 namespace {
 
-constexpr int kSerialBits = 127;  // random; 127 bits keep it positive and unique
+constexpr int kSerialBits = 127;  // size of a random serial number; 127 bits keep it positive and unique
 constexpr long kHourS = 3600;
 constexpr long kDayS = 24 * kHourS;
 

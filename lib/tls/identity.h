@@ -19,7 +19,8 @@ struct Files {
 // Thread-safe.
 class Identity {
  public:
-    // Also fails if the certificate does not verify against the CA. Errors name the file.
+    // Loads the files. Fails if one is invalid or the certificate does not verify against the CA; the error
+    // names the file.
     static Result<std::shared_ptr<Identity>> read(const Files& files);
     Status reload(const Files& files);  // changes nothing on error
 

@@ -21,7 +21,7 @@ bool has_own_file_system(const std::string& path) {
 Result<bool> mount_memory_dir(const std::string& path) {
     DROVER_CHECK(make_dirs(path, 0700));
     if (has_own_file_system(path)) return true;
-    // The size exceeds any task's environment. noswap needs Linux 6.4.
+    // 32 MB is more than any task's environment needs. Try noswap first; kernels before Linux 6.4 reject it.
     for (const char* options : {"size=32m,mode=700,noswap", "size=32m,mode=700"}) {
         if (::mount("tmpfs", path.c_str(), "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, options) == 0)
             return true;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A tmpfs in a driver's state directory. The path must be out of every task's reach.
+// Mounts and removes a tmpfs in a driver's state directory. No task may have access to the path.
 #pragma once
 #include <string>
 
@@ -13,7 +13,7 @@ Result<bool> mount_memory_dir(const std::string& path);
 
 // Detaches the tmpfs and the mounts below it, if there is one.
 Status unmount_memory_dir(const std::string& path);
-// Also removes the directory.
+// Like unmount_memory_dir(), and also removes the directory.
 Status remove_memory_dir(const std::string& path);
 
 }  // namespace drover::sdk

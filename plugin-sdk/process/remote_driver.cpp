@@ -125,7 +125,9 @@ void RemoteDriver::add(const TaskPtr& task) {
     table_->tasks[task->record.task_id] = task;
     table_->changed.notify_all();
     if (task->ended() || table_->watching) return;
-    if (table_->watch.joinable()) table_->watch.join();  // the old thread no longer needs the lock
+    // Joining under the lock is safe: the previous polling thread has cleared `watching` and will not lock
+    // again.
+    if (table_->watch.joinable()) table_->watch.join();
     table_->watching = true;
     table_->watch = std::thread([this] { watch(); });
 }
@@ -215,7 +217,8 @@ Result<StartedTask> RemoteDriver::start_task(const TaskConfig& config) {
 }
 
 Result<StartedTask> RemoteDriver::start(const TaskConfig& config) {
-    // The host repeats StartTask if the plugin crashed during it. Reuse the task if it was already submitted.
+    // The agent repeats StartTask if the plugin crashed during it. Reuse the task if it was already
+    // submitted.
     DROVER_TRY(TaskPtr task, load(config.id));
     const bool again = task != nullptr;
     if (!again)
@@ -253,7 +256,7 @@ Result<StartedTask> RemoteDriver::start(const TaskConfig& config) {
 Status RemoteDriver::recover_task(const TaskHandle& handle) {
     const std::string& id = handle.config.id;
     {
-        // Wait for a start that was in progress when the previous host died.
+        // Wait for any start_task() of this task that is still running from before the agent restarted.
         std::unique_lock lock(table_->mutex);
         table_->changed.wait(lock, [&] {
             const auto it = table_->tasks.find(id);
@@ -270,7 +273,8 @@ Status RemoteDriver::recover_task(const TaskHandle& handle) {
         task->record.started_unix_ns = unix_now();
         DROVER_CHECK(save(*task));
     }
-    // If the external system lost the task, as after a reboot, the host starts it again.
+    // If the external system lost the task, as after a reboot, return NotFound so that the agent starts it
+    // again.
     if (!task->ended())
         if (auto now = look(task->record.remote_id); !now && now.error().code() == Code::NotFound)
             return task_not_found(id);
@@ -315,7 +319,7 @@ Status RemoteDriver::signal_task(const std::string& task_id, const std::string& 
 
 Status RemoteDriver::destroy_task(const std::string& task_id, Force force) {
     auto task = known(task_id);
-    if (!task) {  // a crash may have left a record
+    if (!task) {  // the task may still have a record on disk from before a plugin crash
         DROVER_TRY(task, load(task_id));
         if (!*task) return {};
         if ((*task)->record.remote_id.empty()) {

@@ -10,12 +10,13 @@
 
 namespace drover::sdk {
 
-// Jobs of one kind, of which so many run at a time; the others wait in order, without a thread.
+// Runs at most `limit` jobs at a time on a shared pool. Further jobs wait in FIFO order without occupying a
+// thread.
 class WorkLane {
  public:
     WorkLane(ThreadPool& pool, size_t limit) : pool_(pool), limit_(limit) {}
 
-    // Any thread. The lane must outlive its jobs.
+    // Queues a job. Thread-safe. The WorkLane must outlive its jobs.
     void post(std::function<void()> job);
 
  private:

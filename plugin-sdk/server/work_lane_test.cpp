@@ -12,7 +12,7 @@
 namespace drover::sdk {
 namespace {
 
-// What waits in a lane holds no thread, so other jobs go on.
+// Jobs that wait in a WorkLane occupy no thread, so the pool can still run other jobs.
 TEST(WorkLane, RunsItsLimitAtATimeAndKeepsNoThreadForTheRest) {
     constexpr int kJobs = 50;
     std::latch gate(1);
@@ -35,13 +35,13 @@ TEST(WorkLane, RunsItsLimitAtATimeAndKeepsNoThreadForTheRest) {
     EXPECT_EQ(other.get_future().wait_for(std::chrono::seconds(20)), std::future_status::ready);
     EXPECT_LE(pool.threads(), 3u);
     gate.count_down();
-    pool.stop();  // waits for what is queued
+    pool.stop();  // waits for the queued jobs
     EXPECT_EQ(done, kJobs);
     EXPECT_LE(most, 2);
 }
 
 TEST(WorkLane, KeepsTheOrder) {
-    std::vector<int> order;  // of a lane of one: no two of its jobs meet here
+    std::vector<int> order;  // needs no lock, because the lane runs one job at a time
     ThreadPool pool({.threads_max = 4});
     WorkLane lane(pool, 1);
     for (int i = 0; i < 50; ++i) lane.post([&, i] { order.push_back(i); });

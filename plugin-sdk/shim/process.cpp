@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Watches and signals the shim's process by pidfd, or by pid and start time where seccomp blocks pidfds.
+// Watches and signals the task process that the shim supervises: by pidfd, or by PID and start time where
+// seccomp blocks pidfds.
 #include <signal.h>
 #include <sys/wait.h>
 

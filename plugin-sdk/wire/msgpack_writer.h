@@ -49,7 +49,7 @@ class MsgpackWriter {
         out_ += static_cast<char>(tag);
         while (bytes-- > 0) out_ += static_cast<char>(payload >> (8 * bytes));
     }
-    // The tag for a 32-bit length always follows the one for 16 bits.
+    // Appends a 16-bit or 32-bit length with its tag. In MessagePack, the 32-bit tag is always `tag16` + 1.
     void put_length(uint64_t tag16, size_t size) {
         DROVER_ASSERT(size <= UINT32_MAX);
         size <= UINT16_MAX ? put(tag16, size, 2) : put(tag16 + 1, size, 4);

@@ -18,7 +18,8 @@ def section(rule: str, descriptions: dict[str, str], lines: list[list[str]]) -> 
     for name, grants in capabilities.items():
         granting = [level for level in levels if name in levels[level]]
         if levels and not granting and name in ("list", "write"):
-            continue  # rules with only levels share one list of names, and not all use each name
+            # Skip a name that no level of this rule grants: all rules without a capability list share the same names.
+            continue
         text = sentence(descriptions.get(name, ""), f"the {rule} capability {name}")
         if implied := [other for other in grants if other != name]:
             text += f" Implies {code_list(implied)}."

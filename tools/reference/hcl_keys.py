@@ -47,7 +47,7 @@ class Key:
         return {"HCL_LABEL": "label", "HCL_ANY": "free-form block"}.get(self.kind) or value_type(self.field)
 
     def default(self, defaults: Any) -> str:
-        """Returns the default that the comment states, or else the key's value in the message `defaults`."""
+        """Returns the default stated in the field's .proto comment, or else its value in the message `defaults`."""
         if self.required:
             return "required"
         if self.kind != "HCL_ATTRIBUTE":

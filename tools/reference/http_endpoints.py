@@ -17,14 +17,15 @@ SPECIAL_CALLERS = {"open": "none", "management": "a management token", "workload
 
 @dataclass
 class Routes:
-    capabilities: dict[str, str]  # by "METHOD /pattern"; empty if the route leaves authorization to the servers
+    # The required ACL capability by "METHOD /pattern"; empty if the route leaves authorization to the servers.
+    capabilities: dict[str, str]
     unsupported: list[str]  # the patterns that respond with 501
     parameters: set[str]  # the query parameters that handlers read
 
 
 @dataclass
 class Endpoint:
-    """README.md explains the fields that come from the TOML files."""
+    """One documented HTTP endpoint. README.md explains the fields that come from the TOML files."""
     section: str
     method: str
     path: str
@@ -39,7 +40,8 @@ class Endpoint:
     other: dict[str, Any] = field(default_factory=dict)
     query: dict[str, Any] = field(default_factory=dict)
     header: dict[str, Any] = field(default_factory=dict)
-    capabilities: list[str] = field(default_factory=list)  # any one is sufficient; empty if the rule is more complex
+    # ACL capabilities, any one of which grants access; empty if the endpoint's rule is more complex.
+    capabilities: list[str] = field(default_factory=list)
     common: list[str] = field(default_factory=list)  # groups of COMMON_PARAMETERS
 
 

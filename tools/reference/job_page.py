@@ -44,7 +44,7 @@ class JobPage:
         self.schema = schema
         self.job = schema.api_message("Job")
         self.paths: dict[Any, list[BlockPath]] = {}  # by message type
-        # Paths through a group come first, because only groups keep the blocks that they inherit from the job.
+        # A block's first path should go through a group: canonicalization merges some job-level blocks into the groups.
         for path in sorted(block_paths(schema, self.job), key=lambda path: (path[0].name != "group", len(path))):
             self.paths.setdefault(path[-1].block, []).append(path)
 

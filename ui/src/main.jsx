@@ -23,7 +23,8 @@ import { Dialog, Toast } from './parts/action.jsx';
 import { Empty, Head } from './parts/basics.jsx';
 import { nextTheme, theme } from './parts/theme.js';
 
-// The shortcut is g, then `key`. `List` renders the path itself, and `One` the paths below it.
+// The navigation sections. Pressing g and then `key` opens one. The component `List` renders the section's own path,
+// and `One` renders a single object below it.
 const SECTIONS = [
   { path: '', name: 'Cluster', key: 'c', List: Cluster },
   { path: 'jobs', name: 'Jobs', key: 'j', List: Jobs, One: Job, tabs: JOB_TABS },

@@ -9,8 +9,8 @@
 
 namespace drover::sys {
 
-// Compares device and inode, because child processes inherit $JOURNAL_STREAM even if their output is
-// redirected.
+// Returns true if `fd` has the device and inode given in $JOURNAL_STREAM. The variable alone proves nothing,
+// because child processes inherit it even if their output is redirected.
 inline bool is_journal(int fd) {
     const char* stream = ::getenv("JOURNAL_STREAM");
     unsigned long device = 0, inode = 0;

@@ -10,8 +10,9 @@
 
 namespace drover::sys {
 
-// Returns a descriptor, or -1 with errno. A Nomad agent keeps its FIFOs in <allocation>/alloc/logs, where a
-// task can replace the directory or the FIFO, so neither may be a link. Other paths are trusted.
+// Returns a descriptor, or -1 with errno. If the plugin runs under a Nomad agent, the path is a FIFO in
+// <allocation>/alloc/logs, which the task can modify. The call then fails if that directory or the FIFO is a
+// symlink. Other paths are trusted.
 inline int open_task_output(const char* path, int flags) {
     constexpr char kLogs[] = "/alloc/logs";
     constexpr size_t kLogsLength = sizeof kLogs - 1;

@@ -7,8 +7,9 @@
 
 namespace google::protobuf::expr {
 
-// Reflection declares this class a friend, which gives access to maps and field offsets. The public API
-// reads a map by caching a repeated copy of it in the message, and recomputes a field's offset on each read.
+// protobuf's Reflection declares a class of this name as a friend, so defining it gives access to maps and
+// field offsets. The public API is slower: it reads a map by caching a copy of it as a repeated field, and
+// recomputes a field's offset on each read.
 class CelMapReflectionFriend {
  public:
     static MapIterator begin(const Message& message, const FieldDescriptor* field) {

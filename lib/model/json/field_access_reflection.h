@@ -56,7 +56,7 @@ struct MapAccess {
     static Iterator end(const Message& in, const Field* field) { return {&in, field, size(in, field)}; }
 };
 
-// The map must start empty.
+// Fills a map field, which must be empty at the start.
 class MapWriter {
  public:
     MapWriter(google::protobuf::Message& message, const FieldPlan& plan) : message_(message), plan_(plan) {}
@@ -71,7 +71,7 @@ class MapWriter {
  private:
     google::protobuf::Message& message_;
     const FieldPlan& plan_;
-    // the list would allow duplicate keys
+    // The entries added so far, by key. Reflection treats the map as a list and would accept duplicate keys.
     std::unordered_map<std::string, google::protobuf::Message*> entries_;
 };
 

@@ -27,7 +27,8 @@ struct RemoteStatus {
 class RemoteDriver : public Driver {
  public:
     RemoteDriver();
-    ~RemoteDriver() override;  // requires that no task runs; serve() never destroys a driver
+    // No task may be running. serve() never destroys its driver, so plugins are not affected.
+    ~RemoteDriver() override;
 
     // The Driver interface. Besides the subclass's errors, these return AlreadyExists, NotFound, and
     // FailedPrecondition (for signaling an exited task or destroying a running one).

@@ -6,7 +6,8 @@ import { useQuery } from './live.js';
 const NOT_FOUND = 404;
 const NOT_IMPLEMENTED = 501;
 
-// `path` is a query of /v1/jobs. During a rolling upgrade the leader may not support health yet.
+// Fetches the job list at `path` (/v1/jobs?...) with each job's health. Falls back to the plain list if the leader does
+// not support health yet, as during a rolling upgrade.
 export function useJobs(path, when) {
   const withHealth = useQuery(`${path}&health=true`, when);
   const unsupported = withHealth.error?.status === NOT_IMPLEMENTED;
@@ -18,7 +19,8 @@ export const jobHealth = (job) => job.Health?.Status ?? job.Status;
 
 export const jobJson = (job) => JSON.stringify(job, (_, value) => value ?? undefined, 2);
 
-// The file that the job was submitted as, or null. Stopping a job creates a version without one.
+// Returns the job file that was submitted, or null. Stopping a job creates a version without a file, so for a stopped
+// job this also tries the previous version.
 export async function submissionOf(job) {
   const read = (version) =>
     json(v1`job/${job.ID}/submission?namespace=${job.Namespace}&version=${version}`).catch((error) => {

@@ -9,7 +9,8 @@ import { link, onEvent } from './stream.js';
 const RETRY_MS = 2000;
 const DRAW_MS = 200;
 
-// Runs `work(abort, live)` while the agent is reachable, and restarts it after each reconnect.
+// Runs `work(abort, live)` while the agent is reachable, and restarts it after each reconnect. `live` is false if the
+// ACL token may not read the event stream.
 export function useLinked(work, inputs) {
   const now = link.use();
   useWork(
@@ -20,7 +21,8 @@ export function useLinked(work, inputs) {
   );
 }
 
-// Holds the latest response. It survives transient errors, but not a change of path or token.
+// Holds the latest response for an API path. It is kept after a transient error, and cleared when the path or the ACL
+// token changes.
 function useResponse(path) {
   const key = `${token.use()} ${path}`;
   const [answer, setAnswer] = useState({});
@@ -31,7 +33,7 @@ function useResponse(path) {
   ];
 }
 
-// Wakes up one loop. A ring() between arm() and wait() is not lost.
+// A wake-up signal for one waiter: wait() resolves once ring() has been called since the last arm().
 function bell() {
   let ring;
   let rung;

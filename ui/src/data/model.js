@@ -42,7 +42,7 @@ export function groupBy(list, key) {
   return groups;
 }
 
-// Each word of the search has to be somewhere in the text.
+// Returns a search predicate that is true if every word of `search` occurs in the given texts, ignoring case.
 export function matcher(search) {
   const words = search.toLowerCase().split(/\s+/).filter(Boolean);
   return (...texts) => !words.length || words.every((word) => texts.join(' ').toLowerCase().includes(word));
@@ -68,7 +68,7 @@ export function nodeState(node) {
 
 export const tasksOf = (alloc) => Object.values(alloc.AllocatedResources?.Tasks ?? {});
 
-// Each device that an allocation has: {id, type, share, memory, enforced}.
+// Lists the devices assigned to an allocation, as {id, type, share, memory, enforced}.
 export const devicesOf = (alloc) =>
   tasksOf(alloc).flatMap((task) =>
     (task.Devices ?? []).flatMap((given) =>
@@ -84,7 +84,8 @@ export const devicesOf = (alloc) =>
 
 export const shareText = ({ share, memory }) => (memory ? megabytes(memory) : percent(share, 1));
 
-// Counts like the scheduler: prestart and poststop tasks do not run at the same time as the main tasks.
+// Returns an allocation's peak need for one resource, which `of` reads from a task. As in the scheduler, prestart and
+// poststop tasks do not count as running at the same time as the main tasks.
 function peak(alloc, of) {
   const phases = { always: 0, prestart: 0, main: 0, poststop: 0 };
   for (const [name, task] of Object.entries(alloc.AllocatedResources?.Tasks ?? {})) {
@@ -127,7 +128,7 @@ export const RESOURCES = [
   { key: 'gpu', name: 'GPUs', text: number },
 ];
 
-// Device id -> [{alloc, share, ...}].
+// Maps each device ID to the allocations that use the device, as [{alloc, share, ...}].
 export const holders = (allocs) =>
   groupBy(
     allocs.flatMap((alloc) => devicesOf(alloc).map((device) => ({ ...device, alloc }))),
@@ -136,7 +137,8 @@ export const holders = (allocs) =>
 
 export const jobKey = (alloc) => `${alloc.JobID}@${alloc.Namespace}`;
 
-// Colours the eight largest jobs. Colours are assigned in name order, so that a change in rank keeps them.
+// Assigns colours to the eight largest jobs. They are assigned in name order, so that a job keeps its colour when the
+// eight change rank.
 export function jobColours(allocs) {
   const weight = (list) => sum(list, (alloc) => takes(alloc).memory + takes(alloc).cpu + 1e4 * takes(alloc).gpu);
   const jobs = [...groupBy(allocs, jobKey)].map(([key, list]) => ({ key, allocs: list, weight: weight(list) }));

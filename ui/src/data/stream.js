@@ -16,8 +16,9 @@ export function onEvent(listener, abort) {
   abort.addEventListener('abort', () => listeners.delete(listener));
 }
 
-// Without an index, the stream replays the last hundred changes, which can hold thousands of allocations. Any index
-// already reached is safe to start from, since all lists are fetched after the stream has opened.
+// Returns a recent state index at which to start the event stream. Without one, the stream replays the last hundred
+// changes, which can hold thousands of allocations. No update is missed, since all lists are fetched after the stream
+// has opened.
 async function reachedIndex(abort) {
   const indexOf = (response) => Number(response.headers.get('X-Nomad-Index'));
   const ask = (list) => request(`/v1/${list}?namespace=*&prefix=00000000`, { abort }).then(indexOf, () => 0);

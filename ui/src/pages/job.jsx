@@ -276,7 +276,7 @@ export function Job({ id, namespace, tab }) {
   const query = usePart(name, '');
   const summary = usePart(name, '/summary', 'Allocation', 'Evaluation').data;
   const job = query.data;
-  // The job itself sorts first among those with its ID as prefix.
+  // Get the job's health from the job list. One result is enough, since an exact ID sorts first among prefix matches.
   const listed = useJobs(
     v1`jobs?namespace=${namespace}&prefix=${id}&per_page=1`,
     ofJob(id, namespace, 'Job', 'Allocation', 'Evaluation', 'Deployment'),

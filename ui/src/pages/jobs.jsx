@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All jobs that the token may see, each with its health.
+// The jobs page: lists all jobs that the ACL token may read, with their health.
 import { jobHealth, useJobs } from '../data/jobs.js';
 import { groupBy, matcher, tone } from '../data/model.js';
 import { to, useParam } from '../data/route.js';

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Drivers over the whole cluster, and the plugins of one node with their state and its reason.
+// The plugins page: a cluster-wide summary of task drivers, and one node's plugins with their state and its cause.
 import { put, v1 } from '../data/api.js';
 import { topics, useQuery } from '../data/live.js';
 import { compare, entries, groupBy } from '../data/model.js';

@@ -5,7 +5,7 @@ import { count, versionText } from '../data/model.js';
 import { Ago, Facts, Head, Loaded, Status, Tags } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
 
-const UNHEALTHY = 429; // has the same body as 200
+const UNHEALTHY = 429; // HTTP status for an unhealthy cluster; the body is a normal health response
 
 function reason(server, leader) {
   if (server.Healthy) return '';
@@ -13,7 +13,8 @@ function reason(server, leader) {
   return `last heard ${server.LastContact} ago, ${(leader?.LastIndex ?? 0) - server.LastIndex} entries behind`;
 }
 
-// The health response has only the Nomad version that a server is compatible with.
+// Returns a server's drover version from its gossip tags. The autopilot health response has only the Nomad version that
+// the server is compatible with.
 function versionOf(server, members) {
   const tags = members?.find((member) => member.Tags?.id === server.ID)?.Tags;
   return versionText(tags?.drover, tags?.drover_revision);

@@ -46,11 +46,11 @@ const EFFECTS = {
   Ignore: 'unchanged',
 };
 
-// A -var flag is a string, unless it is written as a list or an object.
+// Converts a -var flag to an HCL assignment. The value is quoted as a string, unless it looks like a list or an object.
 const assignment = ([name, value]) =>
   `${name} = ${/^\s*[[{]/.test(value) ? value : JSON.stringify(value).replace(/([$%])\{/g, '$1$1{')}`;
 
-// The file that the job was submitted as; where there is none, the job as JSON.
+// Loads a job's source for the editor: the submitted job file or, if none is stored, the job as JSON.
 async function sourceOf(id, namespace) {
   const job = await json(v1`job/${id}?namespace=${namespace}`);
   const file = await submissionOf(job);
@@ -112,7 +112,7 @@ const Plan = ({ job, answer }) => (
   </>
 );
 
-// Whether the planned job is the one that the editor opened, and has been changed since.
+// True if the job that the editor loaded has been modified on the server since then, according to the plan response.
 const isOutdated = (opened, { job, answer }) =>
   opened?.ID === job.ID && opened.Namespace === job.Namespace && opened.JobModifyIndex !== answer.JobModifyIndex;
 

@@ -59,8 +59,9 @@ export function Long({ text }) {
   );
 }
 
-// `run` gets the values of `fields`, which are inputs shown with the question `ask`. An open dialog keeps the
-// props it was opened with, so live updates change neither its target nor the index that it checks.
+// A button that calls `run`. With `ask`, it first shows that question and the inputs in `fields` in a dialog, and
+// passes their values to `run`. An open dialog keeps the props it was opened with, so live updates change neither the
+// object that it acts on nor its check-and-set index.
 export function Action({ run, ask, fields, done, disabled, kind = '', children }) {
   const [opened, setOpened] = useState(null);
   const [busy, setBusy] = useState(false);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A table of allocations, the same wherever they are listed.
+// The allocation table shared by all pages that list allocations.
 import { useMemo } from 'preact/hooks';
 import { ended, matcher, short } from '../data/model.js';
 import { to } from '../data/route.js';

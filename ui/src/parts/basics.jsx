@@ -60,7 +60,7 @@ export const Card = ({ title, tools, kind = '', children }) => (
   </section>
 );
 
-// Pairs without a value are left out.
+// Renders an object as a list of names and values, omitting empty values.
 export const Facts = ({ of }) => (
   <dl class="facts">
     {Object.entries(of).map(

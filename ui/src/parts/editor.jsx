@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The editor for job files: CodeMirror with enough of HCL to colour it and to indent. Loaded on demand.
+// The job file editor: CodeMirror with basic HCL highlighting and indentation. Loaded on demand.
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
 import {
   HighlightStyle,
@@ -51,7 +51,8 @@ const colours = HighlightStyle.define(
   })),
 );
 
-// Tab is not bound, so it moves the focus out of the editor. `jump` ({line}) moves the cursor.
+// The Tab key is left unbound, so that it moves the focus out of the editor. Setting the `jump` prop to {line} moves
+// the cursor to that line.
 export default function Editor({ initial, onChange, onPlan, jump }) {
   const box = useRef();
   const view = useRef();

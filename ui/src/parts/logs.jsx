@@ -13,7 +13,7 @@ import { useWindow } from './table.jsx';
 const TAIL_BYTES = 1 << 20;
 const LINES_MAX = 50_000;
 const LINE_CHARS_MAX = 4000; // longer lines are split
-const LINE_PX = 20; // as in the style sheet
+const LINE_PX = 20; // must match the height in the style sheet
 const ESCAPES = /\x1b\[[0-9;?]*[A-Za-z]|\r/g;
 
 // Appends a chunk to `lines`, whose last element is the unfinished line.
@@ -25,8 +25,8 @@ function append(lines, piece) {
   }
 }
 
-// A reconnect reloads the tail, so no line appears twice. While `held`, up to twice the line limit is kept, since the
-// user may be reading the oldest lines.
+// Streams a log as lines. After a reconnect it replaces them with a fresh tail, so no line appears twice. While the
+// user is not following the output (`held`), it keeps twice LINES_MAX, since they may be reading the oldest lines.
 function useLines(path, state, held) {
   const [answer, setAnswer] = useState({});
   useLinked(

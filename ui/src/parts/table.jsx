@@ -6,7 +6,7 @@ import { compare } from '../data/model.js';
 import { go } from '../data/route.js';
 import { Empty } from './basics.jsx';
 
-const ROW_PX = 38; // as in the style sheet
+const ROW_PX = 38; // must match the height in the style sheet
 
 export function useWindow(count, rowPx, more = {}) {
   const scroller = useRef();

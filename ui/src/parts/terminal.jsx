@@ -24,7 +24,7 @@ function createElement(tag) {
   return element;
 }
 
-// Returns a function that disconnects.
+// Connects the terminal to the exec WebSocket at `path`. Returns a function that disconnects it.
 function connect(terminal, path, onEnd) {
   const protocols = ['drover.exec', ...(token.get() ? [`bearer.${token.get()}`] : [])];
   const socket = new WebSocket(location.origin.replace(/^http/, 'ws') + path, protocols);
@@ -63,7 +63,7 @@ function connect(terminal, path, onEnd) {
   };
 }
 
-let screens = 0; // a new terminal can open before the previous one is disposed
+let screens = 0; // number of open terminals; a new one can open before the previous one is disposed
 
 function Screen({ path, onEnd, onLeave }) {
   const box = useRef();

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Allocations as bars along one time axis, with a mark for each event of their tasks, and those events as a list.
+// The timeline: draws allocations as bars on a time axis with a mark for each task event, and lists those events.
 import { useMemo } from 'preact/hooks';
 import { ended, entries, moment, short, tone } from '../data/model.js';
 import { to } from '../data/route.js';

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A machine as it is built: NUMA nodes with their caches, cores and memory, the PCI switches below them, and the
-// devices on those. What an allocation holds has its job's colour. A node may leave any of this out.
+// Draws a node's hardware topology: NUMA nodes with their caches, cores and memory, and the PCI switches and devices
+// attached to them. Allocated cores and devices have their job's colour. A node may not report all of these details.
 import { compare, count, groupBy, holders, jobKey, megabytes, nodeDevices, sum, tasksOf } from '../data/model.js';
 import { to } from '../data/route.js';
 import { Bar, Card, Swatch } from './basics.jsx';
@@ -36,7 +36,7 @@ function Cores({ cores, owners, kept, colour }) {
   );
 }
 
-// What plugins offer, and what else the kernel sees on the bus.
+// Lists the devices that the node's device plugins report, and the other PCI devices in its topology.
 function attached(node, topology) {
   const bus = new Map((topology.PCI ?? []).map((card) => [card.PciBusID, card]));
   const address = (device) => device.Locality?.PciBusID?.toLowerCase().slice(-12);
