@@ -24,14 +24,27 @@ foreach(row IN LISTS rows)
   set(DROVER_ALLOWED_${module} ${row})
 endforeach()
 
+# Targets that run rarely or mostly wait for I/O. Release builds optimize them for size, which compiles much faster.
+set(DROVER_COLD_TARGETS
+  drover-device-amd drover-device-nvidia drover-device-pci drover-driver-qemu drover_agent_artifacts drover_agent_consul
+  drover_agent_csi drover_agent_integrations drover_agent_network drover_agent_remote drover_agent_services
+  drover_agent_templates drover_agent_vault drover_agent_volumes drover_cli drover_daemon drover_daemon_config
+  drover_fingerprint drover_sdk_testing drover_server_backup drover_server_keyring drover_server_membership)
+
 # The precompiled headers. STD for pure rooms; FULL adds Asio, protobuf and the model's messages. The generated code has
 # its own: FULL contains what is made there.
-add_library(drover_pch_std STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/pch_std.cpp)
-target_link_libraries(drover_pch_std PUBLIC drover_flags)
-target_precompile_headers(drover_pch_std PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_std.h)
-add_library(drover_pch_full STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/pch_full.cpp)
-target_link_libraries(drover_pch_full PUBLIC drover_flags drover_proto_headers)
-target_precompile_headers(drover_pch_full PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_full.h)
+foreach(pch IN ITEMS std full std_cold full_cold)
+  string(REPLACE _cold "" header ${pch})
+  add_library(drover_pch_${pch} STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/pch_${header}.cpp)
+  target_link_libraries(drover_pch_${pch} PUBLIC drover_flags)
+  if(header STREQUAL "full")
+    target_link_libraries(drover_pch_${pch} PUBLIC drover_proto_headers)
+  endif()
+  if(pch MATCHES "_cold$")
+    target_compile_options(drover_pch_${pch} PRIVATE -Oz)
+  endif()
+  target_precompile_headers(drover_pch_${pch} PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_${header}.h)
+endforeach()
 add_library(drover_pch_proto STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/pch_proto.cpp)
 target_link_libraries(drover_pch_proto PUBLIC drover_flags_generated)
 target_compile_options(drover_pch_proto PRIVATE -w -g0)
@@ -73,11 +86,16 @@ endfunction()
 
 # The third argument is PUBLIC or PRIVATE, as target_link_libraries takes it.
 function(drover_use_pch target kind)
+  set(variant "")
+  if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CMAKE_CXX_COMPILER_ID MATCHES "Clang" AND target IN_LIST DROVER_COLD_TARGETS)
+    target_compile_options(${target} PRIVATE -Oz)
+    set(variant _cold)  # a precompiled header must have its user's optimization level
+  endif()
   if(kind STREQUAL "FULL")
     target_link_libraries(${target} ${ARGN} drover_proto_headers drover_proto drover_asio)
-    target_precompile_headers(${target} REUSE_FROM drover_pch_full)
+    target_precompile_headers(${target} REUSE_FROM drover_pch_full${variant})
   elseif(kind STREQUAL "STD")
-    target_precompile_headers(${target} REUSE_FROM drover_pch_std)
+    target_precompile_headers(${target} REUSE_FROM drover_pch_std${variant})
   endif()
 endfunction()
 
