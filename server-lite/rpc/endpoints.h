@@ -28,6 +28,20 @@ Response only_index(const google::protobuf::Message&, const State&, uint64_t ind
     return response;
 }
 
+// The signatures of handlers. They are concepts because a std::function type for each RPC is slow to compile.
+template <class Fn, class Request>
+concept KeysFn = std::is_invocable_r_v<std::vector<std::string>, Fn, const Request&>;
+template <class Fn, class Request, class Response>
+concept ReadFn = std::is_invocable_r_v<Result<uint64_t>, Fn, const Request&, const State&, Response&>;
+template <class Fn, class Request, class Response>
+concept ListFn =
+    std::is_invocable_r_v<Status, Fn, const Request&, const State&, const ListFilter&, Response&>;
+template <class Fn, class Request, class Response>
+concept ActFn =
+    std::is_invocable_v<Fn, std::shared_ptr<const Request>, std::function<void(Result<Response>)>>;
+template <class Fn, class Request, class Response>
+concept RetryFn = std::is_invocable_r_v<Response, Fn, const Request&, const State&, uint64_t>;
+
 class Endpoints {
  public:
     using Message = ports::ClusterPort::Message;
@@ -49,20 +63,17 @@ class Endpoints {
     // answered at once. What does not exist is no error: the response is without it, at the index of its
     // table, so that one can wait for it to be made.
     template <class Request, class Response>
-    void read(std::string_view name, std::function<Keys(const Request&)> keys,
-              std::function<Result<uint64_t>(const Request&, const State&, Response&)> answer);
+    void read(std::string_view name, KeysFn<Request> auto keys, ReadFn<Request, Response> auto answer);
     // The same for one row. That is looked up sooner than another thread wakes, so where there is nothing to
     // wait for the caller's does it.
     template <class Request, class Response>
-    void look_up(std::string_view name, std::function<Keys(const Request&)> keys,
-                 std::function<Result<uint64_t>(const Request&, const State&, Response&)> answer) {
+    void look_up(std::string_view name, KeysFn<Request> auto keys, ReadFn<Request, Response> auto answer) {
         read<Request, Response>(name, std::move(keys), std::move(answer));
         readers_.at(&ports::cluster_method(name)).one_row = true;
     }
     // The same for what nodes ask to do their work: it waits for nobody who only wants to look.
     template <class Request, class Response>
-    void poll(std::string_view name, std::function<Keys(const Request&)> keys,
-              std::function<Result<uint64_t>(const Request&, const State&, Response&)> answer) {
+    void poll(std::string_view name, KeysFn<Request> auto keys, ReadFn<Request, Response> auto answer) {
         read<Request, Response>(name, std::move(keys), std::move(answer));
         readers_.at(&ports::cluster_method(name)).pool = &replica_.pool;
     }
@@ -70,10 +81,7 @@ class Endpoints {
     // called when there is something to answer, and before that with an empty state: what is wrong with a
     // question is said at once. It puts into the list what `scope` sees.
     template <class Request, class Response>
-    void list(std::string_view name, std::vector<TableId> tables,
-              std::function<Status(const Request&, const State&, const ListFilter& scope, Response&)> fill);
-    template <class Request, class Response>
-    using Act = std::function<void(std::shared_ptr<const Request>, std::function<void(Result<Response>)>)>;
+    void list(std::string_view name, std::vector<TableId> tables, ListFn<Request, Response> auto fill);
     // What this server knows of itself; the caller's thread says it.
     template <class Request, class Response>
     void tell(std::string_view name, std::function<Response()> what) {
@@ -82,17 +90,15 @@ class Endpoints {
     }
     // What is answered as quickly as a write.
     template <class Request, class Response>
-    void answer(std::string_view name, Act<Request, Response> act) {
-        answer_later(&replica_.pool, name, std::move(act));
+    void answer(std::string_view name, ActFn<Request, Response> auto act) {
+        answer_later<Request, Response>(&replica_.pool, name, std::move(act));
     }
     // A write. What it puts into the log has the request's id (Command.request_id), unless it does no harm
     // twice. `again` answers who sends the same once more, from the index of the entry that did it.
-    template <class Request, class Response>
-    using Again = std::function<Response(const Request&, const State&, uint64_t index)>;
-    template <class Request, class Response>
-    void write(std::string_view name, Act<Request, Response> act,
-               Again<Request, Response> again = only_index<Response>) {
-        answer_later(&replica_.pool, name, std::move(act));
+    template <class Request, class Response,
+              RetryFn<Request, Response> Again = decltype(&only_index<Response>)>
+    void write(std::string_view name, ActFn<Request, Response> auto act, Again again = only_index<Response>) {
+        answer_later<Request, Response>(&replica_.pool, name, std::move(act));
         writers_.at(&ports::cluster_method(name)).again = [again = std::move(again)](
                                                               const Message& request, const State& state,
                                                               uint64_t index) -> std::unique_ptr<Message> {
@@ -102,14 +108,15 @@ class Endpoints {
     // The same for what is ready for the log sooner than another thread wakes, unless the request is large:
     // the caller's does it.
     template <class Request, class Response>
-    void write_at_once(std::string_view name, Act<Request, Response> act, Again<Request, Response> again) {
-        write(name, std::move(act), std::move(again));
+    void write_at_once(std::string_view name, ActFn<Request, Response> auto act,
+                       RetryFn<Request, Response> auto again) {
+        write<Request, Response>(name, std::move(act), std::move(again));
         writers_.at(&ports::cluster_method(name)).at_once = true;
     }
     // What changes nothing and is asked once: figures, a dry run of the scheduler.
     template <class Request, class Response>
-    void inquire(std::string_view name, Act<Request, Response> act) {
-        answer_later(&read_pool_, name, std::move(act));
+    void inquire(std::string_view name, ActFn<Request, Response> auto act) {
+        answer_later<Request, Response>(&read_pool_, name, std::move(act));
     }
 
     // Constructs an object that a service's handlers share. It lives as long as they do.
@@ -134,9 +141,9 @@ class Endpoints {
     struct Reader {
         std::function<Keys(const Message&)> keys;
         std::function<Result<uint64_t>(const Message&, const State&, Message&)> answer;
-        std::function<std::unique_ptr<Message>(const Message&)> make;
-        std::function<const cluster::QueryOptions&(const Message&)> query;
-        std::function<cluster::QueryMeta&(Message&)> meta;
+        std::unique_ptr<Message> (*make)(const Message&) = nullptr;
+        const cluster::QueryOptions& (*query)(const Message&) = nullptr;
+        cluster::QueryMeta& (*meta)(Message&) = nullptr;
         std::vector<TableId> tables;  // of a list
         bool one_row = false;
         WorkPool* pool = nullptr;
@@ -149,7 +156,7 @@ class Endpoints {
     };
 
     template <class Request, class Response>
-    void answer_later(WorkPool* pool, std::string_view name, Act<Request, Response> act);
+    void answer_later(WorkPool* pool, std::string_view name, ActFn<Request, Response> auto act);
     bool is_small(const Reader& reader, const cluster::QueryOptions& query) const;
     void run(const std::shared_ptr<Waiting>& waiting);
     void finish(const std::shared_ptr<Waiting>& waiting, Result<std::unique_ptr<Message>> result);
@@ -177,9 +184,17 @@ const std::string& capability_of(std::string_view method);
 
 // ---- templates
 
+template <class Response>
+std::function<void(Result<Response>)> typed_callback(Endpoints::Done done) {
+    return [done = std::move(done)](Result<Response> result) {
+        if (!result) return done(std::move(result).error());
+        done(std::unique_ptr<Endpoints::Message>(std::make_unique<Response>(std::move(*result))));
+    };
+}
+
 template <class Request, class Response>
-void Endpoints::read(std::string_view name, std::function<Keys(const Request&)> keys,
-                     std::function<Result<uint64_t>(const Request&, const State&, Response&)> answer) {
+void Endpoints::read(std::string_view name, KeysFn<Request> auto keys,
+                     ReadFn<Request, Response> auto answer) {
     Reader reader;
     reader.keys = [keys = std::move(keys)](const Message& m) { return keys(static_cast<const Request&>(m)); };
     reader.answer = [answer = std::move(answer)](const Message& m, const State& state, Message& out) {
@@ -202,7 +217,7 @@ inline uint64_t index_of(const State& state, const std::vector<TableId>& tables)
 
 template <class Request, class Response>
 void Endpoints::list(std::string_view name, std::vector<TableId> tables,
-                     std::function<Status(const Request&, const State&, const ListFilter&, Response&)> fill) {
+                     ListFn<Request, Response> auto fill) {
     Keys keys;
     for (const auto table : tables) keys.push_back(watch::table(table));
     read<Request, Response>(
@@ -217,13 +232,9 @@ void Endpoints::list(std::string_view name, std::vector<TableId> tables,
 }
 
 template <class Request, class Response>
-void Endpoints::answer_later(WorkPool* pool, std::string_view name, Act<Request, Response> act) {
+void Endpoints::answer_later(WorkPool* pool, std::string_view name, ActFn<Request, Response> auto act) {
     auto call = [act = std::move(act)](std::shared_ptr<const Message> request, Done done) {
-        act(std::static_pointer_cast<const Request>(request),
-            [done = std::move(done)](Result<Response> result) {
-                if (!result) return done(std::move(result).error());
-                done(std::unique_ptr<Message>(std::make_unique<Response>(std::move(*result))));
-            });
+        act(std::static_pointer_cast<const Request>(request), typed_callback<Response>(std::move(done)));
     };
     const auto& method = ports::cluster_method(name);
     // Naming the type also makes the linker take the file along that declares the method.

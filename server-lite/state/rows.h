@@ -3,6 +3,7 @@
 // sees later changes.
 #pragma once
 #include <boost/unordered/unordered_flat_map.hpp>
+#include <variant>
 
 #include "server-lite/runtime/parallel.h"
 #include "server-lite/state/table.h"
@@ -28,7 +29,7 @@ class Rows : public Table<RowPtr<T>> {
     template <class Fn>
     void each_in(typename T::Group group, std::string_view of, Fn&& fn) const {
         if (const auto* keys = groups_[group].find(of))
-            keys->each([&](std::string_view key, Nothing) { return fn(*Base::find(key)); });
+            keys->each([&](std::string_view key, std::monostate) { return fn(*Base::find(key)); });
     }
     std::vector<RowPtr<T>> in(typename T::Group group, std::string_view of) const {
         std::vector<RowPtr<T>> out;
@@ -70,8 +71,7 @@ class Rows : public Table<RowPtr<T>> {
     using Base::set;
     static constexpr size_t kGroups =
         std::tuple_size_v<decltype(T::groups(std::declval<const typename T::Row&>()))>;
-    struct Nothing {};
-    using Keys = Table<Nothing>;
+    using Keys = Table<std::monostate>;  // a set; one type for all tables, so that it is compiled once
 
     using Members =
         boost::unordered_flat_map<std::string, std::vector<uint32_t>>;  // row positions by index value
