@@ -86,7 +86,9 @@ class TimerThread final : public TimerQueue {
 
 class SystemWorkPool final : public WorkPool {
  public:
-    explicit SystemWorkPool(unsigned threads) : pool_({.threads_max = threads, .idle_ns = 0}) {}
+    explicit SystemWorkPool(unsigned threads) : pool_({.threads_max = threads, .idle_ns = 0}) {
+        pool_.post([] {});  // starts the first thread, so that a thread limit fails at startup
+    }
 
     bool post(std::function<void()> work) override { return pool_.post(std::move(work)); }
     void stop() override { pool_.stop(); }
