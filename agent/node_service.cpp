@@ -201,7 +201,7 @@ Result<model::HostStats> NodeService::host_stats() {
     return stats;
 }
 
-void NodeService::add_metrics(const ports::MetricsSight& sight, cluster::MetricsResponse& out) {
+void NodeService::add_metrics(const ports::MetricsScope& sight, cluster::MetricsResponse& out) {
     if (sources_.metrics) sources_.metrics->write(sight, out);
 }
 

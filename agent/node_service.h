@@ -60,7 +60,7 @@ class NodeService : public ports::NodePort {
                                                   const std::string& task) override;
     Result<model::AllocChecks> alloc_checks(const std::string& alloc_id) override;
     Result<model::HostStats> host_stats() override;
-    void add_metrics(const ports::MetricsSight& sight, cluster::MetricsResponse& out) override;
+    void add_metrics(const ports::MetricsScope& sight, cluster::MetricsResponse& out) override;
     Status pause_task(const std::string& alloc_id, const std::string& task,
                       std::optional<bool> paused) override;
     Result<std::string> pause_state(const std::string& alloc_id, const std::string& task) override;

@@ -28,7 +28,7 @@ struct AllocSamples {
 };
 
 // Samples all allocations concurrently, and omits those that do not respond in time.
-std::vector<AllocSamples> sample_allocs(const AllocRegistry& registry, const ports::MetricsSight& scope) {
+std::vector<AllocSamples> sample_allocs(const AllocRegistry& registry, const ports::MetricsScope& scope) {
     struct Results {
         std::mutex mutex;
         std::condition_variable arrived;
@@ -134,7 +134,7 @@ void NodeMetrics::reported(const model::Allocation& report) {
     if (const auto runner = sources_.registry.find(report.id())) counts_.observe(*runner->alloc(), report);
 }
 
-void NodeMetrics::write(const ports::MetricsSight& scope, cluster::MetricsResponse& out) {
+void NodeMetrics::write(const ports::MetricsScope& scope, cluster::MetricsResponse& out) {
     const bool jobs = allocs_ && (scope.all_jobs || !scope.namespaces.empty());
     if (!scope.node && !jobs) return;
     const auto streams = log_streams();
@@ -215,7 +215,7 @@ void NodeMetrics::write_logs(const LogStreams& streams, cluster::MetricsResponse
     add_gauge(out, "client.logs.waiting_bytes", labels_, waiting);
 }
 
-void NodeMetrics::write_allocs(const ports::MetricsSight& scope, const LogStreams& streams,
+void NodeMetrics::write_allocs(const ports::MetricsScope& scope, const LogStreams& streams,
                                cluster::MetricsResponse& out) const {
     std::map<std::string, uint64_t> waiting;  // by "<alloc id>/<task>"
     for (const auto& stream : streams)

@@ -38,7 +38,7 @@ class NodeMetrics {
 
     void reported(const model::Allocation& report);  // call on the allocation's strand
     // Blocks on the drivers for up to three seconds. Do not call it on the agent's own threads.
-    void write(const ports::MetricsSight& scope, cluster::MetricsResponse& out);
+    void write(const ports::MetricsScope& scope, cluster::MetricsResponse& out);
     void detach_logd();  // call before destroying the LogdClient, which the API may outlive
 
  private:
@@ -47,7 +47,7 @@ class NodeMetrics {
     void write_host(cluster::MetricsResponse& out);
     void write_plugins(cluster::MetricsResponse& out);
     void write_logs(const LogStreams& streams, cluster::MetricsResponse& out) const;
-    void write_allocs(const ports::MetricsSight& scope, const LogStreams& streams,
+    void write_allocs(const ports::MetricsScope& scope, const LogStreams& streams,
                       cluster::MetricsResponse& out) const;
 
     Sources sources_;

@@ -57,7 +57,7 @@ void TaskCounts::prune() {
     std::erase_if(rows_, [oldest](const auto& entry) { return entry.second.touched < oldest; });
 }
 
-void TaskCounts::write(const ports::MetricsSight& scope, cluster::MetricsResponse& out) {
+void TaskCounts::write(const ports::MetricsScope& scope, cluster::MetricsResponse& out) {
     std::unique_lock lock(mutex_);
     const auto rows = rows_;
     lock.unlock();

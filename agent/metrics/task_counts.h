@@ -25,7 +25,7 @@ class TaskCounts {
         : began_(began), kept_(std::move(kept)) {}
 
     void observe(const model::Allocation& alloc, const model::Allocation& report);
-    void write(const ports::MetricsSight& scope, cluster::MetricsResponse& out);
+    void write(const ports::MetricsScope& scope, cluster::MetricsResponse& out);
 
  private:
     using PerKind = std::array<int64_t, 5>;

@@ -37,8 +37,8 @@ using TemplateAnswers = std::map<templates::Dependency, templates::DependencyDat
 
 struct TemplateOutput {
     std::string text;
-    TemplateAnswers read;       // all dependencies that were read, even if rendering failed
-    std::string vault_token;    // the value of VAULT_TOKEN, if the template read it
+    TemplateAnswers read;     // all dependencies that were read, even if rendering failed
+    std::string vault_token;  // the value of VAULT_TOKEN, if the template read it
     // True if the template read a workload identity or a secret block's value that is missing from the
     // environment.
     bool lacks_secret = false;

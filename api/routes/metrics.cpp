@@ -46,18 +46,19 @@ std::string process_metrics() {
     return text;
 }
 
-// The client shows whom the servers have shown the node or the jobs. `sight` is what holds without them.
-void add_client_metrics(ports::NodePort& node, ports::MetricsSight sight, cluster::MetricsResponse& metrics) {
+// Adds the client's metrics for the node and namespaces that the servers included in `metrics` for this
+// caller. `scope` is what the caller may see even without a response from the servers.
+void add_client_metrics(ports::NodePort& node, ports::MetricsScope scope, cluster::MetricsResponse& metrics) {
     for (const auto& counter : metrics.counters())
         if (counter.name() == ports::kReadableNamespace)
-            for (const auto& label : counter.labels()) sight.namespaces.insert(label.second);
+            for (const auto& label : counter.labels()) scope.namespaces.insert(label.second);
     ports::MetricLabels known;  // the node's status is among them, which only servers know
     for (const auto& gauge : metrics.gauges())
         if (gauge.name() == "client.allocated.cpu")
             known.insert(gauge.labels().begin(), gauge.labels().end());
-    sight.node = sight.node || !known.empty();
+    scope.node = scope.node || !known.empty();
     const int first = metrics.gauges_size();
-    node.add_metrics(sight, metrics);
+    node.add_metrics(scope, metrics);
     for (int i = first; i < metrics.gauges_size(); ++i) {
         auto& labels = *metrics.mutable_gauges(i)->mutable_labels();
         if (labels.count("node_id") == 0) continue;

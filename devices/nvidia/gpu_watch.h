@@ -31,7 +31,7 @@ class GpuWatch : public std::enable_shared_from_this<GpuWatch> {
     std::mutex mutex_;
     std::shared_future<Result<GpuScan>> pending_;
     // Only the scanning thread uses the members below.
-    std::shared_ptr<const Nvml> nvml_;            // reset when the driver fails
+    std::shared_ptr<const Nvml> nvml_;  // reset when the driver fails
     // The last successful query for each NVML index, kept because a lost GPU can no longer be queried.
     std::map<unsigned, std::vector<Gpu>> known_;
     std::map<std::string, std::string> faulted_;  // fault descriptions by GPU UUID

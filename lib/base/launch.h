@@ -29,8 +29,8 @@ struct Launch {
     const std::vector<std::string>* environment = nullptr;  // "K=V" entries; null inherits ours
     // These become the child's fds 0, 1, 2 and so on. An entry of -1 stands for /dev/null.
     std::vector<int> descriptors = {-1, 1, 2};
-    bool session = true;                    // start a new session (setsid)
-    bool terminal = false;                  // make fd 0 the controlling terminal
+    bool session = true;    // start a new session (setsid)
+    bool terminal = false;  // make fd 0 the controlling terminal
     // The child joins its cgroups by writing "0" to each of these files.
     std::vector<std::string> cgroup_files;
     Join join = Join::OrFail;

@@ -32,7 +32,7 @@ std::vector<std::string> unenforced_settings(const agentconfig::AgentConfig& con
 struct UiPolicy {
     // Allowed sources for each Content-Security-Policy directive, such as "img-src".
     std::map<std::string, std::string> sources;
-    std::vector<std::string> problems;           // one for each invalid directive, which is omitted
+    std::vector<std::string> problems;  // one for each invalid directive, which is omitted
 };
 UiPolicy read_ui_policy(const agentconfig::AgentConfig& config);
 

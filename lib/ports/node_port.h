@@ -42,7 +42,7 @@ struct LogRequest {
 };
 
 // Of what the caller of /v1/metrics may see figures.
-struct MetricsSight {
+struct MetricsScope {
     bool node = false;
     bool all_jobs = false;
     std::set<std::string> namespaces;
@@ -92,7 +92,7 @@ class NodePort {
     // What the checks of its services said last; none while nothing of it runs.
     virtual Result<model::AllocChecks> alloc_checks(const std::string& alloc_id) = 0;
     virtual Result<model::HostStats> host_stats() = 0;
-    virtual void add_metrics(const MetricsSight& /*sight*/, cluster::MetricsResponse& /*out*/) {}
+    virtual void add_metrics(const MetricsScope& /*sight*/, cluster::MetricsResponse& /*out*/) {}
 
     // An empty task means all tasks of the allocation.
     virtual Status restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks) = 0;

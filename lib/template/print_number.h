@@ -21,9 +21,9 @@ struct Flags {
     std::string integer(uint64_t magnitude, bool negative, int base, char verb) const;
     // A precision of -1 gives the fewest digits that round-trip.
     std::string real(double number, char verb, int precision) const;
-    std::string character(uint64_t code_point) const;                 // %c
-    std::string quoted_character(uint64_t code_point) const;          // %q
-    std::string code_point(uint64_t code_point) const;                // %U
+    std::string character(uint64_t code_point) const;         // %c
+    std::string quoted_character(uint64_t code_point) const;  // %q
+    std::string code_point(uint64_t code_point) const;        // %U
 };
 
 // Quotes a string with Go's escapes. With `ascii`, also escapes all non-ASCII characters.

@@ -80,7 +80,7 @@ class BatchQueue {
     // It is unknown which nodes gained capacity up to this index, so a job last checked before it is always
     // retried.
     uint64_t untracked_until_ = 0;
-    bool needs_scan_ = false;       // some jobs have not been checked against the newest capacity
+    bool needs_scan_ = false;  // some jobs have not been checked against the newest capacity
     EvalPtr current_;
     uint64_t turns_ = 0;
     std::vector<EvalPtr> arrivals_;

@@ -238,7 +238,7 @@ TEST_F(TermTest, BeginsFromAnInstalledSnapshot) {
             return std::optional<std::string>(records[next++]);
         }));
     });
-    EXPECT_TRUE(told) << "whoever waits for a change looks anew";
+    EXPECT_TRUE(told) << "blocking queries are woken";
     log_->regain();
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
 }

@@ -11,7 +11,7 @@
 namespace drover::server {
 namespace {
 
-constexpr int kExaminedMax = 64;       // nodes examined per failure reason; more add no information
+constexpr int kExaminedMax = 64;  // nodes examined per failure reason; more add no information
 // Nodes examined for port conflicts. The limit is lower because that check reads all of a node's allocations.
 constexpr int kPortsExaminedMax = 16;
 

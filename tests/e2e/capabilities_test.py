@@ -88,7 +88,7 @@ plugin "drover-driver-mock" {{
         self.agent.cli("alloc", "restart", alloc)
         wait_for("restarted", lambda: self.agent.get("/v1/allocation/" + alloc)["TaskStates"]["t"]["Restarts"] == 1)
         self.assertNotIn("log not drained", self.agent.log())
-        self.assertNotIn("log stream not removed", self.agent.log())
+        self.assertNotIn("log streams not removed", self.agent.log())
 
     def in_chroot(self, alloc, script):
         done = subprocess.run(["chroot", os.path.join(self.agent.alloc_dir(alloc), "t"), "/bin/sh", "-c", script],

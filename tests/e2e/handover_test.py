@@ -120,7 +120,7 @@ class Handover(unittest.TestCase):
         receiver.start(ready=False)
         self.wait_journal("start 0", "stop 0", "start 2")
         self.assert_versions(last, "0\n2\n")
-        self.wait_event(last, f"Has taken over the disk of allocation {first['ID'][:8]}")
+        self.wait_event(last, f"Migrated the disk of allocation {first['ID'][:8]}")
 
     def test_a_leaving_agent_stays_until_its_disk_is_fetched(self) -> None:
         self.gate.touch()

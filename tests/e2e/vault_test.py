@@ -96,7 +96,7 @@ vault {{
         wait_for("Vault is known", lambda: self.attributes().get("vault.version") == vault.version)
         vault.seal()
         agent.cli("job", "run", "-detach", agent.job_file(JOB))
-        wait_for("the task waits", lambda: "Waits for a token of Vault: Vault answers 503: Vault is sealed" in
+        wait_for("the task waits", lambda: "Waiting for a Vault token: Vault answers 503: Vault is sealed" in
                  self.events())
         vault.unseal()
         [task] = agent.wait_processes("^sleep 4721", 1)

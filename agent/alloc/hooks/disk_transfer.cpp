@@ -28,7 +28,7 @@ std::string DiskTransfer::run(const model::Handover& handover) {
     std::string success, failure;
     for (const auto& predecessor : handover.predecessors()) {
         const auto disk = "the disk of allocation " + short_id(predecessor.alloc_id());
-        success = "Has taken over " + disk;
+        success = "Migrated " + disk;
         const auto found = take(predecessor);
         if (!found) failure = fmt::format("Begins without {}: {}", disk, found.error().message());
         if (found && *found) return success;

@@ -38,7 +38,7 @@ TEST_F(HandoverHookTest, TheNewestPredecessorWithDataHasTheDisk) {
     store(holder, "alloc/data", "newer");
     store(add_predecessor(), "alloc/data", "older");
     give();
-    ASSERT_TRUE(shows("Has taken over the disk of allocation " + short_id(holder)));
+    ASSERT_TRUE(shows("Migrated the disk of allocation " + short_id(holder)));
     EXPECT_EQ(content("alloc/data"), "newer");
 }
 
@@ -49,7 +49,7 @@ TEST_F(HandoverHookTest, AnInterruptedMoveIsCompleted) {
     store(alloc_.id(), "alloc/data", "moved");
     store(holder, "server/local", "left");
     give();
-    ASSERT_TRUE(shows("Has taken over"));
+    ASSERT_TRUE(shows("Migrated"));
     EXPECT_EQ(content("alloc/data") + " " + content("server/local"), "moved left");
 }
 
@@ -57,7 +57,7 @@ TEST_F(HandoverHookTest, WorksWithServersThatSendNoHandover) {
     store(add_predecessor(), "alloc/data", "kept");
     alloc_.clear_handover();
     give();
-    ASSERT_TRUE(shows("Has taken over"));
+    ASSERT_TRUE(shows("Migrated"));
     EXPECT_EQ(content("alloc/data"), "kept");
 }
 

@@ -10,7 +10,7 @@ namespace drover::agent {
 
 struct VaultResponse {
     std::string body;
-    bool write = false;       // the request was a write
+    bool write = false;  // the request was a write
     // True for the KV secrets engine. Users choose its field names, so a field such as "ttl" is not a
     // lifetime.
     bool key_value = false;

@@ -162,7 +162,7 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
     // Reports the wait and schedules a retry, because the watcher does not retry after an error.
     void wait(const Dependency& dependency, const std::string& why) {
         const auto text =
-            fmt::format("Waits for secret {}: {}",
+            fmt::format("Waiting for secret {}: {}",
                         join({missing_[dependency].begin(), missing_[dependency].end()}, ", "), why);
         if (std::exchange(reported_, text) != text) control_.emit_event(events::task_setup(unix_now(), text));
         timer_.expires_after(kSecretRetryInterval);

@@ -96,7 +96,7 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
     }
     void report_wait(const std::string& why) {
         control_.emit_event(
-            events::task_setup(unix_now(), fmt::format("Waits for a token of {}: {}", use_.label, why)));
+            events::task_setup(unix_now(), fmt::format("Waiting for a {} token: {}", use_.label, why)));
     }
 
     void on_token(const client::Token& token) {

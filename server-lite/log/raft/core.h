@@ -80,7 +80,7 @@ struct Ready {
     std::optional<SnapshotMeta> install;  // the received snapshot replaces the state and the log
     // Write this before `entries`, so that no stored entry has a later term than the stored term.
     std::optional<HardState> state;
-    std::vector<LogEntry> entries;         // replace the stored log from their first index on
+    std::vector<LogEntry> entries;  // replace the stored log from their first index on
     // Part of an incoming snapshot. Verify the whole snapshot after writing its last chunk.
     std::optional<InstallSnapshot> chunk;
 
@@ -235,8 +235,8 @@ class RaftCore {
     uint64_t commit_ = 0;
     uint64_t delivered_ = 0;  // last committed index returned in a Ready
     HardState saved_, writing_;
-    bool busy_ = false;                         // between ready() and advance()
-    uint64_t recovery_ = 0;                     // the recovery nonce, or 0 if not recovering
+    bool busy_ = false;      // between ready() and advance()
+    uint64_t recovery_ = 0;  // the recovery nonce, or 0 if not recovering
     // The (term, index) that the state machine must reach before outdated() returns false.
     std::pair<uint64_t, uint64_t> read_floor_;
 
