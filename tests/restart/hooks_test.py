@@ -251,10 +251,8 @@ plugin "mock" {{
             wait_for("the end", lambda: self.registered(None))
             self.check_and_purge()
 
-        hooks = set()
-        for table in ("agent/task/hooks/order.cpp", "agent/alloc/hooks/hooks.cpp"):
-            with open(os.path.join(SOURCE, table)) as f:
-                hooks |= set(re.findall(r'(?m)^ *{"(\w+)", ', f.read()))
+        with open(os.path.join(SOURCE, "agent/wiring.cpp")) as f:
+            hooks = set(re.findall(r'(?m)^ *{(?:\.name = )?"(\w+)",', f.read()))
         hooks -= {"csi", "csi_plugin"}  # covered by tests/csi, since they need a CSI plugin
         hooks -= {"connect", "transparent_proxy"}  # covered by tests/e2e/mesh_test.py
         walked = re.findall(r"(?m)^failpoint: hook (\w+) (.*)", agent.log())
