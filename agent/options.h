@@ -32,14 +32,16 @@ struct PluginBlock {
     std::string label;  // the name of the driver or of its executable
     std::vector<std::string> args;
     std::shared_ptr<const model::MapValue> config;  // null: no config block
-    // Source locations for errors, by path in the block ("" is the block itself): "agent.hcl:29,5-23".
+    // Maps a path within `config` to its source location, such as "agent.hcl:29,5-23", for error messages.
+    // The path "" stands for the whole block.
     std::map<std::string, std::string> config_places = {};
 };
 
 struct ClientOptions {
     std::shared_ptr<const agentconfig::AgentConfig> config;  // with all defaults applied
-    std::string data_dir;  // absolute; the configured one, or one made by -dev
-    bool dev = false;  // nothing survives stop(): tasks, plugins and logd are stopped, directories removed
+    std::string data_dir;  // an absolute path, either configured or created by -dev mode
+    // If true, stop() also stops the tasks, plugins and logd, and removes the agent's directories.
+    bool dev = false;
     // The lock on the client's state directory. Set only if -dev created data_dir, in which case the agent
     // may delete the directory's contents.
     std::shared_ptr<UniqueFd> lock;
@@ -48,7 +50,9 @@ struct ClientOptions {
     // Resources, NodeResources, ReservedResources, HTTPAddr, CgroupParent, NodeMaxAllocs... The agent fills
     // ID, SecretID, Drivers, the drivers' attributes, Status.
     std::shared_ptr<const model::Node> node;
-    std::string intro_token;  // from the flag or the environment; may be empty
+    // The introduction token from -client-intro-token or the environment. If it is empty, the agent reads
+    // intro_token.jwt in its state directory.
+    std::string intro_token;
 
     std::string bundled_plugin_dir;  // <prefix>/lib/drover/plugins; its executables are always loaded
     std::string libexec_dir;         // <prefix>/libexec/drover, which holds drover-shim and drover-logd

@@ -68,7 +68,8 @@ void AllocMachine::on(const alloc_event::Restarted&) {
         return task.dead || (task.steady && !task.rebooted);
     });
     if (intact) return prepare_hooks();
-    build_dirs();  // the directories may be incomplete, or lost with a tmpfs in a reboot
+    // Build the directories again. They may be incomplete, or a reboot may have removed their tmpfs mounts.
+    build_dirs();
 }
 
 void AllocMachine::on(const alloc_event::Stored&) {
@@ -184,7 +185,8 @@ void AllocMachine::apply_stop_deadlines() {
         const int64_t delay = all_dead(tasks_) ? 0 : spec_.shutdown_delay_ns;
         const bool skip = spec_.no_shutdown_delay;
         const bool waits = record_.stop_wanted_at_ns() != 0;
-        if (delay > 0 && waits == skip) {  // the delay begins now, or is cut short
+        // Emit a task event when the shutdown delay begins, or when a delay in progress is skipped.
+        if (delay > 0 && waits == skip) {
             if (!waits) {
                 record_.set_stop_wanted_at_ns(now_ns_);
                 persist();
@@ -270,8 +272,8 @@ void AllocMachine::on(const alloc_event::ServerContact&) {
 }
 
 void AllocMachine::on(const alloc_event::Acknowledged& acknowledged) {
-    // Only an acknowledgement after termination is final. The status alone does not show that, because
-    // "failed" is already reported when the first task fails.
+    // An acknowledgement is final only if the allocation has terminated. Check the phase as well as the
+    // status, because the status becomes "failed" as soon as one task fails.
     const bool end_reported = phase_ == Phase::Stuck || phase_ == Phase::Ended;
     const bool final = end_reported && acknowledged.client_status == status(tasks_).status;
     if (record_.acknowledged() == final) return;

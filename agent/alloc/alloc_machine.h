@@ -35,7 +35,7 @@ namespace drover::agent {
 
 // The fields of an allocation that the state machine reads. Replaced on each update.
 struct AllocSpec {
-    std::string error;  // why the allocation cannot run, or empty
+    std::string error;  // why the allocation cannot run; empty if it can
     bool stop = false;  // the servers have stopped the allocation
     bool no_shutdown_delay = false;
     int64_t shutdown_delay_ns = 0;    // the group's shutdown_delay
@@ -46,8 +46,8 @@ struct AllocSpec {
     std::string deployment_id;
     model::AllocDeploymentStatus deployment_status;  // as last received from the servers
     std::optional<HealthRules> health;               // unset if health is not tracked
-    // Schedules by task name. An entry is an error if this node lacks the time zone, or if the job was
-    // registered by a version that did not validate schedules.
+    // The run schedule of each task, by task name. An entry holds an error if this node lacks the schedule's
+    // time zone, or if an older drover version accepted an invalid schedule.
     std::map<std::string, Result<model::RunSchedule>> schedules;
 };
 
@@ -90,7 +90,7 @@ struct Restart {  // stops the tasks and starts them again, both in lifecycle or
 };
 struct Pause {  // an operator pauses or resumes a task
     std::string task;
-    std::optional<bool> paused;  // unset returns the task to its schedule
+    std::optional<bool> paused;  // if unset, the task follows its schedule again
 };
 struct Destroy {};  // stops the allocation and removes all its state
 struct Removed {
@@ -119,10 +119,10 @@ struct NotifyHooks {
     Stage stage;
 };
 struct StopHooks {};   // completes with the HooksStopped event
-struct ResumeStarts {  // unblocks the task starts that are waiting after HooksLost
+struct ResumeStarts {  // Unblocks the task starts that have been waiting since a HooksLost event.
     std::string error;
 };
-struct SendToTask {  // is followed by a TasksChanged event
+struct SendToTask {  // sends `input` to a task; a TasksChanged event follows
     std::string task;
     TaskInput input;
 };
@@ -133,7 +133,7 @@ struct ArmTimer {
     int64_t delay_ns = 0;
 };
 struct Remove {};   // deletes the allocation's files, then its record; completes with Removed
-struct Release {};  // the runner can be dropped
+struct Release {};  // tells the agent that it can destroy this allocation's runner
 }  // namespace alloc_action
 
 using AllocAction =
@@ -227,7 +227,8 @@ class AllocMachine {
     bool contacted_ = false;
     ChecksView checks_;
     int64_t watched_since_ns_ = 0;  // when health tracking began
-    int64_t retry_at_ns_ = 0;       // next retry in STUCK or REMOVING; 0 during an attempt
+    // When to retry the failed step of the Stuck or Removing phase. It is 0 while an attempt is in progress.
+    int64_t retry_at_ns_ = 0;
     int64_t stop_retries_ = 0;
     int64_t timer_at_ns_ = 0;
 

@@ -219,8 +219,8 @@ class Agent {
     std::deque<std::function<void()>> jobs_;
 };
 
-// Kills the agent after `steps` steps and lets a new one finish. Returns false if the first one finished
-// earlier.
+// Kills the agent after `steps` steps and lets a new agent finish the allocation. Returns false if the first
+// agent finished before it could be killed.
 bool run_with_crash(World& world, int steps) {
     {
         Agent agent(world);

@@ -91,7 +91,8 @@ void AllocMachine::renew_hooks() {
     actions_.emplace_back(alloc_action::PrepareHooks{});
 }
 
-// Notifies the hooks when all main tasks are running (except paused and completed ones), and when none is.
+// Notifies the hooks at two points: when all main tasks are running (not counting paused and completed ones),
+// and when no main task is running any more.
 void AllocMachine::update_stage() {
     bool up = false;
     bool stays = false;  // a main task is running and not being paused

@@ -17,7 +17,7 @@ int count_checks(const model::TaskGroup& group) {
                                            [](const auto& check) { return check.on_update() != "ignore"; });
     };
     take(group.services());
-    // the sidecar's default TCP check
+    // Each sidecar also has a default TCP check, unless the job disables it.
     count += std::ranges::count_if(group.services(), [](const auto& service) {
         return service.connect().has_sidecar_service() &&
                !service.connect().sidecar_service().disable_default_tcp_check();
@@ -26,8 +26,8 @@ int count_checks(const model::TaskGroup& group) {
     return static_cast<int>(count);
 }
 
-// Reads the health rules from the update or migrate block. Returns nothing if the client does not determine
-// health.
+// Reads the health rules from the `update` or `migrate` block. Returns nullopt if the client does not track
+// this allocation's health, as for a batch job or with health_check = "manual".
 std::optional<HealthRules> health_rules(const model::Allocation& alloc, const model::TaskGroup& group) {
     const auto& type = alloc.job().type();
     if (type != model::kJobTypeService && type != model::kJobTypeSystem) return std::nullopt;

@@ -9,7 +9,7 @@ namespace {
 
 Status change_owners(Result<Directory> top, Owner owner,
                      const std::function<bool(const Directory::Entry&)>& selected) {
-    if (!top) return {};  // missing, or replaced by the task
+    if (!top) return {};  // the directory is missing, or the task has replaced it
     TreeWalk walk;
     DROVER_CHECK(walk.enter(std::move(*top)));
     while (true) {

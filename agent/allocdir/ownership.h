@@ -12,8 +12,8 @@ namespace drover::agent {
 struct InheritingTask {
     std::string task;
     Owner owner;
-    // If true, root-owned files are also given to `owner`. Set for tasks whose files earlier drover versions
-    // created as root, while letting the task bypass file permissions.
+    // If true, root-owned files are also given to `owner`. Earlier drover versions created some tasks' files
+    // as root and let those tasks bypass file permissions; this flag is set for such tasks.
     bool takes_root_files = false;
     // Returns whether another task of the allocation runs as the given user. If so, that user's files in the
     // shared alloc/ directory keep their owner.

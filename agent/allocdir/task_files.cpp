@@ -62,7 +62,8 @@ Result<bool> update_file(const ConfinedPath& file, std::string_view text, const 
     const auto old = dir.find(name);
     const auto old_text = old ? old->read(text.size()) : Result<std::string>(old.error());
     const bool changed = !old_text || *old_text != text;
-    // Replace the file even for a new mode or owner, because it may be a hard link to another user's file.
+    // Write a new file even if only the mode or owner differs. Changing those in place is unsafe, because the
+    // existing file may be a hard link to another user's file.
     if (changed || (old->mode & 07777) != permissions.mode ||
         old->owner != permissions.owner.value_or(old->owner))
         DROVER_CHECK(dir.write(name, text, permissions));

@@ -26,8 +26,8 @@ Result<ConfinedPath> confine(const std::string& alloc_dir, const std::string& pa
 // Returns the owner for a task's files, or nullopt if only the task's image or driver knows the user's ID.
 std::optional<Owner> task_file_owner(const std::string& alloc_dir, const std::string& task);
 
-// Replaces a file atomically, and creates missing directories for `directory_owner`. Returns false if the
-// file already had this text.
+// Replaces a file atomically. Missing parent directories are created with `directory_owner` as their owner.
+// Returns false if the file already contained `text`.
 Result<bool> update_file(const ConfinedPath& file, std::string_view text, const Permissions& permissions,
                          std::optional<Owner> directory_owner);
 

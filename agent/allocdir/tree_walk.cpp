@@ -4,7 +4,7 @@
 namespace drover::agent {
 
 Status TreeWalk::enter(Directory dir) {
-    constexpr size_t kDepthMax = 250;  // each level holds a descriptor
+    constexpr size_t kDepthMax = 250;  // limited because each level keeps a file descriptor open
     if (levels_.size() == kDepthMax) {
         return make_error(Code::ResourceExhausted, "{} is more than {} directories deep",
                           levels_.front().dir.path(), kDepthMax);

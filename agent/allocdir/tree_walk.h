@@ -12,7 +12,7 @@ namespace drover::agent {
 
 class TreeWalk {
  public:
-    Status enter(Directory dir);  // adds the tree to visit next
+    Status enter(Directory dir);  // makes next() visit the contents of `dir` before anything else
 
     // Returns the next entry, or nothing when the walk is complete.
     Result<std::optional<Directory::Entry>> next();

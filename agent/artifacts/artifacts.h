@@ -54,7 +54,7 @@ struct TaskArtifacts {
 class ArtifactFetch {
  public:
     virtual ~ArtifactFetch() = default;
-    virtual void cancel() = 0;  // `done` is still called
+    virtual void cancel() = 0;  // the `done` callback given to Artifacts::fetch() is still called
 };
 
 class Artifacts {
@@ -64,7 +64,8 @@ class Artifacts {
               const std::string& boot_id);
     ~Artifacts();  // cancels running fetches
 
-    // Calls `done` once, on any thread. The first error cancels the task's other artifacts.
+    // Starts fetching a task's artifacts, and calls `done` once, on any thread. If one artifact fails, the
+    // others are cancelled.
     std::shared_ptr<ArtifactFetch> fetch(TaskArtifacts wanted, std::function<void(Status)> done);
 
  private:

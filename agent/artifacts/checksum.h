@@ -22,7 +22,8 @@ Result<Checksum> parse_checksum(std::string_view text);
 // file with only one <hex> matches any name.
 Result<Checksum> find_checksum(std::string_view sums, const std::string& name);
 
-// Hashes the whole file, regardless of its offset. Returns FailedPrecondition on a mismatch.
+// Verifies the checksum of the whole file, regardless of the descriptor's offset. Returns FailedPrecondition
+// on a mismatch.
 Status check_file(int fd, const Checksum& expected);
 
 }  // namespace drover::agent

@@ -21,7 +21,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr int kTriesMax = 5;  // consecutive attempts without progress
+constexpr int kTriesMax = 5;  // a download fails after this many consecutive attempts without progress
 constexpr int64_t kRetryDelayMs = 1000;
 constexpr int64_t kProgressIntervalNs = kSecond;
 constexpr int64_t kRevalidateTimeoutNs = 30 * kSecond;
@@ -55,13 +55,15 @@ struct Downloads::Version {
     static Version load(const Directory& cache, const std::string& file, const std::string& boot_id) {
         Version out{.cache = cache, .path = version_path(file), .boot_id = boot_id};
         const auto lines = split(cache.read(out.path, 64 << 10).value_or(""), '\n');
-        // Distrust the state after a reboot, because the file is never fsynced.
+        // Ignore a version file from before the last reboot. Downloads are never fsynced, so their data may
+        // be lost.
         if (lines.size() < 3 || lines[0] != boot_id) return out;
         out.complete = lines[1] == "complete";
         out.text = lines[2];
         return out;
     }
-    // A file that completed after the task began waiting is fresh enough without revalidation.
+    // Returns whether the download completed at or after `unix_ns`. A file that completed after the task
+    // began waiting for it needs no revalidation.
     bool came_after(int64_t unix_ns) const {
         const auto entry = cache.find(path);
         return entry && entry->modified_ns >= unix_ns;
@@ -156,7 +158,8 @@ Result<Downloads::File> Downloads::fetch(Transfer& transfer) {
                                 is_unchanged(transfer, version)
                           : checksum && has_bytes && check_file(file.get(), *checksum).has_value();
     if (!good) {
-        if (version.complete) {  // use a new inode, since others may still be reading the old one
+        // Download into a new file, since other tasks may still be reading the old one.
+        if (version.complete) {
             DROVER_CHECK(cache.remove(transfer.key));
             DROVER_TRY(file, cache.create(transfer.key, {}));
             version.complete = false;
@@ -179,7 +182,8 @@ Result<Downloads::File> Downloads::finish(Transfer& transfer, UniqueFd file, Ver
         version.save();
         trim_cache(version.cache);
     }
-    ::futimens(file.get(), nullptr);  // for LRU eviction
+    // Mark the file as recently used, since the cache evicts the least recently used files first.
+    ::futimens(file.get(), nullptr);
     return std::make_shared<const UniqueFd>(std::move(file));
 }
 

@@ -30,7 +30,8 @@ struct Download {
     std::function<http::Request()> request;  // called for each attempt, since signatures expire
     bool insecure = false;                   // skips TLS certificate verification
     std::optional<Checksum> checksum;
-    int64_t wanted_since_ns = INT64_MAX;  // unix time; a file downloaded after it needs no revalidation
+    // A cached file that was downloaded after this unix time is used without revalidation.
+    int64_t wanted_since_ns = INT64_MAX;
     uint64_t bytes_max = UINT64_MAX;
     int64_t timeout_ns = 0;  // covers all attempts
 };
@@ -43,10 +44,11 @@ class Downloads {
 
     // Downloads run on `pool`, which must outlive this object.
     Downloads(std::string dir, std::string boot_id, boost::asio::thread_pool& pool);
-    ~Downloads();  // join the pool first
+    ~Downloads();  // the thread pool must be joined before destruction
     void stop();   // cancels all downloads
 
-    // Returns an ID for cancel(). The callbacks run on any thread, `done` exactly once.
+    // Requests a file, and returns an ID to pass to cancel(). Both callbacks may run on any thread. `done` is
+    // called exactly once.
     uint64_t get(Download wanted, Progress progress, Done done);
     // Completes the request with Cancelled, and aborts the download unless another request shares it.
     void cancel(uint64_t number);

@@ -5,6 +5,7 @@
 
 namespace drover::agent {
 
-inline constexpr size_t kArtifactDepthMax = 200;  // directory depth; each level holds open descriptors
+// The maximum directory depth of an artifact. It is limited because each level holds file descriptors open.
+inline constexpr size_t kArtifactDepthMax = 200;
 
 }  // namespace drover::agent

@@ -65,7 +65,7 @@ class Mover {
         return {};
     }
 
-    // `entry` is the file or link at `path`.
+    // Moves `entry`, the file or symlink at `path` in the directory `from`, to `name` in the directory `to`.
     Status move_one(const Directory& from, const std::string& path, const Directory::Entry& entry,
                     const Directory& to, const std::string& name) const {
         DROVER_CHECK(entry.set_permissions(permissions_for(entry)));
@@ -73,9 +73,9 @@ class Mover {
         if (to.subdir(name))
             return make_error(Code::FailedPrecondition,
                               "\"{}\" is a directory in the destination, not a file", visible(name));
-        // Fall back to copying, since secrets/ is a separate file system.
+        // The rename failed, so copy the file. This is needed for secrets/, which is a separate file system.
         const auto temporary = fmt::format(".{}.drover", name.substr(0, 200));
-        DROVER_CHECK(to.remove(temporary));  // left by a crash
+        DROVER_CHECK(to.remove(temporary));  // a crash may have left this file behind
         Status copied = copy_entry(entry, to, temporary);
         if (copied) copied = to.rename(temporary, to, name);
         if (!copied) static_cast<void>(to.remove(temporary));
@@ -98,7 +98,8 @@ class Mover {
         DROVER_TRY(const auto target, entry.link_target());
         DROVER_CHECK(to.symlink(target, name));
         DROVER_TRY(const auto made, to.find(name));
-        return S_ISLNK(made.mode) ? made.set_owner(owner_) : Status();  // a task may have replaced it
+        // Change the owner only if the entry is still a symlink, since a task may have replaced it meanwhile.
+        return S_ISLNK(made.mode) ? made.set_owner(owner_) : Status();
     }
 
     const std::string alloc_dir_;
@@ -112,7 +113,8 @@ Status place_directory(const Directory& from, const Placement& to) {
     const Mover mover(to);
     DROVER_TRY(const auto place, mover.open_destination(to.path));
     DROVER_CHECK(mover.move_all(from, place));
-    // Never chown the task directory itself: its owner could replace private/.
+    // Never change the owner of the task directory itself, because the new owner could replace its private/
+    // subdirectory.
     return to.owner && !mover.is_task_directory(place) ? place.self().set_owner(*to.owner) : Status();
 }
 

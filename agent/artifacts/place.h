@@ -15,7 +15,9 @@ namespace drover::agent {
 struct Placement {
     std::string alloc_dir;       // <alloc_dir>/<alloc id>
     std::string path;            // relative to alloc_dir: "web/local/app"
-    std::optional<Owner> owner;  // for new entries and the destination; defaults to the agent's user
+    // The owner to set on the new files and on the destination directory. If unset, the agent's user owns
+    // them.
+    std::optional<Owner> owner;
 };
 
 // Moves the files, directories and links in `from` to the destination, replacing files of the same name.

@@ -113,7 +113,8 @@ TEST_F(PlaceTest, LinksMayPointAnywhereAndAreNotFollowed) {
     for (const auto& [name, target] : links)
         EXPECT_EQ(fs::read_symlink(dir_ + "/alloc/web/local/app/" + name), target);
 
-    // A later artifact has a directory, then a file, where the link is.
+    // Place further artifacts over the symlink "out". A directory of that name is refused, and a file
+    // replaces the link.
     ASSERT_TRUE(make_dirs(from_ + "/out/deeper", 0755));
     EXPECT_TRUE(place().ends_with("/app/out\" is a symbolic link"));
     ASSERT_TRUE(remove_tree(from_ + "/out"));

@@ -78,7 +78,7 @@ Status run_confined(const Sandbox& where, std::vector<std::string> arguments, in
     std::string captured;
     const End end =
         wait_for_end(child.pidfd, output, cancellation.get(), mono_now() + where.timeout_ns, captured);
-    ::kill(-child.pid, SIGKILL);  // the child leads its own process group
+    ::kill(-child.pid, SIGKILL);  // kills the child's whole process group
     int status = 0;
     while (::waitpid(child.pid, &status, 0) < 0 && errno == EINTR) {
     }

@@ -13,7 +13,7 @@
 
 namespace drover::agent {
 
-// One object, or all objects with the prefix "<key>/".
+// Identifies one S3 object, or a folder: all objects with the prefix "<key>/".
 struct S3Location {
     std::string origin;  // "https://s3.eu-west-1.amazonaws.com"
     std::string host;    // "s3.eu-west-1.amazonaws.com"

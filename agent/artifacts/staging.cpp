@@ -30,14 +30,16 @@ Result<Staging> Staging::make(const std::string& root, UserPool& users) {
     const size_t last = root.rfind('/') + 1;
     DROVER_TRY(const auto parent, Directory::open(root.substr(0, last)));
     DROVER_TRY(auto all, parent.ensure_dir(root.substr(last), {.mode = 0711}));
-    DROVER_CHECK(all.self().set_mode(0711));  // another thread may be halfway through creating it
+    // Set the mode explicitly, because another thread may have created the directory but not set its mode
+    // yet.
+    DROVER_CHECK(all.self().set_mode(0711));
     std::string name = new_uuid();
     DROVER_TRY(auto dir, all.ensure_dir(name, permissions));
     return Staging(std::move(all), std::move(name), std::move(dir), std::move(user));
 }
 
 Staging::~Staging() {
-    if (!root_.self().fd) return;  // moved from
+    if (!root_.self().fd) return;  // this object was moved from
     if (auto removed = root_.remove_all(name_); !removed)
         log::warn("client.artifacts", removed.error().message());
 }

@@ -42,7 +42,8 @@ Result<std::string> match_path(const Directory& dir, const std::string& pattern)
 // The name of the directory's only entry, which must be a file.
 Result<std::string> only_file(const Directory& dir);
 
-// Uses a reflink if the file system supports it.
+// Copies the open file `from` to a new file at `path` in `dir`. Uses a reflink if the file system supports
+// it.
 Status copy_to_new_file(int from, const Directory& dir, const std::string& path,
                         const Permissions& permissions);
 

@@ -223,7 +223,7 @@ Status TaskFetch::install_file(const Artifact& artifact, const Source& source, c
         DROVER_CHECK(copy_to_new_file(file.get(), staging.directory(), name, {.mode = 0644}));
         return put(artifact, staging.directory(), "");
     }
-    // trusted path: reopens a descriptor, for a file offset of its own
+    // trusted path: reopens an open descriptor, to get an independent file offset
     const UniqueFd archive(::open(fmt::format("/proc/self/fd/{}", file.get()).c_str(), O_RDONLY | O_CLOEXEC));
     if (!archive) return Error::from_errno("open the downloaded file");
     const auto& config = agent_.client_.artifact();

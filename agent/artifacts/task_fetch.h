@@ -23,7 +23,8 @@ class TaskFetch final : public ArtifactFetch, public std::enable_shared_from_thi
     void cancel() override;
 
  private:
-    // These run on the pool. `number` is the artifact's index, and every path finishes with end().
+    // These methods run on the thread pool. `number` is the artifact's index. Each fetch finishes with a call
+    // to end(), whether it succeeds or fails.
     void begin(size_t number);
     Status begin_file(size_t number, const Source& source);
     Status begin_object(size_t number, const Source& source);
@@ -33,7 +34,7 @@ class TaskFetch final : public ArtifactFetch, public std::enable_shared_from_thi
     Status install_repository(const Artifact& artifact, const Source& source);
     void end(size_t number, Status status);
 
-    // Places the part of `staged` that the pattern selects.
+    // Moves the file or directory in `staged` that matches `pattern` to the artifact's destination.
     Status put(const Artifact& artifact, const Directory& staged, const std::string& pattern) const;
     Result<std::optional<Checksum>> checksum_of(const Artifact& artifact, const Source& source);
     Result<Staging> make_staging() const;

@@ -96,7 +96,8 @@ void HookRunner::check(Done done) {
 
 void HookRunner::call_all(void (LifecycleHook::*method)(LifecycleHook::Done), const char* name, Done done) {
     struct All {
-        size_t open = 1;  // one extra count, in case there are no hooks
+        // Counts the unfinished calls. It starts at 1, so that `done` is called even if there are no hooks.
+        size_t open = 1;
         size_t index = 0;
         Status status;
     };

@@ -15,7 +15,8 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
  public:
     struct Entry {
         const char* name;
-        // Creates the hook, or returns null if it is not needed. If unset, `steps` handles this entry.
+        // Creates the hook, or returns null if it is not needed. If `make` is empty, the runner's Steps
+        // function handles this entry instead.
         std::function<std::shared_ptr<LifecycleHook>()> make;
     };
     // A Steps function handles the entries that have no `make` function. It runs the entry at `index` and may
@@ -26,14 +27,16 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
 
     HookRunner(Strand strand, std::vector<Entry> entries, Steps steps = nullptr);
 
-    // Receives the index of the failed entry, if any. Called once on the strand, possibly synchronously, and
-    // never after this object is destroyed.
+    // A Done callback receives the result and, on failure, the index of the hook that failed. It is called
+    // once on the strand, possibly synchronously, and never after this runner is destroyed.
     using Done = std::function<void(size_t index, Status)>;
     void prestart(Done done);
     void cancel();  // interrupts the prestart in progress, if any
 
-    void make();       // creates the hooks that prestart() has not reached
-    void refresh();    // like make(), but also retries factories that returned null, for a changed job
+    void make();       // creates the hooks that prestart() has not created yet
+    // Creates the hooks that an updated job needs. Unlike make(), it also calls the factories that returned
+    // null before.
+    void refresh();
     bool any() const;  // whether any hook exists
 
     // These notify the existing hooks in order.

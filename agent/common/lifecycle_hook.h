@@ -17,7 +17,7 @@ class Node;
 
 namespace drover::agent {
 
-// Returns the current version of this node. Thread-safe.
+// Returns the latest model::Node that describes this node. Thread-safe.
 using NodeSource = std::function<std::shared_ptr<const model::Node>()>;
 
 class LifecycleHook {

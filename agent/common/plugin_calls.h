@@ -20,7 +20,7 @@ class PluginCalls {
         pool_.reset();
     }
 
-    // Thread-safe.
+    // Queues `call` on the thread pool, which starts on first use. Thread-safe.
     void run(std::function<void()> call) {
         std::call_once(started_, [this] { pool_ = std::make_unique<boost::asio::thread_pool>(kThreads); });
         run_on(*pool_, std::move(call));

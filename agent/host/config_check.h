@@ -13,7 +13,8 @@ class MapValue;
 
 namespace drover::agent {
 
-// Thread-safe. Accepts any config if the schema cannot be parsed, since it may come from a newer agent.
+// Validates a task's config against its driver's schema. If the schema cannot be parsed, any config is
+// accepted, since the schema may come from a newer agent. Thread-safe.
 Status check_task_config(const std::string& schema, const model::MapValue& config,
                          const std::map<std::string, std::string>& places);
 

@@ -307,8 +307,9 @@ hcl::Value ConfigDecoder::number(const std::optional<hcl::Number>& read, const s
     return hcl::Value::null();
 }
 
-// Records an error at the source location of `path` or its nearest ancestor, or at the path itself if none is
-// known.
+// Records an error about the config value at `path`. The message starts with the source location of that
+// value, or of the nearest enclosing value that has one. If there is no such location, it starts with
+// "config.<path>" instead.
 void ConfigDecoder::error_at(const std::string& path, std::string_view summary, std::string_view detail) {
     if (errors_.size() >= hcl::kDiagnosticsMax) return;
     std::string place = path.empty() ? "config" : "config." + path;

@@ -13,7 +13,8 @@ namespace drover::agent {
 
 const hcl::Functions& config_functions();  // available in templates and schema literals
 
-// Use one instance per config: its strings share an evaluation budget.
+// Evaluates the templates in one config. Use a new instance for each config, because all strings that an
+// instance evaluates share one evaluation budget.
 class ConfigTemplates {
  public:
     // Returns the task's variables, whose names may be dotted ("node.class"). Called lazily, at most once. If
@@ -34,7 +35,7 @@ class ConfigTemplates {
     std::optional<std::string> evaluate_one(const std::string& text, hcl::Diagnostics& diagnostics);
 
     bool unknown_ = false;
-    Variables variables_;  // reset after the first call
+    Variables variables_;  // called once to fill by_name_, then set to null
     std::map<std::string, std::string> by_name_;
     hcl::EvalContext context_;
 };

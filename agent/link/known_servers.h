@@ -10,7 +10,7 @@
 
 namespace drover::agent {
 
-// Returns an empty list if the file does not exist. Does not validate the addresses.
+// Returns the saved server addresses without validating them, or an empty list if none were saved.
 Result<std::vector<std::string>> load_servers(const std::string& client_dir);
 Status save_servers(const std::string& client_dir, const std::vector<std::string>& servers);
 

@@ -28,7 +28,7 @@ std::string read_token_file(const std::string& path) {
     return text ? clean_token(*text) : "";
 }
 
-// Does not verify the signature; servers do that.
+// Decodes the claims of a JWT without verifying its signature. The servers verify it.
 Result<model::Value> unverified_claims(const std::string& token) {
     const auto parts = split(token, '.');
     auto payload = parts.size() == 3 ? replace_all(replace_all(parts[1], "-", "+"), "_", "/") : "";

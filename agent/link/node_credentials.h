@@ -16,7 +16,7 @@ namespace drover::agent {
 
 class NodeCredentials {
  public:
-    // Destroy it after `io` has stopped.
+    // This object must not be destroyed until `io` has stopped.
     NodeCredentials(boost::asio::io_context& io, ports::ClusterPort& cluster, Identity node,
                     const std::string& state_dir, const std::string& intro_token);
     ~NodeCredentials();
@@ -44,7 +44,8 @@ class NodeCredentials {
 
     mutable std::mutex mutex_;
     std::string identity_;
-    // Monotonic time of the next renewal. Due at agent start, because the node pool may have changed.
+    // The monotonic time at which to renew the node identity. The initial 0 forces a renewal when the agent
+    // starts, because the node pool may have changed.
     int64_t renew_at_ns_ = 0;
 };
 

@@ -48,8 +48,9 @@ class FileWatches::Watch {
  public:
     explicit Watch(FileWatches& all) : all_(all) {}
     ~Watch();
-    // Calls `wake` once on the watcher thread: at the next change, or as a heartbeat after one second.
-    // Returns false instead if there was a change since the last call, so the caller should read again.
+    // Arranges for `wake` to be called once on the watcher thread: at the next change, or after one second
+    // without a change (a heartbeat). If there was already a change since the last call, returns false
+    // instead, and the caller should read the file again.
     bool wait(std::function<void()> wake);
     // Returns whether the last wake-up was a heartbeat, and clears that flag.
     bool take_heartbeat();

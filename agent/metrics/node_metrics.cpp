@@ -54,8 +54,9 @@ std::vector<AllocSamples> sample_allocs(const AllocRegistry& registry, const por
     return all;
 }
 
-// Plugins choose their own statistic names, so the name becomes a label. A denominator is exported as
-// ".limit".
+// Exports a device's statistics. Plugins choose the names of their statistics, so each name goes into the
+// "stat" label. The numerator of a value is exported as "<name>.value", and its denominator as
+// "<name>.limit".
 void write_device_values(const std::string& name, const model::StatObject& object, const std::string& path,
                          const MetricLabels& device, cluster::MetricsResponse& out) {
     for (const auto& [key, value] : object.attributes()) {
@@ -79,7 +80,7 @@ void write_devices(const std::string& name, const std::vector<model::DeviceGroup
         for (const auto& [id, instance] : group.instance_stats()) {
             const auto device = fmt::format("{}/{}/{}", group.vendor(), group.type(), group.name());
             auto stats = instance.stats();
-            // per-PID series would have unbounded cardinality
+            // Drop the per-process statistics, because one series per PID would have unbounded cardinality.
             stats.mutable_nested()->erase(sdk::kProcessStats);
             (*stats.mutable_attributes())["summary"] = instance.summary();
             write_device_values(name, stats, "",
@@ -189,12 +190,13 @@ void NodeMetrics::write_host(cluster::MetricsResponse& out) {
         add_gauge(out, "client.host.disk.inodes_percent", labels, disk.inodes_used_percent());
     };
     for (const auto& disk : host->disk_stats()) add_disk(disk);
-    if (disks.empty()) add_disk(host->alloc_dir_stats());  // for example, inside a container
+    // If no disks were found, as can happen inside a container, report the disk of the allocation directory.
+    if (disks.empty()) add_disk(host->alloc_dir_stats());
 }
 
 void NodeMetrics::write_plugins(cluster::MetricsResponse& out) {
     const auto plugins = sources_.plugins.plugins();
-    std::set<std::string> names;  // two executables may report the same plugin name
+    std::set<std::string> names;  // skips duplicates, since two executables may report the same plugin name
     const std::lock_guard lock(mutex_);
     for (const auto& plugin : plugins) {
         if (plugin.reattached) reattached_.insert(plugin.file);

@@ -36,10 +36,14 @@ class NodeMetrics {
     NodeMetrics(Sources sources, const agentconfig::Telemetry& config, const model::Node& node,
                 const std::string& alloc_root);
 
-    void reported(const model::Allocation& report);  // call on the allocation's strand
-    // Blocks on the drivers for up to three seconds. Do not call it on the agent's own threads.
+    // Updates the task counters from an allocation's status report. Call it on that allocation's strand.
+    void reported(const model::Allocation& report);
+    // Writes the metrics to `out`. Waits up to three seconds for the task drivers, so do not call it on the
+    // agent's own threads.
     void write(const ports::MetricsScope& scope, cluster::MetricsResponse& out);
-    void detach_logd();  // call before destroying the LogdClient, which the API may outlive
+    // Stops using the LogdClient. Call it before destroying that client, since the API may still request
+    // metrics afterwards.
+    void detach_logd();
 
  private:
     using LogStreams = std::vector<LogStreamStatus>;
@@ -58,8 +62,8 @@ class NodeMetrics {
     TaskCounts counts_;
     std::mutex logd_mutex_;  // guards sources_.logd
     std::mutex mutex_;
-    // Executables of plugins that survived an agent restart. This agent's first launch of one counts as a
-    // plugin restart.
+    // The executables of the plugins that were already running when this agent started. For these plugins,
+    // even the first launch by this agent counts as a restart in the metrics.
     std::set<std::string> reattached_;
 };
 

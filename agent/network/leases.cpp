@@ -15,7 +15,7 @@ namespace {
 
 constexpr const char* kDefaultLeaseRoot = "/var/lib/cni/networks";
 
-// Takes the lock that host-local holds while it changes the directory.
+// Takes the lock that the host-local CNI plugin holds while it changes the lease directory `dir`.
 Result<UniqueFd> lock_leases(const std::string& dir) {
     DROVER_CHECK(make_dirs(dir, 0755));
     const auto path = dir + "/lock";
@@ -36,7 +36,8 @@ Status link_leases(const std::string& from, const std::string& to) {
     for (const auto& name : names) {
         if (!is_lease_name(name)) continue;
         const auto lease = join_path(from, name), link = join_path(to, name);
-        if (::access(lease.c_str(), F_OK) != 0) {  // a symlink to a released address
+        // Remove a dangling symlink, which is left behind when its address is released.
+        if (::access(lease.c_str(), F_OK) != 0) {
             if (::unlink(lease.c_str()) != 0) return Error::from_errno("remove " + lease);
         } else if (::symlink(lease.c_str(), link.c_str()) != 0 && errno != EEXIST) {
             return Error::from_errno("create " + link);

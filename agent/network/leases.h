@@ -11,9 +11,11 @@
 namespace drover::agent {
 
 inline constexpr const char* kLeaseRoot = "/var/run/cni";
-inline constexpr const char* kBridgeNetwork = "nomad";  // the CNI network, whatever the bridge is called
+// The name of the CNI network. It does not depend on the name of the bridge device.
+inline constexpr const char* kBridgeNetwork = "nomad";
 
-// Adds the missing symlinks and removes those of released addresses. Blocking.
+// Symlinks each IP address lease into the other of the two lease directories (kLeaseRoot and host-local's
+// default), and removes the symlinks of released addresses. Blocking.
 Status mirror_leases(const std::string& bridge);
 
 }  // namespace drover::agent

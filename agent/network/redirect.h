@@ -12,7 +12,8 @@ namespace drover::agent {
 
 struct Redirect {
     int64_t inbound_port = 0, outbound_port = 0;  // the proxy's listeners
-    std::string dns;                              // address:port of Consul DNS, or empty
+    // address:port of Consul DNS; if empty, DNS queries are not redirected
+    std::string dns;
     // Traffic that bypasses the proxy:
     std::vector<int64_t> users;  // UIDs, including the proxy's own
     std::vector<int64_t> inbound_ports, outbound_ports;

@@ -16,7 +16,7 @@ namespace drover::agent {
 
 class Redactor {
  public:
-    // Replaces the task's secrets. Without any, the task is forgotten.
+    // Replaces the secret values to redact for a task. An empty `values` removes the task's entry.
     void set(const std::string& alloc_id, const std::string& task, std::vector<std::string> values);
 
     std::string redact(std::string_view alloc_id, std::string_view text) const;

@@ -13,8 +13,8 @@
 namespace drover::agent {
 namespace {
 
-// Secrets, and parts of secrets, that are shorter than this match only between double quotes, since they
-// would occur in ordinary text by chance.
+// A secret shorter than kValueBytesMin, or a part of a secret shorter than kPartBytesMin, is redacted only
+// between double quotes. Such short strings also occur in ordinary text by chance.
 constexpr size_t kValueBytesMin = 4, kPartBytesMin = 8;
 constexpr size_t kPrefixBytesMin = 12;  // minimum length at which a truncated secret matches
 // Each secret is split at each of these character sets, and the parts are redacted too. A parser's error may
@@ -96,7 +96,9 @@ size_t decode_backslash(std::string_view text, std::string& out) {
 
 struct DecodedText {
     std::string text;
-    std::vector<size_t> offsets;  // the original offset of each byte, and of the end
+    // For each byte of `text`, its offset in the original, undecoded text. A final element holds the end
+    // offset.
+    std::vector<size_t> offsets;
 };
 
 DecodedText decode_text(const DecodedText& from, Decoder decoder) {
@@ -134,7 +136,7 @@ class TextRedaction {
     }
 
  private:
-    // Hides whole UTF-8 characters.
+    // Marks the bytes in [begin, end) for redaction, widening the range so that no UTF-8 character is split.
     void hide(size_t begin, size_t end) {
         const auto continues = [this](size_t at) { return at < text_.size() && (text_[at] & 0xC0) == 0x80; };
         for (int i = 0; i < 3 && begin > 0 && continues(begin); ++i) --begin;
@@ -146,7 +148,8 @@ class TextRedaction {
     void hide_jwts() {
         constexpr std::string_view kAlphabet =
             "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.";
-        for (size_t at = text_.find("eyJ"); at != text_.npos;) {  // {" in base64
+        // A JWT's header and payload both start with "eyJ", which is how `{"` begins in base64.
+        for (size_t at = text_.find("eyJ"); at != text_.npos;) {
             const auto word = text_.substr(at, text_.find_first_not_of(kAlphabet, at) - at);
             if (word.find(".eyJ") != word.npos) hide(at, at + word.size());
             at = text_.find("eyJ", at + word.size());

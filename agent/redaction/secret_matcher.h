@@ -16,13 +16,15 @@ class SecretMatcher {
     explicit SecretMatcher(std::vector<std::string> values) : values_(std::move(values)) {}
 
     const std::vector<std::string>& values() const { return values_; }
-    // Returns the length of the longest match at the start of `text`, or 0. `text` is in lower case, with a
-    // space for each '+'.
+    // Returns the length of the longest secret that matches at the start of `text`, or 0 if none does. The
+    // caller must first convert `text` to lower case and replace each '+' with a space, so that secrets also
+    // match in lowercased host names and URL-encoded text.
     size_t match(std::string_view text) const;
 
  private:
     const std::vector<std::string> values_;
-    // patterns_ is built lazily, since a starting task replaces its set often
+    // patterns_ is built on first use, because a starting task's matcher is often replaced before it is
+    // needed.
     mutable std::once_flag indexed_;
     mutable std::vector<std::string> patterns_;  // sorted
 };

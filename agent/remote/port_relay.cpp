@@ -163,7 +163,8 @@ Result<PortTarget> find_port_target(const model::Allocation& alloc, const std::s
 Result<std::unique_ptr<ports::ExecSession>> relay_port(const PortTarget& target,
                                                        boost::asio::io_context& io) {
     auto relay = std::make_shared<PortRelay>(io);
-    // A socket stays in the network namespace in which it was created.
+    // Only the connect step has to run in the allocation's network namespace, because a socket stays in the
+    // namespace in which it was created.
     const auto connect = [&] { return connect_relay(*relay, target); };
     DROVER_CHECK(target.netns.empty() ? connect() : run_in_netns(target.netns, connect));
     return session_of(std::move(relay));

@@ -29,7 +29,8 @@ struct PortTarget {
 Result<PortTarget> find_port_target(const model::Allocation& alloc, const std::string& netns,
                                     const std::string& port);
 
-// Blocks for up to a few seconds while connecting, then relays on `io`.
+// Connects to `target`, which may block for a few seconds, and returns a session that relays the connection
+// on `io`.
 Result<std::unique_ptr<ports::ExecSession>> relay_port(const PortTarget& target, boost::asio::io_context& io);
 // Returns a session that ends immediately, for requests that only check whether the port exists.
 std::unique_ptr<ports::ExecSession> empty_session(boost::asio::io_context& io);

@@ -21,12 +21,13 @@ class Catalog {
     // runs itself.
     using Found = std::function<void(const CheckResult&)>;
     virtual void put(std::shared_ptr<const ResolvedService> service, Found found) = 0;
-    // After put(): calls `done`, on any thread, once the service is registered or refused, and at once during
-    // a known outage. It may never be called if the service is removed or an outage begins.
+    // Waits for a service that was passed to put(). Calls `done`, on any thread, once the service is
+    // registered or refused, or immediately if the catalog is known to be unreachable. `done` may never be
+    // called if the service is removed or an outage begins during the wait.
     virtual void confirm(const std::string& /*id*/, std::function<void()> done) { done(); }
     virtual void remove(const std::string& id) = 0;  // also works for services registered before a restart
-    // Defers the cleanup of registrations from before an agent restart while the handle exists, because their
-    // tasks may still be recovered.
+    // While the returned handle exists, the catalog does not remove services that were registered before an
+    // agent restart. This gives the agent time to recover their tasks.
     virtual std::shared_ptr<void> hold() = 0;
     // Whether the catalog runs the check itself. Otherwise the agent runs it and reports results through
     // put().

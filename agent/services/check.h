@@ -25,7 +25,7 @@ struct Check {
     std::string path = "/";
     http::Headers headers;
     std::string body;
-    std::string grpc_service;  // empty checks the whole server
+    std::string grpc_service;  // if empty, the check covers the whole gRPC server
     bool tls = false;          // for HTTP and gRPC checks
     bool tls_skip_verify = false;
     std::string tls_server_name;
@@ -34,7 +34,7 @@ struct Check {
     int64_t timeout_ns = 0;
     std::optional<CheckStatus> initial_status;  // if unset, the first result sets the status
     int64_t success_before_passing = 0;
-    int64_t failures_before_warning = 0;  // 0 means failures_before_critical
+    int64_t failures_before_warning = 0;  // if 0, failures_before_critical is used
     int64_t failures_before_critical = 0;
 
     friend bool operator==(const Check&, const Check&) = default;

@@ -11,7 +11,8 @@ namespace drover::agent {
 namespace {
 
 constexpr int64_t kFirstWithinNs = kSecond;
-// Runs are aligned to this grid, so that one wakeup serves several checks. This halves the CPU cost.
+// Check runs are scheduled at multiples of this duration, so that one wakeup serves several checks. This
+// halves the CPU cost.
 constexpr int64_t kGridNs = 100 * kMillisecond;
 
 int64_t offset_of(const Check& check, int64_t within_ns) {

@@ -20,8 +20,9 @@ class CheckThresholds {
     CheckStatus status_;
 };
 
-// These return monotonic times. The first run comes early, since a deployment may wait for it. Later runs
-// have a per-check offset in the interval, which spreads out checks that started together.
+// These return the monotonic time at which to run a check. The first run is scheduled soon, since a
+// deployment may be waiting for it. Later runs are shifted by an offset that differs for each check, so that
+// checks that started together do not all run at once.
 int64_t first_run(const Check& check, int64_t now_ns);
 int64_t next_run(const Check& check, int64_t begun_ns, int64_t now_ns);
 // Schedules a check that has never passed, with exponential backoff up to its interval.

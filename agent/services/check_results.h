@@ -13,7 +13,8 @@ namespace drover::agent {
 
 struct CheckReport {
     model::AllocCheckStatus status;
-    int64_t healthy_since_ns = 0;  // 0 unless the check counts as healthy for deployments
+    // The unix time since which the check has counted as healthy for deployments, or 0 if it does not.
+    int64_t healthy_since_ns = 0;
 };
 
 class CheckResults {

@@ -58,7 +58,7 @@ http::Request request_of(const Check& check) {
 
 }  // namespace
 
-// The state of one check. Its handlers keep it alive during a run.
+// The state of one check. During a run, pending callbacks keep this object alive.
 class CheckRunner::Running : public std::enable_shared_from_this<CheckRunner::Running> {
  public:
     Running(const Strand& strand, std::shared_ptr<const Hooks> hooks, const Check& check)
@@ -158,7 +158,8 @@ class CheckRunner::Running : public std::enable_shared_from_this<CheckRunner::Ru
     const http::Client client_;
     std::unique_ptr<GrpcHealth> grpc_;
     int64_t begun_ = 0;
-    int failures_ = 0;  // failures before the first pass; -1 afterwards
+    // The number of failures before the check first passes. It is set to -1 once the check has passed.
+    int failures_ = 0;
     bool ended_ = false;
 };
 

@@ -21,7 +21,7 @@ struct Advertised {
     std::string address;  // host:port
     std::string check;
     bool tls = false;
-    bool mutual_tls = false;  // requires a client certificate, which Consul lacks
+    bool mutual_tls = false;  // the endpoint requires a client certificate, which Consul does not have
 };
 
 std::string or_default(const std::string& configured, const char* usual) {

@@ -14,11 +14,11 @@ constexpr int64_t kDebounceNs = 10 * kMillisecond;
 constexpr int64_t kSyncIntervalNs = 5 * kSecond;
 // Shorter sync interval while a check is not passing, since deployments and restarts wait for the result.
 constexpr int64_t kUnhealthyIntervalNs = kSecond;
-// The shorter interval grows to this multiple of the time that reading Consul's state takes, to bound CPU
-// use.
+// To bound CPU use, kUnhealthyIntervalNs is extended to this multiple of the time that it took to read
+// Consul's state, up to kSyncIntervalNs.
 constexpr int64_t kIdleFactor = 50;
 constexpr int64_t kTtlRefreshNs = 10 * kSecond;
-constexpr size_t kRemovedMax = 10'000;  // pending deregistrations
+constexpr size_t kRemovedMax = 10'000;  // limit on the number of pending deregistrations
 
 bool deregisters_service(const ConsulCall& call) {
     return call.path.starts_with("/v1/agent/service/deregister/");
@@ -183,13 +183,14 @@ void ConsulCatalog::report_results() {
         for (size_t i = 0; i < service.checks.size(); ++i) {
             const auto& check = service.checks[i];
             if (check.is_ttl) continue;
-            // If the service was removed and added again, Consul's result describes the previous instance.
+            // Ignore Consul's result if the service was removed and added again, because that result belongs
+            // to the service's previous instance.
             const auto result =
                 wanted_.removed.contains(id) ? std::nullopt : consul_result(check, state_, unix_now());
             unhealthy_ |= !result || result->status != CheckStatus::Passing;
             if (!result) continue;
-            // If Consul loses its state, register with the last known status, so that the service keeps its
-            // traffic.
+            // Save the status in the registration. If Consul loses its state, the service is registered again
+            // with this status and keeps receiving traffic.
             service.registration.mutable_checks(static_cast<int>(i))
                 ->set_status(std::string(check_status_text(result->status)));
             found_.at(id)(*result);
@@ -253,7 +254,7 @@ void ConsulCatalog::sync_finished(const Status& status) {
     retry_delay_ns_ = 0;
     backoff_.reset();
     cleaned_ |= wanted_.all;
-    // A service needs its token until it is deregistered.
+    // Revoke a service's token only after it has been deregistered, because deregistration needs the token.
     const auto is_tracked = [this](const std::string& id) {
         return wanted_.services.contains(id) || wanted_.removed.contains(id);
     };

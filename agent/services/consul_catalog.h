@@ -18,7 +18,8 @@ namespace drover::agent {
 
 class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<ConsulCatalog> {
  public:
-    // `owner` is the node ID. Services registered by other owners are left alone.
+    // `owner` is an ID, such as the node ID, that marks the services that this catalog registers. Services
+    // with another owner are left alone.
     ConsulCatalog(boost::asio::io_context& io, std::shared_ptr<const ConsulClient> consul, std::string owner,
                   ServiceLogins logins = {});
 
@@ -28,13 +29,14 @@ class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<
     std::shared_ptr<void> hold() override;
     bool runs(const Check& check) const override { return consul_runs(check); }
 
-    // After put(): calls back on the catalog's strand with the service's token (empty without service logins)
-    // once it is registered, or with Consul's rejection. Never calls back if the service is removed first.
+    // when_registered() waits for a service that was passed to put(). The callback runs on the catalog's
+    // strand. It receives the service's token (empty if services do not log in), or an error if Consul
+    // rejects the registration. It is never called if the service is removed first.
     using Registered = std::function<void(Result<std::string>)>;
     void when_registered(const std::string& id, Registered callback);
 
-    // Waits until all earlier changes have reached Consul, and returns false on timeout. For a shutdown that
-    // discards the agent's state. Must not be called on an io_context thread.
+    // Waits until all earlier changes have reached Consul, and returns false on timeout. The agent calls it
+    // before a shutdown that discards its state. Must not be called on an io_context thread.
     bool settle(int64_t timeout_ns);
 
  private:
@@ -59,7 +61,7 @@ class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<
     int holds_ = 0;
     bool cleaned_ = false;  // stale services from before a restart have been removed
 
-    int64_t sync_at_ns_ = 0;  // monotonic time of the next sync, or 0
+    int64_t sync_at_ns_ = 0;  // monotonic time of the next sync, or 0 if none is scheduled
     // State of the current sync.
     bool syncing_ = false;
     int64_t began_ns_ = 0;
@@ -68,13 +70,15 @@ class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<
     bool unhealthy_ = false;  // some check is not passing
     ConsulState state_;
     std::set<std::string> removing_;
-    std::vector<ConsulCall> calls_;                                      // sent from the back
-    std::vector<std::shared_ptr<std::promise<void>>> waiting_, served_;  // for settle()
+    // the remaining calls of this sync; the last element is sent first
+    std::vector<ConsulCall> calls_;
+    // The settle() calls that wait for the next sync (waiting_) and for the current one (served_).
+    std::vector<std::shared_ptr<std::promise<void>>> waiting_, served_;
 
     int64_t ttl_refreshed_ns_ = 0;  // when TTL checks were last refreshed
     Backoff backoff_{kSecond, 15 * kSecond};
     int64_t retry_delay_ns_ = 0;                  // 0 while Consul is reachable
-    std::map<std::string, std::string> refused_;  // last rejection by service ID
+    std::map<std::string, std::string> refused_;  // Consul's last rejection message, keyed by service ID
 };
 
 }  // namespace drover::agent

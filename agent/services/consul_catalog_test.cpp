@@ -68,7 +68,9 @@ class FakeConsul {
     consul::AgentChecks checks;
     std::vector<std::string> puts;  // paths of the PUT requests
     bool up = true;
-    int puts_left = INT_MAX;  // the last allowed PUT is applied but gets no response
+    // The number of PUT requests until the fake stops responding. The last one is applied but gets no
+    // response.
+    int puts_left = INT_MAX;
     std::string refused;      // PUT requests that contain this string are rejected
 
  private:
@@ -268,7 +270,7 @@ TEST_F(ConsulCatalogTest, RegistersAgainAfterConsulLosesItsState) {
     EXPECT_TRUE(consul.becomes("a 1 http=passing, b 1"));
 }
 
-// Removes about as many services as a busy node does in an hour.
+// While Consul is down, this test removes about as many services as a busy node does in an hour.
 TEST_F(ConsulCatalogTest, DeregistersAfterAnOutage) {
     put(make_service("first"));
     put(make_service("last"));

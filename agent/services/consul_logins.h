@@ -38,7 +38,8 @@ class ConsulLogins {
 
     void begin(const ResolvedService& resolved);
     bool is_ready(const std::string& id) const;      // whether the service has a token or needs none
-    std::string token(const std::string& id) const;  // empty means the agent's token is used
+    // Returns the service's Consul token, or an empty string if the agent's token should be used.
+    std::string token(const std::string& id) const;
     // Revokes the tokens of deregistered services, including those from before an agent restart.
     void end_others(const std::function<bool(const std::string& id)>& is_wanted);
 

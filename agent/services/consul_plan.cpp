@@ -70,7 +70,8 @@ std::map<std::string, std::string> map_of(const Map& map) {
     return {map.begin(), map.end()};
 }
 
-// Tests for a subset, because Consul adds tagged addresses of its own.
+// Returns whether Consul has all of the wanted tagged addresses. Extra addresses are ignored, because Consul
+// adds some of its own.
 bool same_addresses(const consul::Registration& wanted, const consul::Service& actual) {
     return std::ranges::all_of(wanted.tagged_addresses(), [&](const auto& entry) {
         const auto found = actual.tagged_addresses().find(entry.first);
@@ -80,7 +81,8 @@ bool same_addresses(const consul::Registration& wanted, const consul::Service& a
     });
 }
 
-// With enable_tag_override, tags edited in Consul are kept until the job changes them.
+// Returns whether Consul's copy of a service matches the wanted registration. With enable_tag_override, tags
+// are not compared, so tags edited in Consul are kept until the job changes them.
 bool same(const consul::Registration& wanted, const consul::Service& actual) {
     return wanted.name() == actual.service() && wanted.address() == actual.address() &&
            wanted.port() == actual.port() && wanted.enable_tag_override() == actual.enable_tag_override() &&
@@ -122,7 +124,8 @@ class Planner {
                            std::ranges::all_of(service.checks, [&](const auto& check) {
                                return state_.checks.all().contains(check.id);
                            });
-        if (!known) {  // this includes the checks; existing ones keep their state
+        // Register the service together with its checks. Checks that Consul already has keep their status.
+        if (!known) {
             calls_.push_back({kConsulRegister, model::json::encode(service.registration), id});
             return;
         }
@@ -179,7 +182,8 @@ ConsulService consul_service(const ResolvedService& resolved, const std::string&
         const auto& entry = resolved.checks[i];
         const auto& reported = row.checks(static_cast<int>(i));
         auto& check = *service.add_checks() = definition_of(entry);
-        // The ID hashes the definition, so a changed check must pass again.
+        // The check's ID is a hash of its definition. Consul therefore treats a changed check as a new one,
+        // which must pass again.
         const auto text = fmt::format("{} {} {}", row.id(), i, model::json::encode(check));
         check.set_check_id(fmt::format("{}{:016x}", kCheckPrefix, fnv64(text.data(), text.size())));
         const bool is_ttl = !consul_runs(entry.run);
@@ -193,7 +197,8 @@ ConsulService consul_service(const ResolvedService& resolved, const std::string&
     }
     if (resolved.mesh) {
         service.MergeFrom(*resolved.mesh);
-        // Consul returns the proxy with defaults filled in, so changes are detected by a hash.
+        // Store a hash of the mesh settings in the metadata, to detect changes. The settings cannot be
+        // compared directly, because Consul returns them with defaults filled in.
         const auto text = model::json::encode(*resolved.mesh);
         (*service.mutable_meta())["drover-mesh"] = fmt::format("{:016x}", fnv64(text.data(), text.size()));
     }

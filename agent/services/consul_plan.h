@@ -22,15 +22,17 @@ bool consul_runs(const Check& check);
 struct ConsulService {
     struct Check {
         std::string id;       // the check's ID in Consul
-        std::string run_id;   // CheckResult::id
-        bool is_ttl = false;  // the agent runs the check and sends `update`
+        std::string run_id;   // the check's ID within the agent, as in CheckResult::id
+        // If true, the agent runs the check itself and sends Consul the result in `update`.
+        bool is_ttl = false;
         consul::CheckUpdate update;
     };
     consul::Registration registration;
     std::vector<Check> checks;        // in the order of registration.checks
     bool needs_registration = false;  // register again even if Consul's copy looks current
 };
-// `owner` goes into the metadata, so that a restarted agent recognizes its services.
+// Converts a service to its Consul registration. `owner` is stored in the service's metadata, so that a
+// restarted agent recognizes its own services.
 ConsulService consul_service(const ResolvedService& resolved, const std::string& owner);
 
 struct ConsulState {  // includes the services of other owners
@@ -41,8 +43,10 @@ struct ConsulState {  // includes the services of other owners
 struct ConsulDesiredState {
     std::string owner;
     std::map<std::string, ConsulService> services;  // by id
-    std::set<std::string> removed;                  // to deregister, even if added again since
-    bool all = false;                               // also deregister this owner's unlisted services
+    // The IDs of the services to deregister, including any that have since been added to `services` again.
+    std::set<std::string> removed;
+    // if true, also deregister the services of `owner` that are not in `services`
+    bool all = false;
 };
 
 constexpr const char* kConsulRegister = "/v1/agent/service/register";

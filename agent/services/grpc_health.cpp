@@ -46,7 +46,7 @@ class HealthCall final : public GrpcHealth {
         stub_->async()->Check(&context_, &request_, &response_,
                               [this, finished = finished_](const grpc::Status& status) {
                                   report(status);
-                                  finished->set_value();  // this may let the destructor finish
+                                  finished->set_value();  // unblocks the destructor, so it must come last
                               });
     }
     ~HealthCall() override {

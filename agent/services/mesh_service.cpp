@@ -159,8 +159,8 @@ Status add_mesh_addresses(ResolvedService& resolved, const model::Service& servi
     return {};
 }
 
-// Removes empty fields, because Consul rejects unknown keys even if empty. Returns whether the value is now
-// empty.
+// Recursively removes empty fields, because Consul rejects an unknown key even if its value is empty. Returns
+// whether `value` itself is now empty.
 bool prune(model::Value& value) {
     if (value.has_list_value()) {
         for (auto& item : *value.mutable_list_value()->mutable_values()) prune(item);

@@ -6,7 +6,8 @@
 
 namespace drover::agent {
 
-// `service` is a group service with a connect block, and `workload.task` is null.
+// Resolves the Consul registration of a service mesh task. `service` must be a group service with a `connect`
+// block, and `workload.task` must be null.
 Result<ResolvedService> resolve_mesh_service(const model::Service& service, const Workload& workload);
 
 // Returns the config entry (for PUT /v1/config) of an ingress or terminating gateway, or an empty string for

@@ -13,7 +13,8 @@ namespace {
 
 constexpr const char* kComponent = "client.services";
 constexpr int64_t kBatchNs = 10 * kMillisecond;
-constexpr int kPerRequestMax = 5000;  // limits incremental updates only; a full sync is never split
+// The maximum number of service changes in one incremental update. A full sync is always sent as one request.
+constexpr int kPerRequestMax = 5000;
 
 }  // namespace
 
@@ -116,7 +117,8 @@ void Registry::flush() {
 void Registry::sent(bool all, std::set<std::string> ids, Result<cluster::NodeUpdateServicesResponse> result) {
     waiting_ = false;
     std::erase_if(unconfirmed_, [&](const auto& waiter) {
-        if (result && changed_.contains(waiter.first)) return false;  // part of the next request
+        // Keep waiting if the service has an unsent change, which will be part of the next request.
+        if (result && changed_.contains(waiter.first)) return false;
         waiter.second();
         return true;
     });

@@ -47,11 +47,12 @@ class Registry final : public Catalog, public std::enable_shared_from_this<Regis
     boost::asio::steady_timer timer_;
     std::map<std::string, std::shared_ptr<const model::ServiceRegistration>> services_;  // by id
     std::set<std::string> changed_;  // IDs with an unsent update or removal
-    bool all_ = true;                // the servers may have stale services of this node
+    // a full sync is needed, because the servers may have stale services of this node
+    bool all_ = true;
     std::map<std::string, std::function<void()>> unconfirmed_;  // by id
     int holds_ = 0;
     bool node_registered_ = false;
-    bool waiting_ = false;  // for the timer or a response
+    bool waiting_ = false;  // true while waiting for the timer or for a server's response
     Backoff backoff_{250 * kMillisecond, 15 * kSecond};
 };
 

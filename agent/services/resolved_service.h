@@ -33,7 +33,8 @@ struct Workload {
 };
 
 struct ResolvedCheck {
-    Check run;  // its ID is stable while the check keeps its name and position
+    // The check to run. Its ID stays the same as long as its name and its position in the service do.
+    Check run;
     model::ServiceCheck spec;
     std::string service;
 };

@@ -7,8 +7,8 @@
 
 namespace drover::agent {
 
-// Failures in the first half of a check interval do not count. This matches Nomad, which runs no check that
-// early.
+// Failures during the first half of a check interval after `began_ns` do not count toward a restart. This
+// matches Nomad, which runs no check that early.
 RestartWatch::RestartWatch(const model::ServiceCheck& check, int64_t began_ns)
     : limit_(check.check_restart().limit()),
       allowed_ns_(check.interval() * (limit_ - 1)),

@@ -13,7 +13,8 @@ namespace drover::agent {
 
 class RestartWatch {
  public:
-    RestartWatch(const model::ServiceCheck& check, int64_t began_ns);  // same clock as in due()
+    // `began_ns` must come from the same clock as the `now_ns` passed to due().
+    RestartWatch(const model::ServiceCheck& check, int64_t began_ns);
 
     // Records the status after a run, and returns whether to restart the task.
     bool due(CheckStatus status, int64_t now_ns);

@@ -47,7 +47,8 @@ TEST(RestartWatch, WarningsCountUnlessTheyAreIgnored) {
     EXPECT_EQ(restart_at(check(1, 0, true), "pwc"), 3u);
 }
 
-// A starting service is checked more often than in Nomad, but must get as much time to start.
+// drover checks a starting service more often than Nomad does. The extra failures must not make check_restart
+// restart the task any sooner.
 TEST(RestartWatch, EarlyRetriesDoNotHastenTheRestart) {
     RestartWatch watch(check(2), kSecond);
     for (const int64_t second : {1, 2, 4, 8, 15})

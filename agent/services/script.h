@@ -16,13 +16,14 @@ class ExecSession;
 
 namespace drover::agent {
 
-// Runs on the strand. Destroying it kills the program without calling `done`.
+// One run of a program inside a task. Use it only on `strand`. Destroying it kills the program without
+// calling the callback given to start().
 class Script : public std::enable_shared_from_this<Script> {
  public:
     Script(const Strand& strand, std::unique_ptr<ports::ExecSession> session);
     ~Script();
 
-    void close_stdin();  // optional, before start()
+    void close_stdin();  // Closes the program's stdin. If you call it, do so before start().
     // Calls `done` once, asynchronously, with the exit code. On timeout, kills the program and reports
     // DeadlineExceeded.
     void start(int64_t timeout_ns, std::function<void(Result<int>)> done);

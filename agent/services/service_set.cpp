@@ -149,7 +149,7 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
     const bool restart = check.watch.due(result.status, mono_now());
     const std::string why = fmt::format("service {:?} is {}: {}", entry.resolved.row.service_name(),
                                         check_status_text(result.status), check.result.output);
-    // Either callback may call end().
+    // These callbacks come last, because either may call end(), which invalidates `check` and `entry`.
     if (healthy != was_healthy) owner_.health_changed();
     if (restart) owner_.restart(why);
 }

@@ -42,7 +42,8 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
 
     enum class Since { Now, Before };  // whether the task just started or was already running
     void begin(std::vector<ResolvedService> desired, Since since);
-    void change(std::vector<ResolvedService> desired);  // does nothing before begin()
+    // Updates the set of services. Does nothing if begin() has not been called.
+    void change(std::vector<ResolvedService> desired);
     void end();
     bool begun() const { return runner_ != nullptr; }
     // Calls `done` on the strand when the catalogs have confirmed all services; see Catalog::confirm.
@@ -61,7 +62,8 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
         ResolvedCheck definition;
         CheckResult result;
         RestartWatch watch;
-        int64_t healthy_since_ns = 0;  // unix time; 0 unless healthy for deployments
+        // The unix time since which the check has counted as healthy for deployments, or 0 if it does not.
+        int64_t healthy_since_ns = 0;
         std::shared_ptr<void> script;  // handle of the running script
     };
     void put(std::vector<ResolvedService> desired, Since since);

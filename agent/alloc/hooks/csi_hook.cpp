@@ -12,7 +12,8 @@ namespace {
 // How long to retry an unreachable or busy CSI plugin before the mount fails. The limit does not apply to
 // waiting for another allocation's claim or for a controller plugin, since rescheduling would not help.
 constexpr int64_t kPluginRetryWindowNs = kMinute;
-constexpr int64_t kMountQuietNs = kSecond;  // shorter waits emit no task event
+// A mount that waits for less than this time does not report the wait in a task event.
+constexpr int64_t kMountQuietNs = kSecond;
 
 class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<CsiHook> {
  public:

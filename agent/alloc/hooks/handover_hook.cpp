@@ -18,7 +18,8 @@
 namespace drover::agent {
 namespace {
 
-// Timeouts of the blocking queries. Some changes, such as a node disconnecting, do not wake a query.
+// Timeouts of the blocking queries for an allocation's handover. They also act as polling intervals, because
+// some changes, such as a node disconnecting, do not wake a blocked query.
 constexpr int64_t kPredecessorPollNs = 10 * kSecond;
 constexpr int64_t kKeptDiskPollNs = kMinute;
 

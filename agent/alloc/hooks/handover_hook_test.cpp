@@ -12,7 +12,7 @@ class HandoverHookTest : public AgentTest {
         alloc_.mutable_job()->mutable_task_groups(0)->mutable_ephemeral_disk()->set_sticky(true);
         boot();
     }
-    // Adds a predecessor of which only the directory is left.
+    // Adds a previous allocation that exists only as a directory on disk.
     std::string add_predecessor() {
         const auto id = new_uuid();
         if (alloc_.previous_allocation().empty()) alloc_.set_previous_allocation(id);

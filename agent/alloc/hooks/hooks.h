@@ -43,8 +43,8 @@ class AllocControl {
  public:
     virtual ~AllocControl() = default;
     virtual Strand strand() const = 0;
-    // Returns the allocation as last received from the servers, including its job. After use_network(), its
-    // network_status describes the network that was set there.
+    // Returns the allocation as last received from the servers, including its job. Once use_network() has
+    // been called, the allocation's network_status describes the network passed to that call.
     virtual const std::shared_ptr<const model::Allocation>& alloc() const = 0;
     // Sets the network for all later task starts.
     virtual void use_network(const AllocNetwork& network) = 0;

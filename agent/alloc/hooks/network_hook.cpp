@@ -137,8 +137,8 @@ void NetworkHook::make(Done done) {
     });
 }
 
-// Checks that every task's driver can join the network. Passes `then` the driver that must create it, or ""
-// if the agent does.
+// Checks that every task's driver can join the network. Calls `then` with the name of the driver that must
+// create the network, or with "" if the agent creates it.
 void NetworkHook::check_drivers(std::function<void(Result<std::string> creator)> then) {
     struct All {
         int open = 0;

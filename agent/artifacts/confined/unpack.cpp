@@ -35,7 +35,8 @@ Error archive_failure(archive* by, std::string_view doing) {
 }
 
 Status open_archive(archive* in, int fd, const std::string& format) {
-    // archive_read_support_filter_all() would enable filters that run external programs.
+    // Enable the filters one by one, because archive_read_support_filter_all() would also enable those that
+    // run external programs.
     archive_read_support_filter_gzip(in);
     archive_read_support_filter_bzip2(in);
     archive_read_support_filter_xz(in);

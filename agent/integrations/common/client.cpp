@@ -72,7 +72,7 @@ void IntegrationClient::call(const Strand& strand, Request request,
     headers.insert(headers.end(), request.headers.begin(), request.headers.end());
     if (const auto& token = request.token.empty() ? options_->token : request.token; !token.empty())
         headers.emplace_back(options_->token_header, token);
-    // The canceller has to outlive the request.
+    // The callback captures the canceller to keep it alive until the request has finished.
     auto finish = [done = std::move(done), service = options_, unreachable = unreachable_,
                    was_unreachable = unreachable_->load(),
                    canceller = request.canceller](Result<http::Response> response) {

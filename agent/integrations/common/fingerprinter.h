@@ -22,7 +22,9 @@ class IntegrationFingerprinter : public std::enable_shared_from_this<Integration
         std::shared_ptr<const IntegrationClient> client;
         std::string path;
         std::function<Result<Attributes>(const std::string& body)> read;
-        std::string consequence;  // logged when the response is unusable
+        // The warning to log if the response is unusable. It tells the operator which jobs the node cannot
+        // run.
+        std::string consequence;
     };
     // Called asynchronously whenever the attributes change.
     using Changed = std::function<void()>;

@@ -31,7 +31,8 @@ inline int64_t renewal_time(const client::Lease& lease) {
 
 // Whether the lease is so close to its maximum TTL that further renewals are pointless.
 inline bool is_near_max_ttl(const client::Lease& renewed, int64_t first_length) {
-    // Vault counts whole seconds, and 0 here means "less than one", not "unlimited".
+    // Vault reports whole seconds, so a renewed length of 0 means that less than a second is left. It does
+    // not mean that the lease is unlimited.
     return renewed.length() < std::min(first_length, std::max(first_length / 10, 3 * kSecond));
 }
 

@@ -52,9 +52,9 @@ void LeaseRenewer::renewed(const Key& key, const client::Lease& before, const Re
     const auto update = [&](auto& credentials, const std::string& name) {
         const auto found = credentials.find(name);
         if (found == credentials.end() || found->second.lease().since() != before.since())
-            return;  // replaced meanwhile
-        // A lease that is revoked or near its maximum TTL counts as expired, so that the next start requests
-        // a new one.
+            return;  // the lease was replaced during the renewal
+        // If the lease is revoked or near its maximum TTL, store it as expired, so that the task's next start
+        // requests a new credential.
         const bool usable = result && !is_near_max_ttl(*result, found->second.first_length());
         *found->second.mutable_lease() = usable ? *result : make_lease(before.since(), 1, false);
     };

@@ -9,11 +9,13 @@
 
 namespace drover::agent {
 
-// Classifies an error response. Unavailable: sealed, rate-limited, lagging or without a leader.
-// PermissionDenied and InvalidArgument: rejected. Internal: any other server error.
+// Maps an error response to a status code. Returns Unavailable if the server is sealed, rate-limiting,
+// lagging or without a leader; PermissionDenied or InvalidArgument if it rejected the request; and Internal
+// for any other server error.
 Code classify_response(const http::Response& response);
 
-// Whether the same request may succeed later. A task's start waits for such an error to pass.
+// Returns whether a request that failed with `code` may succeed later. A starting task waits and retries
+// after such an error.
 bool is_transient(Code code);
 // Whether a failed renewal proves that the credential is no longer valid. After any other error, the
 // credential is kept and the renewal is retried.
@@ -36,7 +38,9 @@ class RetryBackoff {
 inline bool is_standby_redirect(const http::Response& response) {
     return response.status == 307 || response.status == 308;
 }
-// Returns the origin at which to repeat a request, token included. Refuses loops and a downgrade to HTTP.
+// Returns the origin that a redirect points to. The request is repeated there with its token, so a redirect
+// from HTTPS to HTTP is an error. Also fails if `followed`, the number of redirects so far, has reached the
+// limit.
 Result<std::string> redirect_origin(const std::string& origin, const http::Response& response, int followed);
 
 // Whether a stale Consul read must be repeated on the leader: the server lags by more than `max_stale_ns`, or

@@ -15,7 +15,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kSizeMb = 256;  // a tmpfs allocates memory only as needed
+constexpr int64_t kSizeMb = 256;  // size limit of the tmpfs, which allocates memory only as needed
 constexpr uint64_t kFileBytesMax = 64u << 20;
 constexpr std::string_view kUnfinished = ".new";
 

@@ -19,7 +19,7 @@ class SecretStore {
  public:
     using Owner = std::pair<std::string, std::string>;  // allocation, task
 
-    // Loads the records in `root`/`inside`.
+    // Loads the stored records from the subdirectory `inside` of the directory `root`.
     SecretStore(std::string root, std::string inside);
 
     client::TaskSecrets of(const Owner& owner) const;

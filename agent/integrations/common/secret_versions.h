@@ -10,9 +10,11 @@ namespace drover::agent {
 
 // How many versions of each secret are redacted. Old versions count because a task may still use them.
 constexpr int kSecretVersionsMax = 8;
-constexpr size_t kSecretVersionsBytesMax = 512u << 10;  // per task, since all records share one tmpfs
+// Limits the size of the secret versions kept for one task, because the records of all tasks share one tmpfs.
+constexpr size_t kSecretVersionsBytesMax = 512u << 10;
 
-// Records the newest version of `source`, and drops the oldest versions beyond the limits.
+// Records `values` as the newest version of the secret named `source`. Drops the oldest versions if
+// kSecretVersionsMax or kSecretVersionsBytesMax is exceeded.
 void add_secret_version(client::TaskSecrets& record, const std::string& source,
                         const std::vector<std::string>& values);
 

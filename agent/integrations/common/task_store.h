@@ -34,7 +34,8 @@ class TaskStore {
     void set_pending(const std::string& key) const {
         change([&](client::TaskSecrets& record) { (*record.mutable_pending())[key] = unix_now(); });
     }
-    // Marks the change that pending() returned as delivered. A later one stays pending.
+    // Records that the task has been notified of a change to `key`. `time` is the value that pending()
+    // returned. If `key` has changed again since, it stays pending.
     void acknowledge(const std::string& key, int64_t time) const {
         if (time == 0) return;
         change([&](client::TaskSecrets& record) {

@@ -15,8 +15,8 @@ class Token;
 
 namespace drover::agent {
 
-// Thread-safe. Each method calls `done` once, asynchronously, on the strand. Errors are those of
-// IntegrationClient::call().
+// Issues, renews and revokes tokens. Thread-safe. Each method calls `done` once, asynchronously, on the given
+// strand, and reports the same errors as IntegrationClient::call().
 class TokenIssuer {
  public:
     virtual ~TokenIssuer() = default;
@@ -30,11 +30,12 @@ class TokenIssuer {
     using Done = std::function<void(Result<client::Token>)>;
     virtual void login(const Strand& strand, const Login& login, Done done) const = 0;
     virtual void renew(const Strand& strand, const client::Token& token, Done done) const = 0;
-    // Extends the lease of a secret that `token` requested. Only Vault has such secrets.
+    // renew_secret() extends the lease of a secret that was obtained with `token`. Only Vault has such
+    // secrets.
     using LeaseDone = std::function<void(Result<client::Lease>)>;
     virtual void renew_secret(const Strand& strand, const client::Token& token,
                               const client::HeldAnswer& secret, LeaseDone done) const;
-    // Succeeds also if the token is already invalid.
+    // Revokes the token. A token that is already invalid counts as a success.
     virtual void revoke(const Strand& strand, const client::Token& token,
                         std::function<void(Status)> done) const = 0;
 };

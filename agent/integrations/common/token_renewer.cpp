@@ -118,8 +118,8 @@ void TokenRenewer::failed(const Error& why) {
                    {"of", options_.issuer},
                    {"error", why.message()}});
     }
-    // Keep renewing even if the token seems expired. An earlier renewal may have succeeded without its
-    // response arriving, so only the issuer knows.
+    // Keep renewing even if the token seems to have expired. An earlier renewal may have succeeded although
+    // its response was lost, so only the issuer knows whether the token is still valid.
     const bool renewable = token_ && token_->lease().renewable();
     const int64_t now = unix_now();
     wait_until(now + backoff_.next(token_ ? end_of(token_->lease()) - now : 0),

@@ -24,23 +24,26 @@ class TokenRenewer : public std::enable_shared_from_this<TokenRenewer> {
         Tokens::Owner owner;
         std::string use;                           // the token's key; see Tokens::find()
         std::string issuer;                        // key in Tokens::Issuers
-        TokenIssuer::Login login;                  // without the identity
+        // the login parameters; `prove` supplies their `identity` field
+        TokenIssuer::Login login;
         std::function<void(Identity done)> prove;  // fetches a fresh workload identity; `done` is thread-safe
-        bool may_expire = false;                   // neither renew nor replace the token
+        bool may_expire = false;                   // if true, the token is neither renewed nor replaced
         bool retry_rejected = false;               // retry even if the first login is rejected
     };
     struct Callbacks {
         std::function<void(const client::Token&)> given;  // called for the first token and each replacement
-        std::function<void(const std::string& why)>
-            waits;                           // the first login is being retried; once per new reason
-        std::function<void(Error)> refused;  // the first login failed for good; begin() starts over
+        // Called while the first login is being retried, whenever the reason for the failure changes.
+        std::function<void(const std::string& why)> waits;
+        // Called if the first login fails permanently. Call begin() to try again.
+        std::function<void(Error)> refused;
     };
     TokenRenewer(Strand strand, Options options, Callbacks callbacks);
     ~TokenRenewer() { way_back_->close(); }
 
     // Reuses the task's stored token if it has not expired, and logs in otherwise.
     void begin();
-    // For a task that is already running: keeps its token until the issuer rejects it, and never gives up.
+    // Use this instead of begin() for a task that is already running. It keeps the task's token until the
+    // issuer rejects it, and retries failed logins indefinitely.
     void resume();
     void cancel();
 

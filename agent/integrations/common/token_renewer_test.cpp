@@ -170,7 +170,7 @@ TEST_F(TokenRenewerTest, CleansUpAfterACrash) {
     EXPECT_EQ(SecretStore(dir_, "tokens").all().size(), 1U);
     EXPECT_EQ(list_dir(folder).value(), names);
 
-    // A crash between removing the last record and unmounting.
+    // Simulate a crash after the last record was removed, but before the tmpfs was unmounted.
     ASSERT_TRUE(remove_tree(file));
     EXPECT_TRUE(SecretStore(dir_, "tokens").all().empty());
     EXPECT_TRUE(mounts_below(dir_)->empty());
@@ -199,7 +199,7 @@ TEST_F(TokenRenewerTest, AReplacementIsPendingAndDropsOnlyTheLeasesOfThatToken) 
 TEST_F(TokenRenewerTest, ARunningTaskKeepsATokenThatTheIssuerStillAccepts) {
     ASSERT_TRUE(received({"t-1"}));
     auto token = *tokens_->find(owner_, "vault");
-    token.mutable_lease()->set_since(1);  // the last renewal was not stored
+    token.mutable_lease()->set_since(1);  // simulates a renewal that was never stored
     tokens_->put(owner_, "vault", token);
     renewer_->resume();
     ASSERT_TRUE(until([&] { return tokens_->find(owner_, "vault")->lease().since() > 1; }));

@@ -24,7 +24,8 @@ class LeaseRenewer;
 class Tokens : public std::enable_shared_from_this<Tokens> {
  public:
     using Owner = SecretStore::Owner;
-    using Issuers = std::map<std::string, std::shared_ptr<const TokenIssuer>>;  // "vault/default"
+    // The token issuers, keyed by kind and cluster, such as "vault/default".
+    using Issuers = std::map<std::string, std::shared_ptr<const TokenIssuer>>;
 
     Tokens(boost::asio::io_context& io, const std::string& state_dir, Issuers issuers);
 
@@ -32,10 +33,11 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     std::shared_ptr<const TokenIssuer> issuer(const std::string& name) const;
 
     static constexpr const char* kVault = "vault";
-    // `use` distinguishes the tokens of one owner, such as "vault" and "consul".
+    // Returns a stored token. An owner may have several, and `use` ("vault" or "consul", for example) selects
+    // one.
     std::optional<client::Token> find(const Owner& owner, const std::string& use) const;
-    // Stores a token. If it replaces a different one, also records under `use` that the task has yet to be
-    // notified (see TaskStore::pending()).
+    // Stores a token. If it replaces a different one, the change is marked as pending until the task has been
+    // notified (see TaskStore::pending(), with `use` as the key).
     void put(const Owner& owner, const std::string& use, client::Token token);
     // Calls `callback` on the strand whenever the token is replaced, until the returned handle is destroyed.
     std::shared_ptr<void> on_replaced(const Owner& owner, const std::string& use, const Strand& strand,

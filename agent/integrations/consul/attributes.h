@@ -11,7 +11,8 @@ namespace drover::agent {
 // Parses the response of /v1/agent/self. Attribute names match Nomad's.
 Result<std::map<std::string, std::string>> consul_attributes(const std::string& self,
                                                              const std::string& cluster = "default");
-// "consul.version" for the default cluster, "consul.CLUSTER.version" for others.
+// Returns the full name of a Consul node attribute. For example, "version" becomes "consul.version" for the
+// default cluster and "consul.CLUSTER.version" for any other.
 std::string consul_attribute(const std::string& cluster, const std::string& name);
 
 }  // namespace drover::agent

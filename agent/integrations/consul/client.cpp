@@ -48,7 +48,9 @@ Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconf
     if (found == config.consul().end()) return std::shared_ptr<const ConsulClient>();
     const auto& block = *found;
     const std::string suffix =
-        cluster == "default" ? "" : "_" + cluster;  // other clusters must not get the default token
+        // A non-default cluster reads CONSUL_HTTP_TOKEN_<cluster>, so that it is never sent the default
+        // cluster's token.
+        cluster == "default" ? "" : "_" + cluster;
     Options options{.name = cluster == "default" ? "Consul" : fmt::format("Consul {:?}", cluster),
                     .component = "client.consul",
                     .outage_note = "tasks keep running, and their services are synced when it returns",
@@ -81,7 +83,7 @@ Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconf
 
 namespace {
 
-// Polls until a new token has replicated to the local Consul agent. Its handlers keep it alive.
+// Polls until a new token has replicated to the local Consul agent. Pending callbacks keep this object alive.
 class TokenReplicationWait : public std::enable_shared_from_this<TokenReplicationWait> {
  public:
     TokenReplicationWait(const ConsulClient& consul, const Strand& strand, client::Token token,

@@ -27,14 +27,16 @@ class ConsulClient final : public IntegrationClient, public TokenIssuer {
     const std::string& cluster() const { return cluster_; }
     std::string issuer() const { return "consul/" + cluster_; }  // key in Tokens::Issuers
     const agentconfig::Consul& block() const { return *block_; }
-    // Without a path: "http://127.0.0.1:8500", or "unix:///run/consul.sock".
+    // Returns Consul's address without an API path, such as "http://127.0.0.1:8500" or
+    // "unix:///run/consul.sock".
     const std::string& address() const { return address_; }
 
     // Whether tasks log in with their workload identity. Otherwise requests use the agent's token.
     bool has_logins() const { return has_logins_; }
     // The auth method for services, or empty if services do not log in.
     const std::string& service_method() const { return service_method_; }
-    // Uses the auth method for tasks if `login.role` is empty.
+    // Logs in with the auth method named in `login.role`. If that is empty, uses the auth method configured
+    // for tasks.
     void login(const Strand& strand, const Login& login, Done done) const override;
     void renew(const Strand& strand, const client::Token& token, Done done) const override;
     void revoke(const Strand& strand, const client::Token& token,

@@ -31,7 +31,8 @@ const std::string& grpc_ca_file(const ConsulClient& consul) {
     return consul.block().grpc_ca_file().empty() ? consul.block().ca_file() : consul.block().grpc_ca_file();
 }
 
-// Prefers Consul's gRPC TLS port if a CA is configured to verify it.
+// Returns whether to connect to Consul's gRPC API with TLS. Without a configured gRPC address, the TLS port
+// is preferred if a CA is configured to verify it.
 bool grpc_uses_tls(const ConsulClient& consul, const model::Node& node) {
     const auto& block = consul.block();
     if (!block.grpc_ca_file().empty() || block.grpc_address().starts_with("https://")) return true;

@@ -28,7 +28,7 @@ struct EnvoyStart {
     std::string gateway;       // "ingress", "terminating", "mesh"; empty for a sidecar
     std::string grpc;          // Consul's gRPC address as Envoy sees it
     std::string admin, ready;  // Envoy's listen addresses, as host:port
-    std::string token;         // the service's token; tasks never get the agent's
+    std::string token;         // the service's Consul token; tasks never get the agent's token
 };
 // Runs `consul connect envoy -bootstrap`. Blocks.
 Result<MeshAccess> envoy_bootstrap(const ConsulClient& consul, const model::Node& node,

@@ -19,10 +19,11 @@ using boost::system::error_code;
 using AnyStream = boost::asio::generic::stream_protocol;
 using LocalStream = boost::asio::local::stream_protocol;
 
-constexpr size_t kRelayedMax = 200;  // per task; equals Consul's connection limit per address
+// The maximum number of relayed connections per task. It equals Consul's connection limit per client address.
+constexpr size_t kRelayedMax = 200;
 constexpr auto kAcceptPause = std::chrono::seconds(1);
 
-// One connection. Its handlers keep it alive.
+// One connection from a task to Consul. Pending I/O handlers keep this object alive.
 class RelayedConnection : public std::enable_shared_from_this<RelayedConnection> {
  public:
     RelayedConnection(const Strand& strand, AnyStream::socket task)

@@ -12,8 +12,9 @@
 
 namespace drover::agent {
 
-// Accepts connections until the returned handle is destroyed, which must happen on the strand. `target` is
-// called there for each connection, and returns "host:port" or "unix:///path".
+// Relays connections from `listening` to Consul until the returned handle is destroyed, which must happen on
+// the strand. For each connection, `target` is called on the strand and returns Consul's address as
+// "host:port" or "unix:///path".
 std::shared_ptr<void> relay_to_consul(const Strand& strand, UniqueFd listening,
                                       std::function<std::string()> target);
 

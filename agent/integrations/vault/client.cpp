@@ -26,7 +26,8 @@ std::string error_messages(const std::string& body) {
                        "\t", "");
 }
 
-// Retryable, because a proxy in front of Vault may have sent the response.
+// Returns the error for an unparsable response. It is retryable, because the response may have come from a
+// proxy in front of Vault.
 Error malformed(const Error& why) {
     return {Code::Internal, "malformed response from Vault: " + why.message(), Retry::Yes};
 }

@@ -17,8 +17,8 @@ namespace drover::agent {
 
 class VaultClient final : public IntegrationClient, public TokenIssuer {
  public:
-    // Creates a client for each enabled block, keyed by cluster name. Returns InvalidArgument for an invalid
-    // block.
+    // create() returns a client for each enabled `vault` block, keyed by cluster name, or InvalidArgument if
+    // a block is invalid.
     using All = std::map<std::string, std::shared_ptr<const VaultClient>>;
     static Result<All> create(const agentconfig::AgentConfig& config);
 

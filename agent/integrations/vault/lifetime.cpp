@@ -55,7 +55,7 @@ VaultLifetime vault_lifetime(const VaultResponse& response, int64_t poll_ns) {
     } else if (duration(data, "rotation_period") > 0 ||
                has_text(data, "rotation_schedule")) {  // a static role
         secret.set_polled(true);
-        length = duration(data, "ttl") + kSecond;  // just after the rotation
+        length = duration(data, "ttl") + kSecond;  // read the secret again just after Vault rotates it
         out.repeatable = true;
     } else {
         secret.set_polled(true);

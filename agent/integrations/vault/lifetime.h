@@ -19,11 +19,12 @@ struct VaultResponse {
 
 struct VaultLifetime {
     client::HeldAnswer secret;
-    // Repeating the request returns the same data, so the response need not be stored.
+    // True if repeating the request returns the same data, in which case the response need not be stored.
     bool repeatable = false;
 };
 
-// A response that states no lifetime is polled every `poll_ns`.
+// Determines how long a Vault response is valid. If the response states no lifetime, it is to be requested
+// again every `poll_ns`.
 VaultLifetime vault_lifetime(const VaultResponse& response, int64_t poll_ns);
 
 // Returns when to renew the secret or request it again, in unix ns.

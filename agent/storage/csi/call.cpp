@@ -62,7 +62,8 @@ Result<std::string> CsiEndpoint::call_bytes(const std::string& method, const std
         return failed(code, status.error_message().empty() ? code_name(code) : status.error_message());
     }
     std::vector<grpc::Slice> parts;
-    static_cast<void>(response_buffer.Dump(&parts));  // fails for an empty response
+    // Ignore the result, because Dump() fails for an empty response, which is valid.
+    static_cast<void>(response_buffer.Dump(&parts));
     std::string bytes;
     for (const auto& part : parts) bytes.append(reinterpret_cast<const char*>(part.begin()), part.size());
     return bytes;

@@ -24,7 +24,7 @@ struct Csi {
     CsiPlugins plugins;
     CsiMounts mounts;
     CsiRelay relay{plugins, mounts, servers};
-    PluginCalls probes;  // separate from `work`, since a mount may take minutes
+    PluginCalls probes;  // runs health probes, which must not queue behind slow mounts in `work`
     PluginCalls work;    // runs mounts and unmounts
 };
 

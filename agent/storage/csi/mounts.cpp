@@ -181,7 +181,8 @@ Status CsiMounts::publish(CSIMount& mount, const CsiPlugin& plugin, const model:
     DROVER_CHECK(write(mount));
     const auto here = csi_plugin_dir(state_dir_, mount.plugin_id());
     DROVER_CHECK(make_dirs(here));
-    DROVER_TRY(const auto dir, Directory::open(here));  // the plugin's task can write in it
+    // Access the directory through a descriptor, because the plugin's task can write in it.
+    DROVER_TRY(const auto dir, Directory::open(here));
     const auto& endpoint = plugin.endpoint;
     const auto& capabilities = plugin.info.node_info();
     const auto stage = capabilities.requires_node_stage_volume() ? endpoint.base_dir + stage_of(mount) : "";
@@ -228,7 +229,7 @@ Status CsiMounts::expand(const std::string& plugin_id, csi::NodeExpandVolumeRequ
 // ---- unmount
 
 Status CsiMounts::unmount(const CSIMount& wanted, const IsCancelled& cancelled) {
-    if (!check_mount_names(wanted)) return {};  // it was never mounted
+    if (!check_mount_names(wanted)) return {};  // a volume with invalid names was never mounted
     const auto held = lock(wanted);
     auto mount = recorded(wanted);
     if (!mount) return {};
@@ -263,8 +264,8 @@ Status CsiMounts::unpublish(const CSIMount& mount, const IsCancelled& cancelled)
         return remove_mount_point(here, path);
     };
     DROVER_CHECK(undo("Node/NodeUnpublishVolume", target_of(mount), plugin.has_value()));
-    // Remove the allocation's mount directory, which succeeds only after its last volume. This cannot race
-    // with a mount, because an allocation's volumes are handled one at a time.
+    // Try to remove the allocation's mount directory, which succeeds once its last volume is unmounted. This
+    // cannot race with a mount, because an allocation's volumes are handled one at a time.
     static_cast<void>(remove_mount_point(here, parent_of(target_of(mount))));
     if (!mounts_sharing_stage(mount).empty()) return {};
     return undo("Node/NodeUnstageVolume", stage_of(mount),

@@ -25,7 +25,8 @@ class CsiMounts {
           plugins_(plugins),
           servers_(servers) {}
 
-    // Returns "" once mounted, or else why the claim is still pending. Errors with Retry::Yes are transient.
+    // Claims and mounts a volume. Returns "" once it is mounted, or the reason for waiting if the claim has
+    // not been granted yet. Errors marked Retry::Yes are transient.
     Result<std::string> mount(client::CSIMount wanted, const IsCancelled& cancelled);
     bool is_mounted(const client::CSIMount& wanted) const;
     Status unmount(const client::CSIMount& wanted, const IsCancelled& cancelled);  // also releases the claim

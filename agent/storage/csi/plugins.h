@@ -27,7 +27,7 @@ class CsiPlugins {
 
     void put(const CsiPlugin& plugin);
     void remove(const std::string& socket);
-    // Returns Unavailable if no instance is healthy.
+    // Returns a healthy instance of the plugin, or Unavailable if there is none.
     Result<CsiPlugin> find(const std::string& plugin_id, CsiRole role) const;
     bool serves_leader() const;  // whether a plugin serves calls relayed from the leader
     void apply(model::Node& node) const;

@@ -14,7 +14,8 @@ class CsiRelay {
     CsiRelay(const CsiPlugins& plugins, CsiMounts& mounts, const CsiServers& servers)
         : plugins_(plugins), mounts_(mounts), servers_(servers) {}
 
-    void update();  // starts polling if a plugin now needs it; thread-safe
+    // Starts polling the servers for CSI calls if this node now has a plugin to serve them. Thread-safe.
+    void update();
 
  private:
     void poll();

@@ -20,8 +20,8 @@ namespace {
 
 constexpr size_t kDiskChunkBytes = 256 << 10;
 constexpr size_t kDiskBlockBytes = 4096;
-// Memory limit for tracking hard links within one disk directory, such as alloc/data. Further links are sent
-// as copies.
+// Limits the memory for tracking hard links within one directory of the ephemeral disk, such as alloc/data.
+// Links that cannot be tracked within the limit are sent as copies of the file.
 constexpr size_t kLinkNameBytesMax = 32 << 20;
 
 using Archive = std::unique_ptr<archive, int (*)(archive*)>;
@@ -46,7 +46,8 @@ class Packer {
  public:
     Packer(Directory root, DiskParts parts, bool hard_links)
         : root_(std::move(root)), hard_links_(hard_links), left_(std::move(parts)) {}
-    ~Packer() { archive_write_fail(tar_.get()); }  // prevents padding of an unfinished file
+    // Marks the archive as failed, so that libarchive does not pad an unfinished file when it is freed.
+    ~Packer() { archive_write_fail(tar_.get()); }
 
     Status open() {
         archive_write_set_format_gnutar(tar_.get());  // stores names as raw bytes, whatever the locale
@@ -109,7 +110,8 @@ class Packer {
     }
 
     Status open_part() {
-        // Do not link to files in another of the disk's directories, since the receiver may skip that one.
+        // Forget the hard link targets seen so far. A link must not refer to a file in another part of the
+        // disk (such as another task's local/), because the receiver may skip that part.
         first_names_.clear();
         name_bytes_ = 0;
         if (left_.empty()) {

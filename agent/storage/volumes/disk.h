@@ -11,7 +11,8 @@
 
 namespace drover::agent {
 
-using DiskParts = std::vector<std::string>;  // a disk's directories, such as "alloc/data" and "web/local"
+// The directories that make up an ephemeral disk, such as "alloc/data" and "web/local".
+using DiskParts = std::vector<std::string>;
 DiskParts disk_parts(const std::vector<std::string>& tasks);
 
 bool disk_has_data(const Directory& alloc_dir, const DiskParts& parts);

@@ -16,7 +16,7 @@ constexpr const char* kAclAttribute = "system.posix_acl_access";
 constexpr size_t kAclEntriesMax = 256;
 constexpr auto kAclNoId = static_cast<uint32_t>(ACL_UNDEFINED_ID);
 
-std::mutex volume_acl_mutex;  // tasks start concurrently
+std::mutex volume_acl_mutex;  // serializes ACL updates, since tasks start concurrently
 
 class PosixAcl {
  public:

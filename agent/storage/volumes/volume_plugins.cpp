@@ -53,7 +53,8 @@ oneshot::StringMap volume_environment(const VolumePlugins& plugins, const model:
         {"DHV_VOLUME_ID", volume.id()},           {"DHV_NODE_ID", volume.node_id()},
         {"DHV_NODE_POOL", volume.node_pool()},    {"DHV_PARAMETERS", model::json::encode_value(parameters)}};
     if (volume.state() == model::kVolumeDeleted) {
-        // Never empty, even if `create` failed: scripts recursively delete this path.
+        // Always pass a path, even if `create` failed and returned none. Plugin scripts delete this path
+        // recursively, so an empty value would be dangerous.
         out["DHV_CREATED_PATH"] =
             volume.host_path().empty() ? join_path(plugins.volumes_dir, volume.id()) : volume.host_path();
     } else {
@@ -65,7 +66,10 @@ oneshot::StringMap volume_environment(const VolumePlugins& plugins, const model:
 
 Status make_by_plugin(const oneshot::Call& call, const std::string& record, model::HostVolume& volume) {
     const auto made = oneshot::create_volume(call);
-    // A failed update leaves the record unchanged.
+    // On failure, leave the volume's record on disk unchanged if the servers requested the operation
+    // (modify_index is not 0) or if the call was cancelled. Any other failure comes from restoring the volume
+    // at agent start. It is saved in the record below, so that check_restored() keeps tasks from using the
+    // volume.
     if (!made && (volume.modify_index() != 0 || made.error().code() == Code::Cancelled)) return made.error();
     if (made) {
         volume.set_host_path(made->path);

@@ -27,8 +27,8 @@ struct VolumePlugins {
 
 bool is_made_by_external_plugin(const std::string& state_dir, const std::string& volume_id);
 
-// Fails if the volume could not be recreated, since a task would write to the disk underneath its mount
-// point.
+// Fails if the volume's plugin could not recreate it when the agent started. A task must not use such a
+// volume, because it would write to the disk underneath the mount point.
 Status check_restored(const std::string& state_dir, const std::string& volume_id);
 
 }  // namespace drover::agent

@@ -67,7 +67,8 @@ Result<std::vector<Artifact>> read_artifacts(const TaskContext& context) {
     return out;
 }
 
-// Returns when the task became ready to start, which is earlier than now if it was queued behind others.
+// Returns the unix time at which the task became ready to start. It may have been queued behind other tasks
+// since then.
 int64_t ready_since_ns(const client::TaskRecord& record) {
     const auto& events = record.state().events();
     return std::max(record.resume_at_ns(), events.empty() ? INT64_MAX : events.begin()->time());

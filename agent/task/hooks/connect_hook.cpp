@@ -24,7 +24,8 @@ namespace drover::agent {
 namespace {
 
 constexpr const char* kEnvoyImage = "docker.io/envoyproxy/envoy:v${NOMAD_envoy_version}";
-constexpr int kAdminPortFirst = 19000;  // the task's index in its group is added to both ports
+// Base numbers of Envoy's admin and readiness ports. Each task adds its index in the group to them.
+constexpr int kAdminPortFirst = 19000;
 constexpr int kReadyPortFirst = 19100;
 
 // Sets defaults for the `connect.*` node metadata that the Envoy task's config uses.
@@ -165,8 +166,9 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
         return is_native() ? consul_http_target(*consul_) : consul_grpc_target(*consul_, *deps_.node());
     }
 
-    // Returns Consul's address as the task sees it. An overlong socket path becomes relative to the task
-    // directory, which is the working directory of a task without file system isolation.
+    // Returns Consul's address as the task sees it. If the socket's absolute path is too long for sun_path,
+    // returns a path relative to the task directory. That works because a task without file system isolation
+    // runs in that directory.
     std::string target_of_task() const {
         const auto& context = *control_.context();
         if (!context.network) return target();

@@ -16,7 +16,8 @@ class DeviceHealthHook final : public LifecycleHook, public std::enable_shared_f
           given_(std::move(given)),
           timer_(control.strand()) {}
 
-    // Polls every second, which also covers a task that is recovered before its device plugin has reported.
+    // Polls the health of the task's devices every second. Polling also works after an agent restart, when
+    // the task may be recovered before its device plugin has reported.
     void running() override {
         watching_ = true;
         timer_.expires_after(std::chrono::seconds(1));
