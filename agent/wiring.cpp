@@ -9,13 +9,14 @@
 namespace drover::agent {
 namespace {
 
-// Binds copies of `deps` as the function's arguments after the first one.
+// Returns a callable that takes `target` and calls `function(target, deps...)` with copies of `deps`.
 template <class Function, class... Deps>
 auto inject(Function function, Deps... deps) {
     return [=](auto& target) { return function(target, deps...); };
 }
 
-// The driver's config block is decoded after all of these hooks, because it needs the final environment.
+// Returns the task hooks in the order in which they run. The task's driver `config` block is decoded only
+// after all of them, because it needs the final environment.
 std::vector<Hook> task_hooks(const AgentComponents& agent) {
     const CredentialDeps credentials{agent.pool, agent.cluster, agent.tokens};
     const TaskSources sources{credentials, agent.consuls, agent.vaults};

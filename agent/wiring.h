@@ -33,7 +33,7 @@ struct AgentComponents {
     std::string region, boot_id;
 };
 
-// The result must be destroyed before `agent.io`.
+// Builds the dependencies of the allocation runners. The result must be destroyed before `agent.io`.
 std::unique_ptr<AllocRunner::Deps> wire_runners(const AgentComponents& agent);
 
 }  // namespace drover::agent

@@ -124,7 +124,8 @@ end
 
 
 def writer(folder: str, waits: bool) -> str:
-    """Writes a wrk script that registers a new job per request, parameterized if `waits`."""
+    """Writes a wrk script that registers a new job with each request. If `waits` is true, the jobs are parameterized,
+    so they start no tasks."""
     one = job("NAME", [task()], kind="batch") | ({"ParameterizedJob": {"Payload": "optional"}} if waits else {})
     path = os.path.join(folder, "writer.lua")
     with open(path, "w", encoding="utf-8") as file:

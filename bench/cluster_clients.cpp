@@ -29,7 +29,8 @@ constexpr uint64_t kClientsMax = 60'000;
 
 class Client {
  public:
-    // gRPC shares a connection among channels to the same address, so each client dials a different one.
+    // Each client dials a different loopback address to get its own connection, because gRPC shares one
+    // connection among all channels to the same address.
     Client(uint64_t number, uint64_t port, const model::Node& like, boost::asio::io_context& io,
            const std::function<void()>& ready)
         : node_(std::make_shared<model::Node>(like)) {

@@ -50,7 +50,7 @@ std::vector<Request> month_of_requests(uint64_t seed, double load) {
         const int gpus = size < 0.7 ? 1 : size < 0.8 ? 2 : size < 0.9 ? 4 : 8;
         const double radius = std::sqrt(-2 * std::log(uniform())), normal = radius * wave(uniform());
         const double duration = std::min(7 * kDay, 20 * std::sqrt(gpus) * std::exp(1.8 * normal));
-        // A request for N of a node's 8 GPUs also needs 25 to 100% of N/8 of its CPU and memory.
+        // A request for a share of a node's GPUs also needs 25% to 100% of that share of its CPU and memory.
         const auto part = [&](int64_t whole) {
             return static_cast<int64_t>((0.25 + 0.75 * uniform()) * gpus / kGpus *
                                         static_cast<double>(whole));
@@ -165,7 +165,9 @@ class DroversRule : public Rule {
 };
 
 struct Waits {
-    std::vector<double> all, of_eight;  // in minutes; kWaitMax for abandoned requests
+    // Wait times in minutes, of all requests and of those for eight GPUs. An abandoned request counts as
+    // `kWaitMax`.
+    std::vector<double> all, of_eight;
 
     double placed() const {
         return static_cast<double>(of_eight.size() - std::ranges::count(of_eight, kWaitMax));

@@ -10,7 +10,8 @@
 namespace drover::cli {
 namespace {
 
-// Nomad's client state has the same file name as drover's, but is a bbolt database.
+// Returns true if the file is a bbolt database. This tells Nomad's client state from drover's, which has the
+// same file name.
 bool is_bbolt_file(const std::string& path) {
     constexpr uint32_t kMagic = 0xED0CDAED;
     constexpr off_t kMagicOffset = 16;

@@ -9,8 +9,8 @@ class AgentConfig;
 
 namespace drover::cli {
 
-// FailedPrecondition if the configured directories belong to a Nomad client or server. Only reads; call it
-// before anything is written, including the log file.
+// Returns FailedPrecondition if the configured directories belong to a Nomad client or server. It changes
+// nothing on disk. Call it before the agent writes anything, including its log file.
 Status check_no_nomad_state(const agentconfig::AgentConfig& config);
 
 }  // namespace drover::cli

@@ -20,8 +20,9 @@ namespace drover::cli {
 std::vector<std::string> protection_problems(const agentconfig::AgentConfig& config,
                                              const jobspec::ProtectiveSwitches& switches);
 
-// Returns `problems`, if there are any, as an error on the agent's first start, and only logs them on later
-// starts. Call it before the agent writes any state, since a first start is recognized by the lack of state.
+// Reports `problems`, the security settings that would not be enforced. On the agent's first start they are
+// returned as an error; on later starts they are only logged. Call this before the agent writes any state,
+// since a first start is recognized by the lack of state.
 Status check_protection(const agentconfig::AgentConfig& config, bool dev,
                         const std::vector<std::string>& problems);
 

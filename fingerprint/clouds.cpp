@@ -28,7 +28,8 @@ class Metadata {
         if (!base_.ends_with('/')) base_ += '/';
     }
 
-    // Returns an empty string if the path does not exist. Sends no more requests after the first failure.
+    // Fetches `path` from the metadata service. Returns an empty string unless the response has status 200.
+    // Once a request gets no response, later calls return an empty string without sending anything.
     std::string get(const std::string& path, const char* method = "GET") {
         constexpr uint64_t kResponseBytesMax = 1 << 20;
         if (!status) return "";

@@ -42,7 +42,8 @@ std::string_view pci_kind(unsigned class_id) {
 
 class Topology {
  public:
-    // Disables hwloc's GPU components: they load many graphics libraries, and sysfs provides PCI locality.
+    // Loads the machine's topology. hwloc's GPU components are disabled, because they load many graphics
+    // libraries and sysfs already tells where each PCI device is attached.
     static Result<std::unique_ptr<Topology>> load() {
         std::unique_ptr<Topology> out(new Topology);
         if (hwloc_topology_init(&out->topology_) != 0)
@@ -114,7 +115,8 @@ class Topology {
             to.set_kind(std::string(kind));
             if (const auto child = device->io_first_child; child && child->name)
                 to.set_name(valid_utf8(child->name));
-            // hwloc attaches a device with unknown locality to the root object.
+            // Record the device's NUMA node only if it is known. If it is not, hwloc attaches the device to
+            // the root of the topology.
             const auto near = hwloc_get_non_io_ancestor_obj(topology_, device);
             if (out->numa_nodes.size() > 1 &&
                 !hwloc_bitmap_isequal(near->cpuset, hwloc_get_root_obj(topology_)->cpuset) &&

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the hardware topology with hwloc. HWLOC_XMLFILE or HWLOC_SYNTHETIC substitutes another machine.
+// Reads the hardware topology with hwloc. To simulate another machine, set the environment variable
+// HWLOC_XMLFILE or HWLOC_SYNTHETIC.
 #pragma once
 #include <optional>
 #include <vector>

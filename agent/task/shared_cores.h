@@ -18,9 +18,11 @@ class SharedCores : public std::enable_shared_from_this<SharedCores> {
  public:
     explicit SharedCores(const model::Node& node);
 
-    std::string now() const;  // a cpuset such as "0,1,4"; empty if no core or every core is reserved
-    // A reservation or watch lasts until the returned handle is released. `changed` must not block or call
-    // this object.
+    // Returns the unreserved cores as a cpuset such as "0,1,4". Returns an empty string, meaning no
+    // restriction, if no core is reserved or all are.
+    std::string now() const;
+    // reserve() takes cores out of the shared set, and watch() calls `changed` when that set changes. Both
+    // last until the returned handle is released. `changed` must not block or call this object.
     std::shared_ptr<void> reserve(std::vector<uint32_t> cores);
     std::shared_ptr<void> watch(std::function<void()> changed);
 

@@ -21,8 +21,9 @@ struct SignedIdentity {
 };
 using OnSigned = std::function<void(Result<SignedIdentity>)>;  // called once, on any thread
 
-// `identity` is "default", the name of an `identity` block, "vault_CLUSTER" or "consul_CLUSTER". The servers'
-// configuration sets the audience and TTL of the last two. Errors with Retry::Yes are transient.
+// Asks the servers to sign one of the task's workload identities. `identity` is "default", the name of an
+// `identity` block, "vault_CLUSTER" or "consul_CLUSTER". For Vault and Consul, the audience and TTL come from
+// the servers' configuration. Errors marked `Retry::Yes` are transient.
 void sign_task_identity(ports::ClusterPort& cluster, const TaskContext& task, const std::string& identity,
                         OnSigned done);
 

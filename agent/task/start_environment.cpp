@@ -8,7 +8,8 @@
 namespace drover::agent {
 namespace {
 
-constexpr size_t kStartEnvironmentBytesMax = 256u << 10;  // all tasks share the tmpfs
+// Limits the size of a task's saved environment, because all tasks save theirs on the same tmpfs.
+constexpr size_t kStartEnvironmentBytesMax = 256u << 10;
 
 }  // namespace
 

@@ -19,7 +19,8 @@ class StartLimiter : public std::enable_shared_from_this<StartLimiter> {
                           std::chrono::milliseconds timeout = std::chrono::milliseconds(500))
         : limit_(limit), timeout_(timeout), timer_(io) {}
 
-    void take(std::function<void(Permit)> on_granted);  // first in, first out; may call back synchronously
+    // Requests a permit. Requests are granted in order, and `on_granted` may run before this call returns.
+    void take(std::function<void(Permit)> on_granted);
 
  private:
     void grant(uint64_t released);

@@ -32,7 +32,8 @@ void TaskRunner::stop_hooks(LifecycleHook::Done done) {
     stop_waiting_.push_back(std::move(done));
     if (stop_waiting_.size() > 1) return;  // a stop is already in progress
     if (hooks_) return stop_existing_hooks();
-    // The hooks ran before an agent restart, so they must be recreated to clean up.
+    // The hooks ran before the agent restarted, so their objects no longer exist. Recreate them so that they
+    // can clean up.
     auto make = on_strand([](TaskRunner& self, Result<sdk::Capabilities> capabilities) {
         self.hook_context_ =
             self.context_of_running(capabilities ? std::move(*capabilities) : sdk::Capabilities{});
@@ -45,7 +46,9 @@ void TaskRunner::stop_hooks(LifecycleHook::Done done) {
 }
 
 void TaskRunner::stop_existing_hooks() {
-    hooks_->make();  // also create hooks that an earlier start ran but the last one did not reach
+    // Create any hooks that do not exist yet, so that they can clean up too. The task's last start may have
+    // ended before reaching a hook that an earlier start ran.
+    hooks_->make();
     hooks_->stop([this](size_t row, const Status& stopped) {
         if (!stopped)
             log::warn(kTaskLog, "cannot stop a hook",
@@ -53,7 +56,8 @@ void TaskRunner::stop_existing_hooks() {
                        {"task", name_},
                        {"hook", deps_.hooks[row].name},
                        {"error", stopped.error().message()}});
-        hooks_left_ = !stopped || !machine_->dead();  // the task may have been restarted meanwhile
+        // The hooks must be stopped again later if stopping failed or the task was restarted meanwhile.
+        hooks_left_ = !stopped || !machine_->dead();
         for (const auto& done : std::exchange(stop_waiting_, {})) done(stopped);
     });
 }
@@ -85,14 +89,16 @@ void TaskRunner::update_hooks() {
 }
 
 void TaskRunner::update_hook_context() {
-    auto context = std::make_shared<TaskContext>(*hook_context_);  // another thread may read the old one
+    // Change a copy, because another thread may be reading the current context.
+    auto context = std::make_shared<TaskContext>(*hook_context_);
     context->alloc = alloc_;
     context->group = group_;
     context->task = task_;
     hook_context_ = std::move(context);
 }
 
-// Creates the hooks for a running task that had none, when an in-place update adds its first service.
+// Creates the hooks of a running task that has none yet. This is needed when an in-place update gives the
+// task its first service.
 void TaskRunner::begin_hooks() {
     const auto found = driver();
     if (task_->services().empty() || !found) return;

@@ -40,7 +40,7 @@ void TaskRunner::confine() {
     const Done<void> done = on_strand([](TaskRunner& self, Status status) {
         self.confining_ = false;
         if (!status && plugin_lost(status.error()))
-            return self.confined_to_.reset();  // retried after recovery
+            return self.confined_to_.reset();  // try again when the driver plugin is back
         if (!status && self.cores_ && self.confined_to_ != "")
             log::warn(
                 kTaskLog, "a task may run on cores that others have reserved",

@@ -14,7 +14,8 @@ std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::t
         auto& entry = entries.emplace_back(HookRunner::Entry{hook.name, nullptr});
         if (hook.make != nullptr) entry.make = [&control, &hook] { return hook.make(control); };
     }
-    // Runs consecutive plain functions as a single job, to save thread switches.
+    // Runs the hooks from index `first` onward for as long as they are plain functions. They share one thread
+    // pool job, to save thread switches.
     auto run = [&control, &pool, table](size_t first, const HookRunner::Resume& resume) {
         run_on(pool, [context = control.context(), table, first, resume] {
             size_t index = first;

@@ -13,7 +13,7 @@ class thread_pool;
 
 namespace drover::agent {
 
-// All three arguments must outlive the result.
+// Creates the runner for the hooks in `table`. All three arguments must outlive it.
 std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::thread_pool& pool,
                                             std::span<const Hook> table);
 

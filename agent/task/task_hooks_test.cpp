@@ -103,7 +103,8 @@ class TaskHooksTest : public ::testing::Test {
     std::shared_ptr<HookRunner> hooks(std::span<const Hook> table) {
         return make_task_hooks(control_, pool_, table);
     }
-    // Runs prestart() to completion. Calls `then` when the recorder's prestart is waiting.
+    // Runs the hooks' prestart() to completion. Calls `then` while the recording test hook is paused in its
+    // own prestart().
     std::string prestart(HookRunner& hooks, const std::function<void()>& then = nullptr) {
         std::string result;
         hooks.prestart([&result](size_t row, const Status& status) {

@@ -59,7 +59,8 @@ class ConsulQuery : public std::enable_shared_from_this<ConsulQuery> {
     }
 
  private:
-    // Looks up the local Consul node's name, the default of the `node` function.
+    // Looks up the name of the local Consul node, which the template function `node` uses when it has no
+    // argument.
     void fetch_node_name() {
         access_.consul->call(
             strand_, {.path = "/v1/agent/self", .token = access_.token, .canceller = canceller_},
@@ -107,7 +108,7 @@ class ConsulQuery : public std::enable_shared_from_this<ConsulQuery> {
     const std::shared_ptr<http::Canceller> canceller_ = std::make_shared<http::Canceller>();
     int64_t began_ns_ = 0;
     bool stale_ = false;         // the current request allows a stale read
-    bool needs_leader_ = false;  // a stale read was too old
+    bool needs_leader_ = false;  // a stale read was too old, so the retry must go to the leader
 };
 
 std::string endpoint_of(const Dependency& question) {

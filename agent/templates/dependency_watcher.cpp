@@ -81,9 +81,9 @@ cluster::QueryOptions query_of(const Dependency& question, uint64_t index, const
     return query;
 }
 
-// Picks the requested variable, or those with the requested prefix, from the response. Older servers ignore
-// the path and prefix, and always return the task's own variables. `own` is true if the requested variable is
-// one of those.
+// Extracts the requested variable, or the variables with the requested prefix, from a server's response. An
+// older server ignores what was requested and returns only the variables that belong to the task. `own` says
+// whether the requested variable belongs to the task; if not, such a response is an error.
 Result<DependencyData> pick_variable(const Dependency& question, bool own,
                                      const cluster::TaskVariablesResponse& response) {
     if (question.kind == Dependency::Kind::Variables) {
@@ -270,7 +270,8 @@ void DependencyWatcher::on_response(const Dependency& question, uint64_t serial,
         return on_result_(question, std::move(answer));
     }
     auto seen = fmt::format("{} {}", static_cast<int>(answer->state), answer->text);
-    const bool changed = found->second.last != seen;  // a blocking query also returns for unrelated changes
+    // Compare with the last result, because a blocking query also returns after unrelated changes.
+    const bool changed = found->second.last != seen;
     found->second.last = std::move(seen);
     fetch(question, std::max<uint64_t>(index, 1));
     if (changed) on_result_(question, std::move(answer));

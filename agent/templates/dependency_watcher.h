@@ -45,10 +45,10 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
     // Returns a string that changes whenever the file does. Runs on the pool.
     using FileVersion = std::function<std::string(const std::string& name)>;
 
-    // The watcher runs on the strand and calls `on_result` there, asynchronously. An error ends the watch of
-    // that dependency. A variable that the task may not read stays watched; its result is Unknown, with the
-    // reason as text.
-    struct Sources {  // each may be null
+    // DependencyWatcher runs on the strand and calls `on_result` there, asynchronously. After reporting an
+    // error for a dependency, it stops watching that dependency. Denied access to a variable is not such an
+    // error: the watch continues, and the result has the state `Unknown` with the reason as its text.
+    struct Sources {  // a source that is not available is null
         ports::ClusterPort* cluster;
         std::shared_ptr<const ConsulClient> consul;
         std::function<std::string()> consul_token;  // the task's token, or empty to use the agent's
@@ -65,7 +65,8 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
  private:
     struct Watch {
         std::shared_ptr<ports::CancelToken> cancel;
-        uint64_t serial = 0;              // responses to an earlier watch are dropped
+        // Identifies this watch, so that responses to an earlier one are dropped.
+        uint64_t serial = 0;
         std::optional<std::string> last;  // the last reported result, or a file's version
     };
 

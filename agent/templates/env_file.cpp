@@ -41,7 +41,7 @@ Result<std::string> escape(std::string_view text, size_t& at) {
     return out;
 }
 
-// Concatenates adjacent quoted and unquoted parts.
+// Parses the value of a NAME=value line. Adjacent quoted and unquoted parts are concatenated.
 Result<std::string> read_value(std::string_view text) {
     std::string out;
     size_t kept = 0;  // length without unquoted trailing spaces

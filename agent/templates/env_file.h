@@ -9,8 +9,8 @@
 
 namespace drover::agent {
 
-// Follows Nomad's rules: an unquoted '#' starts a comment, quotes never span lines, and the last assignment
-// wins. Errors include the line number.
+// Parses NAME=value lines by Nomad's rules: an unquoted '#' starts a comment, quotes never span lines, and
+// the last assignment wins. Errors include the line number.
 Result<std::map<std::string, std::string>> read_env_file(std::string_view text);
 
 }  // namespace drover::agent

@@ -101,7 +101,8 @@ class TaskSources : public templates::Sources {
     size_t bytes_ = 0;  // size of output_.read
 };
 
-// Never sets setuid or setgid: the job chooses both the content and the owner.
+// Returns the mode and owner for a template's file. The mode never includes setuid or setgid, because the job
+// chooses both the file's content and its owner.
 Permissions permissions_of(const model::Template& block, std::optional<Owner> user) {
     mode_t mode = 0644;
     const auto& perms = block.perms();

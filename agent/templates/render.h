@@ -39,8 +39,8 @@ struct TemplateOutput {
     std::string text;
     TemplateAnswers read;     // all dependencies that were read, even if rendering failed
     std::string vault_token;  // the value of VAULT_TOKEN, if the template read it
-    // True if the template read a workload identity or a secret block's value that is missing from the
-    // environment.
+    // True if the template tried to read a workload identity or a `secret` block's value, but the task's
+    // environment did not contain it.
     bool lacks_secret = false;
     std::vector<std::string> missing;
     std::string error;

@@ -8,10 +8,11 @@
 
 namespace drover::agent {
 
-// Returns the values in sorted order; none if the source holds no secrets.
+// Returns the secret values in `answer`, sorted. The list is empty if this kind of dependency holds no
+// secrets.
 std::vector<std::string> secret_values(const templates::Dependency& question,
                                        const templates::DependencyData& answer);
-// Returns a key that all versions of one secret share.
+// Returns a key that identifies the secret that a dependency reads, and is the same for all its versions.
 std::string secret_source(const templates::Dependency& question);
 
 }  // namespace drover::agent

@@ -14,8 +14,8 @@ namespace {
 
 constexpr int64_t kReportAfterNs = 3 * kSecond;  // delay before missing data is reported
 constexpr size_t kNamesReported = 3;
-// If the rendered files already exist, a starting task waits up to this long for fresh data. Data that
-// arrived just after the start would restart the task again.
+// How long a starting task waits for fresh data when its rendered files already exist. Without the wait, data
+// that arrived just after the start would restart the task again.
 constexpr int64_t kRefreshWaitNs = 10 * kSecond;
 
 bool reads_vault(const templates::Dependency& question) {
@@ -47,7 +47,8 @@ std::vector<WatchAction> TemplateWatcher::step(const WatchInput& input, Tick tic
     if (!failed_) {
         std::visit([this](const auto& event) { on(event); }, input);
         if (!failed_) check_ready();
-        // Wait for running renders, so that their changes share one restart.
+        // Apply change_mode only when no render is in progress, so that several changes cause a single
+        // restart.
         if (!failed_ && act_at_ && *act_at_ <= tick_.now_ns && !rendering()) act();
         if (!failed_) arm();
     }
@@ -113,7 +114,7 @@ void TemplateWatcher::on(const watch_event::Rendered& event) {
     if (failed_) return;
     const auto denied = [this](const auto& question) { return followed_.at(question).denied; };
     if (state.written && std::ranges::any_of(state.dependencies, denied))
-        report_missing();  // the file stays as it is
+        report_missing();  // report the denied access, but keep the existing file
     // Render again if a dependency shared with another template arrived during this render, unless a render
     // is already scheduled.
     if (!state.due_at)
@@ -266,7 +267,7 @@ void TemplateWatcher::on(const watch_event::TimerFired&) {
         actions_.emplace_back(watch_action::Follow{question});
     }
     if (!passed(report_at_)) return;
-    report_at_ = tick_.now_ns + kReportAfterNs;  // the missing dependencies may change
+    report_at_ = tick_.now_ns + kReportAfterNs;  // check again later, when other data may be missing
     report_missing();
 }
 

@@ -58,14 +58,14 @@ struct Rendered {
     std::set<templates::Dependency> dependencies;
     std::vector<std::string> missing;
     bool changed = false;  // rendering was complete and changed the file
-    std::string error;     // fails the task
+    std::string error;     // if not empty, the task fails with this error
 };
 struct Fetched {
     templates::Dependency question;
     size_t bytes = 0;
     std::string denial = {};  // if set, why the task may not read this dependency
 };
-struct FetchFailed {  // the watch has ended
+struct FetchFailed {  // the dependency could not be fetched and is no longer watched
     templates::Dependency question;
     std::string error;
     Retry retry = Retry::Yes;
@@ -84,11 +84,11 @@ using WatchInput = std::variant<watch_event::Begin, watch_event::Rendered, watch
                                 watch_event::VaultTokenReplaced, watch_event::Ended, watch_event::TimerFired>;
 
 namespace watch_action {
-// Writes the file unless data is missing; yields Rendered.
+// Renders a template, and writes its file unless data is missing. Produces a `Rendered` event.
 struct Render {
     size_t which = 0;
 };
-// Yields Fetched for each change, or FetchFailed.
+// Starts watching a dependency. Each change produces a `Fetched` event, and an error a `FetchFailed` event.
 struct Follow {
     templates::Dependency question;
 };
@@ -110,7 +110,7 @@ struct RunScript {
 struct Fail {
     std::string why;
 };
-// Replaces the previous timer; yields TimerFired.
+// Sets the timer, replacing any earlier setting. Produces a `TimerFired` event when it expires.
 struct ArmTimer {
     int64_t at_ns = 0;
 };
@@ -136,17 +136,17 @@ class TemplateWatcher {
     struct TemplateState {
         TemplateRules rules;
         bool rendering = false;
-        bool again = false;           // data arrived during rendering
-        uint64_t began_sequence = 0;  // sequence_ when rendering began
+        bool again = false;           // data arrived during rendering, so another render must follow
+        uint64_t began_sequence = 0;  // the value of `sequence_` when rendering began
         int64_t began_at = 0;
         bool written = false;               // the file exists
-        std::optional<int64_t> changed_at;  // first data change since the last render
+        std::optional<int64_t> changed_at;  // when the data first changed after the last render
         std::optional<int64_t> due_at;
         std::set<templates::Dependency> dependencies;
         std::vector<std::string> missing;
     };
     struct Source {
-        uint64_t sequence = 0;  // sequence_ at its last result, or 0
+        uint64_t sequence = 0;  // the value of `sequence_` when its last result arrived; 0 before the first
         int64_t attempts = 0;   // consecutive failures
         std::string error;
         std::optional<int64_t> retry_at;
@@ -183,7 +183,8 @@ class TemplateWatcher {
     bool begun_ = false, running_ = false, ready_ = false, failed_ = false;
     std::set<size_t> changed_;              // changed templates whose change_mode is still to be applied
     std::optional<int64_t> act_at_;         // when to apply change_mode
-    std::optional<int64_t> refresh_until_;  // after this, a start uses the files as they are
+    // A starting task waits for fresh data until this time, and then uses the existing files.
+    std::optional<int64_t> refresh_until_;
     std::optional<int64_t> report_at_;
     std::string last_report_;
 

@@ -26,7 +26,8 @@ void erase_everywhere(model::Value& value, const std::vector<std::string>& names
         if (name != "Meta") erase_everywhere(item, names);  // keys under Meta are user-defined
 }
 
-// Returns a response without the fields that change on every read or repeated registration.
+// Strips a response of the fields that change even though its data does not, such as Vault's request ID and
+// the indexes of a re-registered service.
 std::string stable_part(Dependency::Kind kind, const std::string& text) {
     using Kind = Dependency::Kind;
     const bool vault = kind == Kind::VaultSecret || kind == Kind::VaultSecrets;
@@ -38,7 +39,7 @@ std::string stable_part(Dependency::Kind kind, const std::string& text) {
         auto& fields = *json->mutable_map_value()->mutable_fields();
         fields.erase("request_id");
         auto& data = *fields["data"].mutable_map_value()->mutable_fields();
-        // counts down, so it differs on every read
+        // The `ttl` of a secret that Vault rotates counts down, so it differs on every read.
         if (data.contains("last_vault_rotation")) data.erase("ttl");
     } else {
         erase_everywhere(*json, {"CreateIndex", "ModifyIndex"});
@@ -76,8 +77,9 @@ class FileUpdater {
         if (!output_.error.empty()) {
             fail(output_.error);
         } else if (event.missing.empty()) {
-            // Hand a `once` template's Vault leases to the LeaseRenewer before writing the file. After the
-            // write, a restarted agent would not render the template again, so nothing would renew them.
+            // If the template has `once = true`, hand its Vault leases to the LeaseRenewer. This must precede
+            // the write: once the file exists, a restarted agent does not render the template again, so
+            // nothing would renew the leases.
             if (block_.once()) renew_unwatched(store_, event.dependencies);
             if (const auto written = write(); !written) fail(written.error().message());
         }
@@ -88,8 +90,8 @@ class FileUpdater {
     uint32_t index() const { return static_cast<uint32_t>(update_.which); }
     bool has_digests() const { return stored_.digests().contains(index()); }
 
-    // Handles a render or write error. Keeps the existing file instead of failing the task if the error may
-    // be due to unavailable data or an agent restart.
+    // Handles a render or write error, which normally fails the task. The existing file is kept instead if it
+    // dates from before an agent restart, or if some of the template's data is currently unavailable.
     void fail(const std::string& error) {
         const bool incomplete = std::ranges::any_of(output_.read, [](const auto& entry) {
             return entry.second.state == DependencyData::State::Unknown;
@@ -110,8 +112,9 @@ class FileUpdater {
         if (before.input() == digests.input() && !update_.force) return {};
         const bool changed = before.output() != digests.output();
         if (changed || before.input().empty() || update_.force) {
-            // Invalidate the input digest before writing. If the agent crashes after the write and the data
-            // then reverts, the file must still be rewritten.
+            // Clear the stored hash of the template's input data before writing the file. Otherwise, if the
+            // agent crashed after the write and the data changed back, the hash would match and the wrong
+            // file would be kept.
             before.clear_input();
             if (has_digests()) save(before, false);
             DROVER_CHECK(write_template(block_, task_, output_.text));
@@ -153,7 +156,8 @@ class FileUpdater {
     void save(const client::TemplateDigests& digests, bool changed) {
         result_.event.changed = changed;
         store_.change([&](client::TaskSecrets& record) {
-            // The task may have ended meanwhile.
+            // Save nothing if the task ended during the render, in which case its digests were removed or
+            // replaced.
             if (!record.has_templates() || record.templates().digest_key() != stored_.digest_key()) return;
             (*record.mutable_templates()->mutable_digests())[index()] = digests;
             if (changed && block_.change_mode() != "noop")

@@ -11,8 +11,8 @@
 
 namespace drover::agent {
 
-// Initializes the task's record of template digests, the hashes used to detect changes, and discards a record
-// from before the host's last reboot. Returns the indexes of the templates that have digests, meaning that
+// Initializes the task's stored template digests, which are hashes used to detect changes. Digests from
+// before the host's last reboot are discarded. Returns the indexes of the templates that still have digests;
 // their files are already written.
 std::set<size_t> open_template_digests(const TaskStore& store, const std::string& boot_id);
 
@@ -26,7 +26,7 @@ struct TemplateUpdate {
 };
 struct TemplateUpdated {
     watch_event::Rendered event;
-    std::string warning;  // for a task event
+    std::string warning;  // if not empty, shown to the user as a task event
 };
 
 // Renders one template and writes its file if needed. Blocking. An agent crash cannot lose a change: it is

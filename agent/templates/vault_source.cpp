@@ -153,7 +153,7 @@ void VaultSource::retry(const Dependency& question, Entry& entry) {
 
 void VaultSource::read(const Dependency& question, Entry& entry) {
     if (question.kind == Dependency::Kind::VaultCertificate)
-        entry.mount = Mount{"", false};  // PKI is never a KV engine
+        entry.mount = Mount{"", false};  // skip the mount lookup: certificates never come from a KV engine
     if (entry.mount)
         return call(question, vault_request(question, entry.mount->path, entry.mount->kv_v2),
                     &VaultSource::found);

@@ -28,21 +28,21 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
         std::shared_ptr<Tokens> tokens;
         Tokens::Owner owner;
         int64_t poll_interval_ns = 0;  // for secrets without a lease
-        // Set for `secret` blocks, which are read once per task start. Stored secrets without a lease are
-        // read again, and LeaseRenewer renews the leased ones.
+        // True for `secret` blocks, which are read once per task start and not watched. A stored secret is
+        // then reused only if it has a lease, and the LeaseRenewer renews that lease.
         bool read_once = false;
     };
     static std::shared_ptr<VaultSource> create(const Strand& strand, Task task);
 
-    // Calls `done` once, asynchronously, on the strand, unless forget() comes first. Given the index of the
-    // previous result, waits until the secret may have changed.
+    // fetch() reads a secret and calls `done` once, asynchronously, on the strand, unless forget() cancels
+    // it. If `index` is that of the previous result, fetch() first waits until the secret may have changed.
     using Done = std::function<void(uint64_t index, Result<templates::DependencyData>)>;
     void fetch(const templates::Dependency& question, uint64_t index, Done done);
     void forget(const templates::Dependency& question) { entries_.erase(question); }
 
  private:
     struct Mount {
-        std::string path;  // "secret/"
+        std::string path;  // the mount's path, such as "secret/"
         bool kv_v2;        // secrets are under data/ and listed under metadata/
         bool key_value = false;
     };
@@ -80,11 +80,11 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
     const Strand strand_;
     const Task task_;
     std::map<templates::Dependency, Entry> entries_;
-    uint64_t serials_ = 0;  // never reused, even after forget()
+    uint64_t serials_ = 0;  // the last serial number given to a request; numbers are never reused
 };
 
-// Makes LeaseRenewer renew the stored Vault secrets of the dependencies `questions`, which their template
-// will no longer watch. Thread-safe.
+// Hands the stored Vault secrets for `questions` to the LeaseRenewer, so that they are still renewed after
+// their template stops watching them. Thread-safe.
 void renew_unwatched(const TaskStore& store, const std::set<templates::Dependency>& questions);
 
 // Builds the request for a dependency on the secrets engine at `mount`.

@@ -111,7 +111,9 @@ Status AuditSink::send(std::string_view lines) {
     if (socket_) {
         const auto sent = send_all(lines);
         if (sent) return {};
-        socket_.reset();  // a partial line may have been sent, so the reader must see EOF
+        // Close the connection. Part of a line may have been sent, and the next line must not be appended to
+        // it.
+        socket_.reset();
         if (sent.error().code() == Code::DeadlineExceeded) return sent;
     }
     DROVER_TRY(socket_, connect_to(options_.file.path));
@@ -139,7 +141,7 @@ Status AuditSink::send_all(std::string_view lines) const {
     return {};
 }
 
-// Logs the first failure and the recovery.
+// Logs a message when writes start to fail, and another when they succeed again.
 void AuditSink::log_result(const Status& written, size_t lines) {
     if (!written) {
         if (lost_ == 0)

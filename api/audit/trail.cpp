@@ -18,7 +18,8 @@ namespace {
 using google::protobuf::FieldDescriptor;
 
 constexpr std::string_view kReceived = "OperationReceived", kComplete = "OperationComplete";
-// How long a token's accessor ID and name are cached. Of the two, only the name can become stale.
+// How long the accessor ID and name of an ACL token are cached. A renamed token may be logged under its old
+// name for this long.
 constexpr int64_t kCallerCacheNs = 30 * kSecond;
 constexpr size_t kCallerCacheMax = 16'384;
 
@@ -132,8 +133,8 @@ void AuditRecord::resolve_caller(const std::string& secret, const std::string& r
                 self->accessor_ = found->token().accessor_id();
                 self->name_ = found->has_token() ? found->token().name() : found->bearer();
             }
-            // InvalidArgument means that ACLs are disabled. An unknown token is not cached, since it may be
-            // created later.
+            // Cache the result if the token was found or if ACLs are disabled, which is reported as
+            // InvalidArgument. Do not cache an unknown token, since it may be created later.
             if (found || found.error().code() == Code::InvalidArgument) {
                 const std::lock_guard lock(self->trail_.mutex_);
                 if (self->trail_.callers_.size() >= kCallerCacheMax) self->trail_.callers_.clear();
@@ -181,8 +182,8 @@ void AuditRecord::forward(const google::protobuf::MethodDescriptor& method,
     });
 }
 
-// Returns whether the audit filters let this stage be logged. Some GET requests change state (exec, garbage
-// collection). They are dropped only if the filters also drop PUT.
+// Returns whether the audit filters allow this stage of the request to be logged. A GET request that changes
+// state (exec, garbage collection) is also logged if the filters would allow it as a PUT.
 bool AuditRecord::wanted(std::string_view stage) const {
     const bool changes_by_get = changes_ && (operation_ == "GET" || operation_ == "HEAD");
     return trail_.wants(endpoint_, stage, operation_) ||
@@ -202,8 +203,9 @@ void AuditRecord::received(Then then) {
 
 void AuditRecord::complete(int status, Then then) {
     if (!refused_ || !wanted(kComplete)) return then(refused_);
-    // In enforced mode, a failure to write this entry fails the request, unless OperationReceived was logged:
-    // the change may then have been applied, so the client gets the real response.
+    // If auditing is enforced, the request fails when this entry cannot be written. The exception is a
+    // request that already has an OperationReceived entry: its change may have been applied, so the client
+    // must get the real response.
     const bool must = trail_.enforced_ && !received_;
     trail_.sink_->write(line(kComplete, status), [must, then = std::move(then)](const Status& written) {
         then(must ? written : Status());

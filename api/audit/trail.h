@@ -31,8 +31,8 @@ class AuditRecord final : public ports::ClusterPort, public std::enable_shared_f
  public:
     using Then = std::function<void(const Status& written)>;
 
-    // `right` is the ACL capability that the route requires, if the agent serves the route itself. Otherwise
-    // it is empty, and the record takes it from the policy of the RPC that the handler calls.
+    // For a route that the agent serves itself, `right` is the required ACL capability. For a route that
+    // calls the servers, pass an empty `right`: the capability is then taken from the RPC's policy.
     AuditRecord(AuditTrail& trail, const Exchange& exchange, std::string_view right, bool changes,
                 const std::shared_ptr<ExchangeSink>& strand);
     // Resolves the token to its accessor ID and name, then calls `then`.

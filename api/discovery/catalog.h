@@ -34,7 +34,7 @@ using NodePtr = std::shared_ptr<const Node>;
 struct Instance {
     const model::ServiceRegistration* service;  // owned by the Catalog
     NodePtr node;
-    // "passing", "warning" or "critical": the worst of its checks and its node.
+    // Returns "passing", "warning" or "critical": the worst status among the instance's checks and its node.
     std::string_view status() const;
 };
 
@@ -50,7 +50,8 @@ using ServicesByName = std::map<std::string, Service>;  // by lower-case name: D
 // missing there also resolves if exactly one other namespace has the service.
 struct SearchPath {
     std::vector<std::string> namespaces;
-    // Whether this agent's configuration enables ACLs. They also count as enabled if the servers report so.
+    // True if this agent's configuration enables ACLs. Even if it is false, ACLs are treated as enabled when
+    // the servers report that they are.
     bool acl_enabled = false;
 };
 
@@ -85,7 +86,8 @@ class Catalog {
     InstanceList source_;
     uint64_t index_ = 1;
     uint64_t removal_index_ = 1;                          // index at which a service was last removed
-    std::map<std::string, ServicesByName> by_namespace_;  // "" holds the unqualified names
+    // Services by namespace. The key "" holds the services that a lookup without a namespace finds.
+    std::map<std::string, ServicesByName> by_namespace_;
     std::multimap<std::string, NodePtr> nodes_;
     std::map<std::string, NodePtr, std::less<>> nodes_by_id_;
 };

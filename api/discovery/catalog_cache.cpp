@@ -110,7 +110,7 @@ void CatalogCache::Impl::read(S& source) {
             });
             std::lock_guard lock(mutex_);
             --calls_;
-            returned_.notify_all();  // stop() may now return
+            returned_.notify_all();  // wakes stop(), which waits for the RPCs in flight
         },
         source.cancel);
 }
@@ -122,7 +122,8 @@ void CatalogCache::Impl::on_response(S& source, Result<typename S::ResponseType>
         if (!std::exchange(unreachable_, true))
             log::warn("discovery", "cannot query the servers; serving the cached catalog",
                       {{"error", response.error().message()}});
-        source.min_index = 0;  // the cluster may come back with a lower index
+        // Retry without blocking, because the cluster's index may be lower after the outage.
+        source.min_index = 0;
         return read_after(source, kRetryNs);
     }
     if (std::exchange(unreachable_, false)) log::info("discovery", "catalog updates have resumed");
@@ -166,7 +167,7 @@ void CatalogCache::Impl::publish() {
 
 void CatalogCache::Impl::wake(uint64_t waiter) {
     const auto it = waiters_.find(waiter);
-    if (it == waiters_.end()) return;  // the timeout raced with a change
+    if (it == waiters_.end()) return;  // a timeout and a change raced, and the other came first
     const auto done = std::move(it->second.what.done);
     waiters_.erase(it);
     done(current());
@@ -181,7 +182,7 @@ void CatalogCache::Impl::wait(CatalogCache::Wait wait) {
 }
 
 void CatalogCache::Impl::add_waiter(CatalogCache::Wait wait) {
-    // The catalog may have changed since wait() checked.
+    // Check the index again, because the catalog may have changed since wait() checked it.
     if (const auto known = current(); known && wait.index_of(*known) > wait.min_index)
         return wait.done(known);
     const uint64_t id = ++last_waiter_;

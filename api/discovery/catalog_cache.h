@@ -32,7 +32,8 @@ class CatalogCache {
     CatalogPtr current() const;  // null until the first successful read
 
     struct Wait {
-        // the index to exceed; with 0, any catalog ends the wait
+        // The wait ends when the index of the watched data exceeds this value. With 0, it ends as soon as a
+        // catalog is available.
         uint64_t min_index = 0;
         std::function<uint64_t(const Catalog&)> index_of;  // returns the index of the watched data
         int64_t wait_ns = 0;

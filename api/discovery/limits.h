@@ -10,8 +10,8 @@ namespace drover::discovery {
 
 constexpr int kRowsMax = 100'000;  // maximum number of cached instances, and of nodes
 
-// The delay between two reads of the catalog grows with its size. This bounds the CPU cost of a large,
-// constantly changing catalog, which may be up to a second stale.
+// The delay between two reads of the service catalog grows with the number of instances, up to a second. This
+// bounds the CPU cost of following a large catalog that changes constantly.
 constexpr int64_t kReadGapNsPerInstance = 50 * kMicrosecond;
 constexpr int64_t kReadGapNsMax = kSecond;
 constexpr int64_t kRetryNs = kSecond;  // delay after a failed RPC

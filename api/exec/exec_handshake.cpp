@@ -118,8 +118,9 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
                                });
     }
 
-    // Handles the exec handler's HTTP response, whose header is `head` bytes long. No data can follow a 101
-    // yet, because the handler is waiting for the handshake message.
+    // Handles the exec handler's HTTP response, whose header is `head` bytes long. If the status is 101
+    // (Switching Protocols), nothing follows the header yet, because the handler first waits for the client's
+    // handshake message.
     void on_response(size_t head) {
         if (!ended_) return;
         constexpr size_t kBefore = 9, kStatus = 3;  // offset and length of the status in "HTTP/1.1 101"

@@ -26,7 +26,7 @@ inline void accept_websocket(WebSocket& socket, const Request& request,
             beast::websocket::stream_base::decorator([](beast::websocket::response_type& response) {
                 response.set(beast::http::field::sec_websocket_protocol, std::string(kExecProtocol));
             }));
-    socket.async_accept(asked, std::move(done));  // does not use the request after returning
+    socket.async_accept(asked, std::move(done));  // Beast does not use `asked` after this call returns
 }
 
 // Truncates the text at a UTF-8 boundary to fit a close frame.

@@ -43,7 +43,8 @@ void list_acl(const ExchangePtr& exchange, std::string_view method,
         });
 }
 
-// Responds with one object by name or ID. `what` is the message for a 404.
+// Responds with the ACL object whose name or ID is `name`. If there is none, responds with 404 and the
+// message `what`.
 template <class Response, class Row>
 void get_acl(const ExchangePtr& exchange, std::string_view method, const std::string& name,
              std::string_view what, bool (Response::*has)() const, const Row& (Response::*row)() const) {

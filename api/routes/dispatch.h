@@ -6,7 +6,7 @@
 namespace drover::api {
 
 void dispatch_job(const ExchangePtr& exchange);
-void dispatch_payload(const ExchangePtr& exchange);  // the body is the payload
+void dispatch_payload(const ExchangePtr& exchange);  // uses the request body as the job's payload
 void force_periodic(const ExchangePtr& exchange);
 
 }  // namespace drover::api

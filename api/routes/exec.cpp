@@ -40,8 +40,8 @@ bool read_exec(const ExchangePtr& exchange, ports::ExecRequest& request) {
 bool read_alloc_param(const ExchangePtr& exchange, std::string_view name, std::string& value) {
     value = exchange->request.param_or(name, "");
     if (!exchange->request.same_origin()) exchange->fail(403, "request origin not allowed by this server");
-    // Reject a task parameter. It would limit the ACL check to that task, although the request affects all
-    // tasks, and another one may require the alloc-node-exec capability.
+    // Reject a `task` parameter, because the ACL check would then cover only that task. The request affects
+    // all tasks of the allocation, and some of them may require the alloc-node-exec capability.
     else if (exchange->request.param("task"))
         exchange->fail(400, "unexpected task parameter: this request applies to the whole allocation");
     else if (value.empty())

@@ -60,7 +60,8 @@ std::string metrics_json(const cluster::MetricsResponse& metrics, const std::str
         if (std::isfinite(gauge.value()) && gauge.labels().count("quantile") == 0)
             append_metric(gauges, gauge.name(), labels_of(gauge, host),
                           fmt::format("\"Value\":{}", gauge.value()));
-    double sum = 0;  // each .sum precedes its .count
+    // The value of the last ".sum" counter, which always comes before the matching ".count" counter.
+    double sum = 0;
     for (const auto& counter : metrics.counters()) {
         const double value = counter.value();
         if (const auto whole = family_of(counter); whole.empty())
@@ -79,7 +80,8 @@ std::string metrics_json(const cluster::MetricsResponse& metrics, const std::str
         counters, gauges, samples, format_utc(unix_ns, "%Y-%m-%d %H:%M:%S +0000 UTC"));
 }
 
-// Prometheus requires the samples of a metric family to be grouped under its TYPE line.
+// Formats the metrics as Prometheus text, which requires each family's samples to be grouped under its TYPE
+// line.
 std::string metrics_text(const cluster::MetricsResponse& metrics, const std::string& host) {
     struct Family {
         std::string_view type;

@@ -24,7 +24,8 @@ class RegionFanout : public std::enable_shared_from_this<RegionFanout<Response, 
         auto request = request_;
         request.mutable_write()->set_region(regions_[at]);
         if constexpr (requires { request.enforce_index(); })
-            if (at > 0) request.clear_enforce_index();  // indexes differ between regions
+            // Check the job's modify index only in the first region, because each region has its own indexes.
+            if (at > 0) request.clear_enforce_index();
         ports::call<Response>(exchange_->cluster(), method_, std::move(request),
                               [self = this->shared_from_this(), at](Result<Response> response) {
                                   if (!response) return self->fail(at, response.error());

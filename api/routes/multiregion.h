@@ -5,10 +5,10 @@
 
 namespace drover::api {
 
-// Both functions respond with the result from the region that the request addresses, which must be one of the
-// job's regions.
+// These functions register or deregister a job in all its regions. The request must be addressed to one of
+// those regions, and the response carries that region's result.
 void register_everywhere(const ExchangePtr& exchange, cluster::JobRegisterRequest request);
-// Also works for a single-region job.
+// Deregisters a job in all its regions. Also accepts a job that has only one region.
 void deregister_everywhere(const ExchangePtr& exchange, cluster::JobDeregisterRequest request);
 
 }  // namespace drover::api

@@ -9,7 +9,8 @@ namespace drover::api {
 
 class Exchange;
 
-// All files are gzipped except index.html, in which kPageNonce is replaced by the CSP nonce.
+// An embedded file of the web UI. All are gzipped except index.html, which is edited when served:
+// `kPageNonce` is replaced by the Content-Security-Policy nonce.
 struct PageFile {
     std::string_view name;  // relative to /ui/; names in assets/ include a content hash
     std::string_view bytes;

@@ -65,7 +65,7 @@ class BodyPump : public std::enable_shared_from_this<BodyPump> {
     const std::shared_ptr<BodyStream> body_;
     NextChunk next_;
     bool reading_ = false;
-    bool more_ = false;  // more data was announced during a read
+    bool more_ = false;  // the source signalled new data while a read was in progress
     bool ended_ = false;
 };
 

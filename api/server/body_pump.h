@@ -19,7 +19,8 @@ struct Chunk {
 // and calls `more` once when it is time to try again.
 using NextChunk = std::function<std::optional<Chunk>(std::function<void()> more)>;
 
-// Streams the chunks from `next`, and destroys it after the last one or when the client disconnects.
+// Streams the chunks that `next` returns as the response body. `next` is destroyed after the last chunk or
+// when the client disconnects.
 void send_chunks(const ExchangePtr& exchange, std::string content_type, NextChunk next,
                  std::vector<std::pair<std::string, std::string>> headers = {});
 

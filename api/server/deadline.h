@@ -15,7 +15,8 @@ class Deadline {
  public:
     explicit Deadline(const boost::asio::any_io_executor& on) : timer_(on) {}
 
-    // Must be called first. `late` runs when the deadline passes, if `owner` is still alive.
+    // Sets the callback `late`, which runs when the deadline passes if `owner` is still alive. Call this
+    // before any other method.
     void belongs_to(std::weak_ptr<void> owner, std::function<void()> late) {
         owner_ = std::move(owner);
         late_ = std::move(late);

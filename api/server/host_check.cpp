@@ -35,7 +35,7 @@ bool is_ip_literal(const std::string& host) {
 }  // namespace
 
 Status check_browser_host(const Request& request, std::span<const std::string> allowed) {
-    // Browsers cannot connect to Unix sockets.
+    // Only browsers are checked. A request over a Unix socket cannot come from a browser.
     if (request.of_task || request.remote.starts_with('@') || !is_from_browser(request)) return {};
     const auto host = bare_host(request.header("host"));
     if (host == "localhost" || host.ends_with(".localhost") || is_ip_literal(host) ||

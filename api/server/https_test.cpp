@@ -89,7 +89,8 @@ TEST_F(HttpsTest, HandlesLargeResponsesAndPipelining) {
         ASSERT_TRUE(plugins) << plugins.error().message();
         EXPECT_EQ(plugins->body.size(), node_.plugins.size());
     }
-    // Two requests in one TLS record: the second is buffered, so the socket does not signal it.
+    // Send two requests in one TLS record. The server must find the second in its buffer, because the socket
+    // will not become readable again.
     auto line = client.dial(url());
     ASSERT_TRUE(line) << line.error().message();
     drover::http::Connection& connection = *line;

@@ -12,7 +12,8 @@ namespace drover::api {
 
 using Message = boost::beast::http::request<RequestBody>;
 
-// Does not fill in the path segments and query parameters; parse_target() does that.
+// Converts a parsed HTTP message to a Request. The path segments and query parameters are left for
+// parse_target() to fill in.
 Request to_request(Message message);
 
 // How a client knows where the body ends.

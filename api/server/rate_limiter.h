@@ -15,7 +15,8 @@ class RateLimiter {
  public:
     explicit RateLimiter(int64_t per_second_max) : per_second_max_(per_second_max) {}  // 0 means unlimited
 
-    // `client` is an address or a token. Only its hash is stored.
+    // Counts a request, and returns false if it exceeds the client's rate limit. `client` is an address or a
+    // token; only its hash is stored.
     bool allows(std::string_view client, int64_t now_ns);
     int64_t per_second_max() const { return per_second_max_; }
 

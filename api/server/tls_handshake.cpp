@@ -14,8 +14,8 @@ using Done = std::function<void(Handshake)>;
 
 constexpr char kHandshake = 0x16;  // the first byte of a TLS connection
 
-// Checks the descriptor as well as `error`, because the stream can be closed after a wait has succeeded but
-// before its handler runs.
+// Returns true if a wait failed or the stream is closed. `error` alone is not enough, because the stream can
+// be closed after a wait has succeeded but before its handler runs.
 bool is_closed(const Stream& stream, error_code error) {
     return error || stream.fd() < 0;
 }

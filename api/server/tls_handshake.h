@@ -16,7 +16,8 @@ enum class Handshake {
     Closed,
 };
 
-// Calls `done` once. `stream` must stay alive until then.
+// Performs the server side of the TLS handshake, and calls `done` once with the result. `stream` must stay
+// alive until then.
 void start_tls(drover::http::Stream& stream, std::shared_ptr<drover::http::TlsContext> tls,
                const std::string& remote, std::function<void(Handshake)> done);
 

@@ -10,7 +10,7 @@ namespace drover::cli {
 
 class LoginCallback {
  public:
-    // `address`: HOST:PORT.
+    // Starts listening on `address`, which has the form HOST:PORT.
     static Result<LoginCallback> listen(const std::string& address);
 
     // Blocks until a redirect with this `state` arrives, and returns its authorization code. Other requests

@@ -86,7 +86,9 @@ class ForwardedConnection {
     }
     ~ForwardedConnection() {
         boost::system::error_code ignored;
-        socket_.close(ignored);  // the socket's destructor would clear SO_LINGER and send no reset
+        // Close the socket explicitly. Its destructor would clear SO_LINGER first, and a failed connection
+        // would then end without a TCP reset.
+        socket_.close(ignored);
     }
 
  private:

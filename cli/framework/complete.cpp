@@ -30,8 +30,8 @@ constexpr Listing kListed[] = {
     {"quota", "/v1/quotas", "Name", "Description"},
 };
 
-// Returns the placeholder at `position`: "<job id> [<group>]" has "job id" and "group". If the usage contains
-// "...", the last placeholder repeats.
+// Returns the name of the argument at `position` in a usage string. In "<job id> [<group>]", position 0 is
+// "job id" and position 1 is "group". If the usage contains "...", later positions get the last name.
 std::string usage_argument(std::string_view usage, size_t position) {
     std::vector<std::string> names;
     for (size_t at = usage.find('<'); at != usage.npos; at = usage.find('<', at + 1))

@@ -10,7 +10,7 @@ namespace drover::cli {
 // Reads a file, or standard input if `path` is "-".
 Result<std::string> read_input(const Invocation& in, const std::string& path, uint64_t bytes_max);
 
-// `name` is the file name to use in error messages.
+// Parses an HCL specification into `out`. `name` is the file name to use in error messages.
 Status parse_spec_hcl(const std::string& text, const std::string& name, google::protobuf::Message& out);
 
 // Reads a specification as HCL, or as JSON if -json is set.

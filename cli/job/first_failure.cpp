@@ -27,8 +27,8 @@ struct Failure {
     }
 };
 
-// Returns the index of the event that caused the first restart decision or marked the allocation unhealthy,
-// or -1 if there is none.
+// Returns the index of the event that describes the task's first failure: the event just before "Restarting"
+// or "Not Restarting", or the one that marked the allocation unhealthy. Returns -1 if there is none.
 int failure_of(const model::TaskState& state) {
     for (int i = 0; i < state.events_size(); ++i) {
         const auto& type = state.events(i).type();

@@ -9,7 +9,8 @@
 
 namespace drover::cli {
 
-// Returns the report with `prefix` on each line, or an empty string if no task has failed.
+// Describes the earliest task failure in `allocs`, with `prefix` at the start of each line. Returns an empty
+// string if no task has failed.
 std::string first_failure(Invocation& in, api::Client& client,
                           const std::vector<model::AllocationListStub>& allocs, std::string_view prefix);
 

@@ -181,7 +181,8 @@ class WaitTest : public testing::FakeAgent {
             "Job.Allocations",
             [this](const auto&) -> Result<cluster::AllocListResponse> { return steps_[step_]; });
     }
-    // Adds the allocations for the next poll, oldest first, each as a name and status such as "0 failed".
+    // Sets the allocations that the fake server returns on one more poll, oldest first. Each string holds a
+    // name and a status, such as "0 failed".
     void then(const std::vector<std::string>& allocs) {
         if (steps_.empty()) steps_.emplace_back();
         auto& step = steps_.emplace_back();

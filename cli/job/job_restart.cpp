@@ -94,7 +94,7 @@ class JobRestart {
         return allocs;
     }
 
-    // Returns the number of allocations that failed to restart.
+    // Restarts a batch of allocations, and returns how many of them failed to restart.
     size_t restart_batch(std::span<const Stub> batch) {
         std::vector<Status> results;
         for (const auto& alloc : batch)

@@ -82,7 +82,8 @@ class DebugReport {
                       job_path(job.id()), {{"namespace", job.namespace_()}});
     }
 
-    // The log is a stream of {"Data":"<base64>"} frames, with an empty heartbeat frame every second.
+    // Adds the agent's log for the next `duration` to the archive. The log arrives as {"Data":"<base64>"}
+    // frames, with an empty heartbeat frame every second.
     void add_log(const std::string& level, int64_t duration) {
         const int64_t end = mono_now() + duration;
         std::string frames, lines;

@@ -77,8 +77,8 @@ Result<std::string> redacted_response(std::string_view json, ErrorTexts errors) 
     if (document.is_discarded()) return Error(Code::DataLoss, "the response is not valid JSON");
     // Keep the agent's statistics, which are numbers encoded as strings.
     const auto stats = document.is_object() ? document.value("stats", Document()) : Document();
-    // Redact the document as if it were the allowlisted field "Name". This keeps top-level strings, which are
-    // server or region names.
+    // Some responses are just a string or a list of strings, which are server or region names. To keep those,
+    // treat the whole document as the value of "Name", a field on the allowlist.
     redact_field("Name", document, errors);
     if (!stats.is_null()) document["stats"] = stats;
     return document.dump(2, ' ', false, Document::error_handler_t::replace) + "\n";

@@ -47,7 +47,7 @@ bool check_days(Invocation& in) {
     return false;
 }
 
-// Uses Go's list format, which scripts may parse.
+// Formats a list as "[a b c]", as Go does, because scripts may parse this output.
 std::string list_text(const std::vector<std::string>& list) {
     return "[" + join(list, " ") + "]";
 }

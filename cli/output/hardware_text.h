@@ -11,7 +11,8 @@ namespace drover::cli {
 // Returns a tree of sockets, cores and PCI devices, annotated with the tasks that use them.
 std::string topology_text(const model::Node& node, const std::vector<model::Allocation>& allocs);
 
-// Returns a table with a row for each device and task using it, or an empty string without devices.
+// Returns a table of the node's devices and the tasks that use them, or an empty string if the node has no
+// devices.
 std::string device_holders_table(const model::Node& node, const std::vector<model::Allocation>& allocs);
 
 // Returns the NUMA node, cores and devices assigned to a task, or an empty string.

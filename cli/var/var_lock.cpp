@@ -44,8 +44,9 @@ bool pause_for_retry(Invocation& in, const Error& error) {
     return true;
 }
 
-// Acquires the lock and returns the time at which the successful request was sent, or nullopt after printing
-// an error. The first request is not retried, so that a wrong address is reported.
+// Acquires the lock, and returns the time at which the successful request was sent. On failure, prints an
+// error and returns nullopt. An error on the first request is not retried, so that a wrong agent address is
+// reported at once.
 std::optional<int64_t> acquire(Invocation& in, const api::Client& base, model::Variable& variable) {
     const auto wanted = variable;
     const int64_t wait = in.number("backoff") > 0 ? in.number("backoff") : kMinute;
@@ -76,10 +77,12 @@ std::optional<int64_t> acquire(Invocation& in, const api::Client& base, model::V
     }
 }
 
-// Returns how often to renew the lock. A server outage can begin a whole interval after the last renewal, so
-// renewals are retried for the TTL plus one interval. That extra interval, the last request's timeout and
-// killing the command must together fit into the lock delay, the time for which an expired lock cannot be
-// acquired by anyone else.
+// Returns how often to renew the lock: every third of its TTL, or more often if the lock delay is short. (The
+// lock delay is the time for which nobody can acquire an expired lock.)
+//
+// Failed renewals are retried until one interval after the TTL ends, because a server outage can begin a
+// whole interval after the last renewal. The lock delay must therefore cover one interval, the last request's
+// timeout and the time to kill the command.
 int64_t renewal_interval(const model::Variable& variable) {
     constexpr int64_t kMargin = 2 * kSecond;
     const int64_t spare =
@@ -120,7 +123,8 @@ class LockedProcess {
         int status = 0;
         while (::waitpid(pid_, &status, 0) < 0 && errno == EINTR) {
         }
-        // A shell exits immediately on SIGTERM, so also wait for the rest of its process group.
+        // If the lock was lost, wait for the command's whole process group. The shell exits at once on
+        // SIGTERM, but its children may still be running.
         while (lost_ && ::kill(-pid_, 0) == 0) {
             if (mono_now() >= next_) signal(SIGKILL);
             std::this_thread::sleep_for(std::chrono::milliseconds(20));

@@ -22,7 +22,8 @@ WriteOutcome write_variable(Invocation& in, api::Client& client, std::string_vie
 // Like write_variable(), but returns an error instead of printing it.
 Result<WriteOutcome> try_write_variable(api::Client& client, std::string_view method,
                                         model::Variable& variable, const api::QueryParams& query);
-// Explains why a write with the check index `index` conflicted with `current`.
+// Prints why a check-and-set write failed: it expected the modify index `index`, but found the variable
+// `current`.
 int report_conflict(Invocation& in, const model::Variable& current, uint64_t index);
 
 // Returns the value of -out, which defaults to `on_terminal` on a terminal and to "json" elsewhere. Prints an

@@ -13,9 +13,10 @@ class Variable;
 
 namespace drover::cli {
 
-// Returns true for "@FILE" and "-".
+// Returns true if the argument names a variable specification: "@FILE", or "-" for standard input.
 bool is_spec(std::string_view argument);
-// `format` ("hcl" or "json") applies when the file extension does not determine the format.
+// Reads a variable specification from "@FILE" or "-" (standard input). It is parsed as `format` ("hcl" or
+// "json") unless the file extension determines the format.
 Status read_spec(Invocation& in, const std::string& argument, const std::string& format,
                  model::Variable& variable);
 

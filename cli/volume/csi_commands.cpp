@@ -108,7 +108,7 @@ void add_health(const Object& object, KeyValues& pairs) {
                                {"Nodes Expected", std::to_string(object.nodes_expected())}});
 }
 
-// Prints nothing if the table has only a header row.
+// Prints a table under a title, or nothing if the table has only its header row.
 void show_section(Invocation& in, std::string_view title, const std::vector<Row>& rows) {
     if (rows.size() > 1) in.io.line("\n" + in.io.bold(title) + "\n" + table(rows));
 }

@@ -78,8 +78,8 @@ std::string volume_path(const HostVolume& volume) {
     return "/v1/volume/host/" + api::escape_segment(volume.id());
 }
 
-// Waits for the node to finish the operation, somewhat longer than a plugin's timeout. Returns NotFound once
-// the volume is deleted.
+// Waits for the node to finish the pending operation on a host volume. Gives up after 75 seconds, somewhat
+// more than the volume plugin's own timeout. Returns NotFound once the volume is deleted.
 Status wait_for_node(api::Client& client, HostVolume& volume) {
     const int64_t end = mono_now() + 75 * kSecond;
     for (uint64_t index = 0; model::awaits_node(volume);) {
@@ -154,7 +154,8 @@ int submit_volume(Invocation& in, std::string_view action, std::string_view done
     return kExitOk;
 }
 
-// Matches an ID prefix or a full name. Name prefixes are not accepted, because `volume delete` destroys data.
+// Finds the host volume that the first argument names by ID prefix or full name. Name prefixes are not
+// accepted, because `volume delete` destroys data.
 std::optional<HostVolume> find_volume(Invocation& in, api::Client& client) {
     const auto& typed = in.args[0];
     auto found = get_list<HostVolume>(client, "/v1/volumes", {{"type", "host"}, {"prefix", typed}});

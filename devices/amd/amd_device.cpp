@@ -41,7 +41,8 @@ Status AmdDevice::set_config(std::string_view msgpack) {
     return {};
 }
 
-// Returns nullopt if the topology node is a CPU or cannot be read.
+// Reads the GPU that a node of the kernel's compute topology describes. Returns nullopt if the node is a CPU
+// or cannot be read.
 std::optional<AmdDevice::Card> AmdDevice::read_card(const std::string& node) const {
     auto properties = sysfs::pairs(fmt::format("{}{}/{}/properties", root_, kComputeNodes, node), ' ');
     const auto value = [&properties](const char* key) { return parse_uint(properties[key]).value_or(0); };

@@ -16,7 +16,7 @@ struct AmdConfig {
 
 class AmdDevice final : public sdk::DevicePlugin {
  public:
-    // `root` is a prefix for /sys and /dev, for tests.
+    // `root` is prepended to paths in /sys and /dev, so that tests can supply fake ones.
     explicit AmdDevice(std::string root = "") : root_(std::move(root)) {}
 
     std::string name() const override { return "amd-gpu"; }
@@ -41,7 +41,8 @@ class AmdDevice final : public sdk::DevicePlugin {
     std::mutex mutex_;
     AmdConfig config_;
     std::optional<AmdSmi> smi_;
-    std::map<std::string, Card> cards_;  // by ID; a card that disappears is kept as unhealthy
+    // The cards found so far, by ID. A card that disappears stays here and is reported as unhealthy.
+    std::map<std::string, Card> cards_;
 };
 
 }  // namespace drover::devices

@@ -10,7 +10,7 @@ namespace drover::devices {
 
 class PciDevice final : public sdk::DevicePlugin {
  public:
-    // `root` is a prefix for /sys and /dev, for tests.
+    // `root` is prepended to paths in /sys and /dev, so that tests can supply fake ones.
     explicit PciDevice(std::string root = "") : root_(std::move(root)) {}
 
     std::string name() const override { return "pci"; }
@@ -30,8 +30,9 @@ class PciDevice final : public sdk::DevicePlugin {
     const std::string root_;
     std::mutex mutex_;
     PciConfig config_;
-    std::map<std::pair<size_t, std::string>, RuleMatch>
-        found_;  // by rule and ID; a device that disappears is kept as unhealthy
+    // The devices found so far, keyed by rule index and device ID. A device that disappears stays here
+    // and is reported as unhealthy.
+    std::map<std::pair<size_t, std::string>, RuleMatch> found_;
 };
 
 }  // namespace drover::devices

@@ -21,11 +21,13 @@ const sdk::Schema<PciConfig>& pci_schema();
 Status check_rule(const PciRule& rule);
 
 struct RuleMatch {
-    sdk::Device device;              // the ID is the PCI address or the path
+    sdk::Device device;              // its ID is the PCI address or a character device's path
     std::vector<std::string> nodes;  // device files in /dev
-    std::string exclusive;           // devices with the same key cannot go to different tasks
+    // Identifies the underlying hardware, such as an IOMMU group. Devices that have the same value cannot be
+    // given to different tasks.
+    std::string exclusive;
 };
-// `root` is a prefix for /sys and /dev, for tests.
+// `root` is prepended to paths in /sys and /dev, so that tests can supply fake ones.
 std::vector<RuleMatch> find_matches(const PciRule& rule, const std::string& root);
 
 }  // namespace drover::devices

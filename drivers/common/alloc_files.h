@@ -13,11 +13,13 @@ namespace drover::drivers {
 // become a symlink, so the caller's earlier checks of the path still hold for the result.
 Result<Directory::Entry> find_resolved(const std::string& path);
 
-// Verifies that the directories which every container mounts are real directories, where they exist.
+// Checks that none of the task directories that every container mounts has been replaced by a symlink or
+// another kind of file. A missing directory is accepted.
 Status check_task_dirs(const sdk::TaskConfig& task);
 
-// PermissionDenied if the resolved path is in a task's private/ directory, where plugins built with an
-// older SDK keep their runtime files. `field` names the job's option in the error.
+// Returns PermissionDenied if `path`, which must already be resolved, is in a task's private/ directory.
+// Plugins built with an older SDK keep their runtime files there. `field` is the job option to name in the
+// error.
 Status check_not_private(const sdk::TaskConfig& task, const std::string& path, std::string_view field);
 
 // Passes files to a program that opens them by path later (runc, dockerd, qemu). Each file is bind-mounted

@@ -14,7 +14,8 @@
 namespace drover::drivers {
 namespace {
 
-// Returns true if `path`, or its nearest existing parent, is the same directory for process `pid`.
+// Returns true if this process and process `pid` see the same directory at `path`. If `path` does not exist,
+// its nearest existing parent is compared instead.
 bool shares_directory(int64_t pid, std::string path) {
     while (!path.empty() && !path_exists(path)) path.resize(path.rfind('/'));
     struct stat ours {

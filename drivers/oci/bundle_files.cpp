@@ -12,15 +12,15 @@
 namespace drover::drivers::oci {
 
 Status write_config(const std::string& dir, const std::string& secret, const Bundle& bundle) {
-    // Rename into place: if a plugin crashed while starting this task, its runtime may still be reading the
-    // file.
+    // Write a new file and rename it over the old one. If the plugin crashed during an earlier start of this
+    // task, the OCI runtime that it launched may still be reading the old file.
     const std::string linked = join_path(dir, "config.json");
     const std::string config_file = secret.empty() ? linked : secret, fresh = config_file + ".new";
     DROVER_CHECK(write_file(fresh, config_json(bundle)));
     if (::rename(fresh.c_str(), config_file.c_str()) != 0)
         return Error::from_errno(fmt::format("rename to {}", config_file));
-    // The config contains the task's environment, so it is stored at the path `secret`. Link to it from the
-    // bundle, where the OCI runtime reads it at start and for each exec.
+    // If the config was written to the separate path `secret` (it contains the task's environment), link to
+    // it from the bundle. The OCI runtime reads it there at start and for each exec.
     if (!secret.empty() && ::symlink(secret.c_str(), linked.c_str()) != 0 && errno != EEXIST)
         return Error::from_errno(fmt::format("symlink {}", linked));
     return {};

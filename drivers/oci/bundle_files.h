@@ -16,7 +16,7 @@ Status add_etc_file(const std::string& dir, const std::string& name, const std::
 // Fails if the directory's file system cannot hold overlay layers.
 Status check_layers(const std::string& dir);
 
-// The last error in a runtime's JSON log; empty when there is none.
+// Returns the last error in the OCI runtime's JSON log at `path`, or an empty string if there is none.
 std::string last_error(const std::string& path);
 
 }  // namespace drover::drivers::oci

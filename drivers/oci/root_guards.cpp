@@ -10,9 +10,9 @@
 namespace drover::drivers::oci {
 namespace {
 
-// Shortens `suffix`, a path below `source`, so that it ends at the first directory that is not
-// world-searchable, if any. In a user namespace the OCI runtime cannot enter such a directory, so it has to
-// mask all of it.
+// Truncates `suffix`, a path below `source`, after the first directory that other users may not enter. In a
+// user namespace, the OCI runtime cannot reach a path inside such a directory, so it has to mask the whole
+// directory.
 std::string reachable_suffix(const std::string& source, const std::string& suffix) {
     for (size_t end = suffix.find('/'); end != std::string::npos; end = suffix.find('/', end + 1))
         if (const auto dir = Directory::open(source + suffix.substr(0, end));

@@ -11,8 +11,9 @@ namespace drover::drivers::oci {
 std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& host,
                                        const std::vector<std::string>& hidden);
 
-// Protects the bundle's mounts whose source is in an image inside the allocation directory, where a task
-// could swap it for a symlink. Replaces each such source with a bind mount in `dir` (see PinnedFiles).
+// Protects mounts from an image that lies inside the allocation directory, where a task could replace a
+// mount's source with a symlink. Each such source is bind-mounted into `dir`, and the bundle uses that path
+// instead (see PinnedFiles).
 Status pin_task_image(const HostView& host, const std::string& dir, Bundle& bundle);
 
 }  // namespace drover::drivers::oci

@@ -42,7 +42,8 @@ struct RequiredCapability {
     CapabilitySet any_of = 0;
     bool open = false, management = false, client = false, workload = false, each = false;
 
-    // Returns nullopt if a name is unknown or the capabilities belong to different scopes.
+    // Parses a list of capabilities such as "submit-job|register-job". Returns nullopt if a name is unknown
+    // or the capabilities belong to different scopes.
     static std::optional<RequiredCapability> parse(std::string_view text);
 };
 

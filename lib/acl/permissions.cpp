@@ -13,7 +13,8 @@ namespace {
 class VariableName {
  public:
     VariableName(std::string_view ns, std::string_view path) {
-        if (ns.size() + 1 + path.size() > sizeof text_) return;  // too long for a variable; matches no rule
+        // No variable has a name this long. Leave the key empty, so that it matches no rule.
+        if (ns.size() + 1 + path.size() > sizeof text_) return;
         std::copy(ns.begin(), ns.end(), text_);
         text_[ns.size()] = '\0';
         std::copy(path.begin(), path.end(), text_ + ns.size() + 1);

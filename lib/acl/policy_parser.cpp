@@ -21,7 +21,9 @@ constexpr size_t kNameMax = 128;
 struct Kind {
     std::string_view block;
     Scope scope;
-    std::string_view name_characters;  // allowed besides letters and digits; empty if the name is not checked
+    // The characters that a rule's name may contain besides letters and digits. If empty, any name is
+    // accepted.
+    std::string_view name_characters;
 };
 constexpr Kind kKinds[] = {
     {"namespace", Scope::Namespace, "-*"},
@@ -36,7 +38,8 @@ constexpr Kind kKinds[] = {
     {"path", Scope::Variables, ""},
 };
 
-// Returns the levels that a rule may name. Some grant nothing in this scope, but existing policies use them.
+// Returns the policy levels that the parser accepts for a scope. Some of them grant nothing in that scope,
+// and are accepted only because existing policies use them.
 std::vector<std::string> accepted_levels(Scope scope) {
     if (scope == Scope::Plugin) return {"deny", "list", "read", "write"};
     return {"deny", "read", "write", "scale"};

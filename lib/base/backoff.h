@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Exponential backoff. Delays have the unit of the bounds. The caller supplies any randomness, so that a
-// simulation can repeat a run.
+// Exponential backoff. Delays are in whatever time unit the caller uses for `first` and `max`. The caller
+// also supplies any random numbers, so that a simulation can repeat a run.
 #pragma once
 #include <algorithm>
 #include <cstdint>
@@ -13,7 +13,7 @@ constexpr int64_t backoff_delay(int64_t first, int64_t max, int64_t retries) {
     return first > (max >> shift) ? max : first << shift;
 }
 
-// The largest fraction of a delay that jitter removes.
+// How much jitter may shorten a delay: by up to a half or up to a quarter.
 enum class Jitter { Half = 2, Quarter = 4 };
 
 // Shortens a delay at random, so that many clients do not retry in step. Uses the low 10 bits of `random`.

@@ -186,7 +186,7 @@ std::string Directory::Entry::proc_path() const {
 Result<UniqueFd> Directory::Entry::open(int flags) const {
     if (S_ISLNK(mode)) return link_refused(*this);
     if (!S_ISREG(mode)) return make_error(Code::InvalidArgument, "{:?} is not a regular file", path);
-    // Without O_NONBLOCK, the file's owner could stall the call with a lease.
+    // Without O_NONBLOCK, the file's owner could block this open() by holding a file lease (F_SETLEASE).
     UniqueFd file(::open(proc_path().c_str(), flags | O_NONBLOCK | O_CLOEXEC));
     if (!file) return path_error("open", path);
     return file;

@@ -43,8 +43,8 @@ class Directory {
     // another file takes its name.
     struct Entry {
         UniqueFd fd;  // opened with O_PATH
-        // The directory's path() plus the resolved components. Never open it: it may name another file by
-        // now.
+        // The path at which the file was found, with symlinks resolved below the directory's path(). Never
+        // open this path, because it may name another file by now.
         std::string path;
         // Metadata at the time of the lookup:
         mode_t mode = 0;  // type and permissions
@@ -56,7 +56,8 @@ class Directory {
         // Returns a /proc/self/fd path to this file, for calls that take no descriptor (mount, connect,
         // inotify).
         std::string proc_path() const;
-        // InvalidArgument unless it is a regular file. `flags`: O_RDONLY, O_WRONLY | O_APPEND, ...
+        // Opens the file with the open(2) `flags`, such as O_RDONLY. Returns InvalidArgument unless it is a
+        // regular file.
         Result<UniqueFd> open(int flags) const;
         Result<std::string> read(uint64_t bytes_max) const;
         Result<std::string> link_target() const;
@@ -70,8 +71,9 @@ class Directory {
     static Result<Directory> open(const std::string& path);
     static Result<Directory> from(Entry entry);
 
-    // Makes every access to `path` and below PermissionDenied, whether or not it exists. Directories returned
-    // by subdir() and ensure_dir() inherit this. Replaces an earlier exclusion.
+    // Makes every access to `path` or anything below it fail with PermissionDenied, whether or not it exists.
+    // Directories returned by subdir() and ensure_dir() inherit the exclusion. Each call replaces the
+    // previous exclusion.
     void exclude(std::string_view path);
     Status check_allowed(const std::string& full_path) const;
 
@@ -92,9 +94,8 @@ class Directory {
     Result<UniqueFd> open_file(std::string_view path, int flags, Links links = Links::Refuse) const;
     Result<std::string> read(std::string_view path, uint64_t bytes_max, Links links = Links::Refuse) const;
 
-    // The methods below need the parent directory to exist.
     // Creates a regular file and opens it for reading and writing. Returns AlreadyExists if the name is
-    // taken.
+    // taken. Like the methods below, it requires the parent directory to exist.
     Result<UniqueFd> create(std::string_view path, const Permissions& permissions) const;
     // Writes a file atomically, replacing anything at `path` except a directory. After a crash, the file has
     // either the old or the new content. Calls for the same file must not overlap.

@@ -4,7 +4,8 @@
 namespace drover {
 
 bool glob_matches(std::string_view pattern, std::string_view name) {
-    // Backtracking to the most recent star is enough; earlier stars never need to match more.
+    // On a mismatch, backtrack only to the most recent '*'. Letting an earlier '*' match more characters
+    // never helps.
     size_t p = 0, n = 0, star = std::string_view::npos, taken = 0;
     while (n < name.size()) {
         if (p < pattern.size() && pattern[p] == '*') {

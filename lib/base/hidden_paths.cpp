@@ -42,7 +42,8 @@ Result<std::vector<std::string>> read_hidden_paths(const std::string& task_state
 std::vector<std::string> hidden_below(const std::string& source, const std::vector<std::string>& hidden) {
     const std::string root = resolved_prefix(source);
     if (root.empty()) return {};
-    std::set<std::string> exposed;  // a directory sorts directly before its content
+    // The set sorts each directory directly before the paths inside it, so the second loop can skip those.
+    std::set<std::string> exposed;
     for (const std::string& path : hidden)
         if (const auto resolved = resolved_prefix(path); resolved.starts_with(root))
             exposed.insert(resolved.substr(root.size() - 1));

@@ -9,7 +9,7 @@
 
 namespace drover {
 
-// `paths` are absolute and need not exist.
+// Stores the list of host paths to hide from tasks. The paths must be absolute, but need not exist.
 Status write_hidden_paths(const std::string& task_state_dir, const std::vector<std::string>& paths);
 // Returns the stored paths, or an empty list if none were written.
 Result<std::vector<std::string>> read_hidden_paths(const std::string& task_state_dir);

@@ -50,7 +50,8 @@ struct Plan {
     const Launch& what;
     std::vector<std::string> files;  // executable paths to try, in order
     std::vector<const char*> argv, envp;
-    // These fds are all numbered from end() upward, so that the child's dup2() calls cannot overwrite them.
+    // The descriptors to pass to the child. Their numbers are at least end(), above those that they get in
+    // the child, so that moving one into place cannot overwrite another.
     std::vector<UniqueFd> descriptors;
     UniqueFd report, gate;
     const std::string& file() const { return what.file.empty() ? what.argv[0] : what.file; }
@@ -77,8 +78,9 @@ void report_failure(const Plan& plan, Step step, int error_number) {
     (void)!::write(plan.report_at(), &report, sizeof report);
 }
 
-// A Boost.Process initializer. After a failed step Boost would call exit() in the child, running our
-// destructors, so this reports the error and calls _exit() itself.
+// A Boost.Process initializer that runs one setup step in the child. If the step fails, it reports the error
+// and calls _exit(). Left to itself, Boost would call exit(), which runs the parent's destructors in the
+// child.
 template <class Act>
 struct InChild {
     const Plan& plan;
@@ -184,8 +186,8 @@ Result<pid_t> start(Plan& plan) {
             step(Step::Exec, [&] { return exec_program(plan); }));
         child.detach();
     } catch (const process::system_error& error) {
-        // If the child exists, only Boost's pidfd_open failed. That is harmless: launch() has its own
-        // fallback.
+        // If the child was created, the exception only means that Boost could not open a pidfd for it. Ignore
+        // that, because launch() can watch the child without one.
         if (launcher.pid <= 0) failed = error.code();
     }
     ::pthread_sigmask(SIG_SETMASK, &before, nullptr);

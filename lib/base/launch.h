@@ -25,8 +25,10 @@ enum class Join { OrFail, IfPossible };
 
 struct Launch {
     std::vector<std::string> argv;
-    std::string file;  // executable; default argv[0]. A name without '/' is searched in the child's PATH
-    const std::vector<std::string>* environment = nullptr;  // "K=V" entries; null inherits ours
+    // The executable to run, or empty to run argv[0]. A name without '/' is looked up in the child's PATH.
+    std::string file;
+    // "NAME=value" entries. If null, the child inherits the parent's environment.
+    const std::vector<std::string>* environment = nullptr;
     // These become the child's fds 0, 1, 2 and so on. An entry of -1 stands for /dev/null.
     std::vector<int> descriptors = {-1, 1, 2};
     bool session = true;    // start a new session (setsid)
@@ -35,9 +37,9 @@ struct Launch {
     std::vector<std::string> cgroup_files;
     Join join = Join::OrFail;
     int death_signal = 0;           // sent to the child when the launching thread exits
-    std::string network_namespace;  // path of a namespace file; empty inherits ours
+    std::string network_namespace;  // path of the namespace to join; if empty, the parent's is used
     std::optional<LaunchUser> user;
-    std::string work_dir;  // empty inherits ours
+    std::string work_dir;  // if empty, the parent's working directory is used
     // Runs in the parent while the child is paused before exec. The child continues if this succeeds. It
     // exits without executing anything if this fails or the parent dies.
     std::function<Status(pid_t)> gate;
@@ -46,7 +48,8 @@ struct Launch {
 struct Launched {
     pid_t pid = 0;                    // the caller must reap it
     UniqueFd pidfd;                   // becomes readable when the child exits; see watch_process_exit()
-    std::optional<Error> not_joined;  // why joining a cgroup failed, with Join::IfPossible
+    // The error if the child could not join a cgroup but was started anyway, as `Join::IfPossible` allows.
+    std::optional<Error> not_joined;
 };
 
 // Returns after the child's exec has succeeded. On failure no process remains, and the error names the failed

@@ -8,8 +8,8 @@
 
 namespace drover {
 
-// Returns a descriptor that becomes readable when the process exits; it need not be our child. This is a
-// pidfd or, if a seccomp profile blocks pidfd_open, a pipe that a watcher thread closes.
+// Returns a descriptor that becomes readable when the process exits. The process need not be our child. The
+// descriptor is a pidfd or, if a seccomp profile blocks pidfd_open, a pipe that a watcher thread closes.
 Result<UniqueFd> watch_process_exit(pid_t pid);
 
 // Sends a signal through the pidfd, which is safe against PID reuse. Falls back to kill(2) if there is no

@@ -22,7 +22,8 @@ class ProcessExit : public ::testing::TestWithParam<int> {
     void SetUp() override {
         if (::geteuid() != 0 && GetParam() != 0) GTEST_SKIP() << "only root may refuse calls";
     }
-    // Uses a separate thread, because a seccomp filter cannot be removed.
+    // Runs `work` while a seccomp filter makes pidfd calls fail, if the test parameter asks for that. It uses
+    // a separate thread, because the filter cannot be removed.
     static void with_refusal(const std::function<void()>& work) {
         std::thread([&] {
             if (GetParam() != 0)

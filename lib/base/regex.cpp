@@ -47,9 +47,9 @@ void expand_groups(std::string_view replacement, const re2::RE2& pattern, const 
     }
 }
 
-// Estimates the cost of compiling a pattern, in RegexBudget's unit. RE2's own memory limit covers only the
-// compiled program. It misses building Unicode classes, and flattening optional items, which is quadratic in
-// their number (x{0,1000} has a thousand).
+// Estimates the cost of compiling a pattern, as a number of instructions to charge to a RegexBudget. It
+// counts two costs that RE2's own memory limit misses: building Unicode classes, and flattening optional
+// items. The latter is quadratic in the number of items, and x{0,1000} alone has a thousand.
 uint64_t parsing_cost(std::string_view pattern) {
     constexpr uint64_t kClassCost = 500, kPairsPerInstruction = 500, kRepeatMax = 1000;
     uint64_t classes = 0, repeats = 0, number = 0, count = 0;
@@ -60,7 +60,8 @@ uint64_t parsing_cost(std::string_view pattern) {
         if (c == '}') repeats += count;
         const bool digit = c >= '0' && c <= '9';
         number = digit ? std::min(number * 10 + static_cast<uint64_t>(c - '0'), kRepeatMax) : 0;
-        if (c != ',') count = number;  // {n,} repeats n times
+        // Keep the previous number at a comma, so that "{n,}" counts as n repeats.
+        if (c != ',') count = number;
         before = c;
     }
     repeats = std::min(repeats, RegexBudget::kInstructionsMax);

@@ -65,7 +65,8 @@ class RegexBudget {
  public:
     static constexpr uint64_t kInstructionsMax = 500'000;
 
-    // InvalidArgument for a syntax error, ResourceExhausted above a limit.
+    // Compiles a pattern and charges it to the budget. Returns InvalidArgument for a syntax error, and
+    // ResourceExhausted if a limit is exceeded.
     Result<Regex> compile(std::string_view pattern);
     Status spend(uint64_t instructions);
 

@@ -16,8 +16,9 @@ class RotatingFile {
  public:
     struct Options {
         std::string path;
-        // At this size or age (0: never), the file is renamed to <name>-<time>.<extension>. The newest
-        // `archives_max` of these are kept (0: all). Symbolic links and devices are never rotated.
+        // When the file reaches `rotate_bytes` in size or `rotate_ns` in age, it is renamed to
+        // <name>-<time>.<extension>. Only the newest `archives_max` renamed files are kept. A value of 0
+        // disables that limit. Symbolic links and devices are never rotated.
         int64_t rotate_bytes = 0, rotate_ns = 0, archives_max = 0;
         mode_t mode = 0600;
     };

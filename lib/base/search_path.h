@@ -10,7 +10,7 @@ namespace drover {
 
 inline constexpr const char* kDefaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-// PATH, or kDefaultPath when it is empty.
+// Returns the PATH environment variable, or `kDefaultPath` if it is empty.
 std::string search_path();
 
 // Returns the first executable with this name. Ignores relative directories.

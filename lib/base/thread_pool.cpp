@@ -18,7 +18,7 @@ class ThreadPool::Mailbox {
         filled_.notify_one();
     }
 
-    // Returns nullopt on timeout. A timeout of 0 means none.
+    // Waits for a job, and returns nullopt if none arrives in time. A timeout of 0 waits indefinitely.
     std::optional<Job> take(int64_t timeout_ns) {
         std::unique_lock lock(mutex_);
         const auto filled = [this] { return job_.has_value(); };
@@ -75,7 +75,8 @@ size_t ThreadPool::threads() const {
     return threads_;
 }
 
-// Releases the lock and returns a job, or null when the pool stops or the thread has been idle too long.
+// Waits for the next job, and returns it with `lock` released. Returns null if the pool is stopping or the
+// thread has been idle too long.
 ThreadPool::Job ThreadPool::next_job(std::unique_lock<std::mutex>& lock,
                                      const std::shared_ptr<Mailbox>& mailbox) {
     if (!queue_.empty()) {

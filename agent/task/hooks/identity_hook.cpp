@@ -98,9 +98,9 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         identity.renew_at = life > 0 ? std::max<int64_t>(since + life / 1000 * part(random_), 1) : 0;
     }
 
-    // Schedules renewals for a task that survived an agent restart but has no stored identities. Each
-    // identity had at least half its TTL left when the task started, so it is renewed shortly before that
-    // runs out. Renewing at once could restart the task needlessly.
+    // Schedules renewals for a task that survived an agent restart but has no stored identities, so that
+    // their expiry is unknown. Each identity was valid for at least half its TTL when the task started, so it
+    // is renewed 45% of its TTL after that start. Renewing at once could restart the task needlessly.
     void schedule_unknown() {
         const int64_t earliest = parse_int(control_.hook_state(kIdentityHook)).value_or(0);
         for (auto& identity : identities_) {
@@ -112,7 +112,8 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         arm();
     }
 
-    // Requests the missing identities, and completes the prestart once all are valid.
+    // Requests the workload identities that the task still lacks. Once all are valid, lets the task's start
+    // continue.
     void continue_prestart() {
         bool all = true;
         for (size_t i = 0; i < identities_.size(); ++i) {
@@ -257,7 +258,7 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
     boost::asio::steady_timer timer_;
     const std::shared_ptr<WayBack> way_back_;
     std::mt19937_64 random_{std::random_device{}()};
-    Done done_;  // completes the prestart in progress
+    Done done_;  // callback of the prestart() call in progress, if any
     bool begun_ = false, ended_ = false, wait_reported_ = false;
 };
 

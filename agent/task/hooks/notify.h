@@ -17,16 +17,19 @@ class TaskControl;
 TaskStore task_store(TaskControl& control, const std::shared_ptr<Tokens>& tokens);
 
 struct TaskChange {
-    std::map<std::string, int64_t> pending;  // the TaskStore changes to acknowledge, with their times
-    std::string mode;                        // change_mode
+    // The changes to mark as delivered in the TaskStore: the key of each and the time at which it occurred.
+    std::map<std::string, int64_t> pending;
+    std::string mode;  // change_mode
     std::string signal;
     std::string reason;          // for the restart event
     std::string signal_failure;  // prefix of the event message if the signal fails
 };
 
-// Restarts or signals the task according to `change.mode`. The change stays pending in `store` until it is
-// delivered; for a restart, the hook's next prestart() must acknowledge it. Nothing is delivered while the
-// task or its driver is down, so `hook` must repeat the call in running().
+// Restarts or signals the task, according to `change.mode`.
+//
+// The change stays marked as pending in `store` until it is delivered. After a task restart, the hook must
+// clear that mark in its next prestart(). While the task or its driver is down, nothing is delivered, so
+// the hook must call this function again from running().
 void notify_task(TaskControl& control, const TaskStore& store, std::weak_ptr<LifecycleHook> hook,
                  const TaskChange& change);
 

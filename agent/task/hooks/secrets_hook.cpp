@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fetches the task's `secret` blocks before each start, for interpolation as ${secret.NAME.KEY}. If a
-// provider is unreachable, a first start waits and a restart reuses the previous values. Plugins run last and
-// sequentially, since their `env` may refer to other secrets.
+// provider is unreachable, the task's first start waits for it, whereas a restart reuses the previous values.
+// Blocks whose provider is a plugin are fetched last and one at a time, since their `env` may refer to other
+// secrets.
 #include <boost/asio/steady_timer.hpp>
 
 #include "agent/common/plugin_calls.h"
@@ -159,7 +160,8 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
         if (missing_.empty()) run_plugins_from(0);
     }
 
-    // Reports the wait and schedules a retry, because the watcher does not retry after an error.
+    // Emits a task event that says why the task is waiting for a secret, and schedules another fetch. The
+    // DependencyWatcher does not retry by itself after an error.
     void wait(const Dependency& dependency, const std::string& why) {
         const auto text =
             fmt::format("Waiting for secret {}: {}",
@@ -251,13 +253,14 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
     PluginCalls& plugin_calls_;
     boost::asio::steady_timer timer_;
     std::shared_ptr<DependencyWatcher> watcher_;
-    std::map<Dependency, std::set<std::string>> missing_;  // with the names of the blocks that need each
+    // The dependencies not fetched yet, each with the names of the `secret` blocks that need it.
+    std::map<Dependency, std::set<std::string>> missing_;
     std::map<Dependency, std::map<std::string, std::string>> known_;
     std::map<std::string, oneshot::StringMap> plugin_values_;  // by block name
-    // Set when the latest prestart ends, which cancels its plugin calls.
+    // Becomes true when the latest prestart() call ends. That cancels any plugin calls that it started.
     std::shared_ptr<std::atomic<bool>> finished_ = std::make_shared<std::atomic<bool>>(true);
     std::string reported_;
-    Done done_;  // completes the prestart in progress
+    Done done_;  // callback of the prestart() call in progress, if any
 };
 
 }  // namespace

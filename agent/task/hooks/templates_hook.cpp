@@ -25,12 +25,13 @@
 namespace drover::agent {
 namespace {
 
-constexpr const char* kTemplatesHook = "templates";  // key of the stored flag for a pending restart
+// The key under which this hook records that the task is due for a restart.
+constexpr const char* kTemplatesHook = "templates";
 constexpr auto kPermitPollInterval = std::chrono::seconds(2);
 constexpr const char* kRestartReason = "Template with change_mode restart re-rendered";
 constexpr std::string_view kDeniedFunctions[] = {"executeTemplate", "plugin", "writeToFile"};
 
-// Nomad's defaults, for a `wait` block that sets only min or max.
+// Nomad's defaults for a template's `wait` block, used when the block omits `min` or `max`.
 constexpr int64_t kWaitMinNs = 5 * kSecond, kWaitMaxNs = 4 * kMinute;
 // Without a `wait` block, a change is rendered after a short debounce. Continuous changes, as during a
 // rollout, reach the task at most every five seconds, as in Nomad.
@@ -145,7 +146,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
 
     void prestart(Done done) override {
         done_ = std::move(done);
-        // this start counts as the pending restart
+        // The task is starting anyway, so a restart that a template change requested is no longer needed.
         if (is_restart_due()) control_.set_hook_state(kTemplatesHook, "");
         permit_ = Permit::None;
         wait_reported_ = false;
@@ -154,8 +155,9 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         if (first) open();
         const bool force = context_->task->restart_policy().render_templates();
         if (force) inherited_.clear();
-        // Decide whether to rewrite files whose data is unchanged. One reason is that the task's environment
-        // was lost in an agent restart, since files rendered without it may be incomplete.
+        // Rewrite the files even if their data is unchanged in three cases: this is the hook's first start,
+        // the restart policy asks for it, or an agent restart lost the task's environment, which may have
+        // left the files incomplete.
         force_ = std::exchange(environment_lost_, false) || first || force;
         const auto before =
             std::exchange(task_, std::make_shared<const TemplateTask>(task_of(*control_.context())));
@@ -285,7 +287,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         step(event);
     }
 
-    // Loads the variables of `env = true` templates last, so that they override the env block.
+    // Lets the task start, now that all files are written. The variables from `env = true` templates are
+    // loaded at this point, so that they override the task's `env` block.
     void perform(const watch_action::Ready&) {
         force_ = false;
         if (!done_) return;
@@ -377,16 +380,19 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         for (const auto& word : script.args()) command.push_back(interpolate(word, context_->env));
         if (control_.record().phase() != client::RUNNING) return;
         const auto key = template_change_key(action.which);
-        store_.set_pending(key);  // run_on_first_render has no pending change yet
+        // Mark the script as pending. If run_on_first_render triggered it, no change has set that mark yet.
+        store_.set_pending(key);
         const auto done = [this, display, key, time = store_.pending(key),
                            fails = script.fail_on_error()](const Result<int>& code) {
-            if (!code && plugin_lost(code.error())) return;  // running() retries the script
+            // If the driver plugin was lost, leave the change pending, so that running() retries the script.
+            if (!code && plugin_lost(code.error())) return;
             store_.acknowledge(key, time);
             script_ended(display, fails, code);
         };
         auto session = control_.exec({.command = command, .tty = false});
         if (!session) return done(session.error());
-        auto& running = scripts_[action.which];  // replacing it cancels an unfinished earlier run
+        // Replacing this entry cancels the template's previous script if that is still running.
+        auto& running = scripts_[action.which];
         running = std::make_shared<Script>(control_.strand(), std::move(*session));
         running->start(script.timeout(), [this, done, which = action.which](const Result<int>& code) {
             const auto ended = scripts_.extract(which);
@@ -440,15 +446,16 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     boost::asio::steady_timer timer_;
     boost::asio::steady_timer permit_timer_;
     const std::shared_ptr<WayBack> way_back_;
-    enum class Permit { None, Requested, Waiting } permit_ = Permit::None;  // for a rolling restart
-    // Whether a task event has reported the wait for a rolling restart.
+    // The state of the request for the servers' permission to restart the task during a rolling restart.
+    enum class Permit { None, Requested, Waiting } permit_ = Permit::None;
+    // True once a task event has announced that the task is waiting for its turn in a rolling restart.
     bool wait_reported_ = false;
     std::shared_ptr<const TemplateTask> task_;
     std::shared_ptr<DependencyWatcher> dependencies_;
     std::map<size_t, std::shared_ptr<Script>> scripts_;
     TemplateAnswers data_;
     std::mt19937_64 random_{std::random_device{}()};
-    Done done_;  // completes the prestart in progress
+    Done done_;  // callback of the prestart() call in progress, if any
     bool ended_ = false;
 };
 

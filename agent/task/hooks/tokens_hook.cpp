@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Obtains a task's Vault and Consul tokens with its workload identity, and puts them in secrets/ and its
-// environment. Tokens are renewed while the task runs, and revoked when its allocation ends. Replacing one
-// triggers its change_mode.
+// Logs in to Vault and Consul with a task's workload identity, and puts the tokens in the task's secrets/
+// directory and environment. Tokens are renewed while the task runs, and revoked when the allocation ends.
+// When a token is replaced, the task is notified according to the token's change_mode.
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/allocdir/task_files.h"
@@ -21,9 +21,9 @@ struct TokenUse {
     std::string label;     // for messages, such as "Vault"
     std::string identity;  // the workload identity to log in with
     TokenRenewer::Options options;
-    std::string file;                        // file name in secrets/, or empty
+    std::string file;                        // the token's file in secrets/; if empty, none is written
     std::map<std::string, std::string> env;  // additional environment variables
-    std::string variable;                    // environment variable for the token, or empty
+    std::string variable;                    // the token's environment variable; if empty, none is set
     std::string change_mode, change_signal;
 };
 
@@ -152,8 +152,8 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
     const TokenUse use_;
     std::shared_ptr<TokenRenewer> renewer_;
     bool writing_ = false;
-    std::optional<client::Token> queued_;  // to be written next
-    Done done_;                            // completes the prestart in progress
+    std::optional<client::Token> queued_;  // a token that arrived during a write, to be written next
+    Done done_;                            // callback of the prestart() call in progress, if any
 };
 
 TokenRenewer::Options renewer_options(const TaskContext& context, const std::string& issuer) {
@@ -206,7 +206,7 @@ std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control, const Cred
     const bool own =
         std::ranges::any_of(task.identities(), [&](const auto& one) { return one.name() == identity; });
     const bool exposed =
-        own || task.has_consul() || context.group->has_consul();  // otherwise only templates use the token
+        own || task.has_consul() || context.group->has_consul();  // if false, only templates see the token
     if (!own && !(consul->has_logins() && (exposed || !task.templates().empty()))) return nullptr;
     return std::make_shared<TokenHook>(control, deps,
                                        TokenUse{.name = "consul",

@@ -22,7 +22,7 @@ namespace {
 using api::ExchangePtr;
 using model::Filter;
 
-// Empty if the request names no namespace.
+// Returns the namespace that the request names, or an empty string if it names none.
 std::string requested_namespace(const api::Request& request) {
     return request.param_or("ns", request.header("x-consul-namespace"));
 }

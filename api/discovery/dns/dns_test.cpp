@@ -33,7 +33,8 @@ struct Reply {
     std::string code;
     bool truncated = false;
     size_t bytes = 0;
-    std::vector<std::string> answers, authority, additional;  // "web.service.consul. A 192.0.2.1", sorted
+    // Each section's records as sorted text, such as "web.service.consul. A 192.0.2.1".
+    std::vector<std::string> answers, authority, additional;
 };
 
 class DnsTest : public ::testing::Test {
@@ -94,7 +95,7 @@ class DnsTest : public ::testing::Test {
             if (ns_rr_type(record) == ns_t_opt) continue;
             std::array<char, 1024> text{};
 #pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wdeprecated-declarations"  // for programs; as a second reader it serves well
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"  // ns_sprintrr() is deprecated
             EXPECT_GT(::ns_sprintrr(&message, &record, nullptr, nullptr, text.data(), text.size()), 0);
 #pragma GCC diagnostic pop
             std::string line;  // with normalized whitespace
@@ -119,7 +120,7 @@ class DnsNamespaceTest : public DnsTest {
                      in_namespace("Blue", service("db", "d", "192.0.2.4", 1)),
                      in_namespace("Blue", service("queue", "e", "192.0.2.5", 1))};
     }
-    // Returns the name's only address, or the response code.
+    // Resolves `name` and returns its single address, or the DNS response code if it has no address.
     std::string address(const std::string& name) {
         const auto reply = ask(name + ".consul", ns_t_a);
         EXPECT_LE(reply.answers.size(), 1U) << name;

@@ -38,7 +38,8 @@ struct Question {
     size_t udp_bytes_max = 0;  // largest UDP response that the client accepts
 };
 
-// Returns nullopt for a packet to ignore: a truncated header or a response.
+// Parses a DNS query. Returns nullopt if the packet must be ignored, because its header is truncated or it is
+// a response.
 std::optional<Question> read_question(std::string_view bytes);
 
 struct Address {

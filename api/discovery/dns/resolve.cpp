@@ -49,14 +49,16 @@ bool same_text(std::string_view a, std::string_view b) {
     return to_lower(a) == to_lower(b);
 }
 
-// The labels between a name's kind ("service", "node" or "addr") and its domain.
+// The parsed end of a DNS name: the position of its "service", "node" or "addr" label, and the namespace and
+// datacenter that may follow that label.
 struct Scope {
     size_t kind_at = 0;
     std::string ns;
     std::string datacenter;
 };
 
-// Finds the kind label, namespace and datacenter in `name`, which must have at least two labels.
+// Finds the label "service", "node" or "addr" in a DNS name, and parses the optional namespace and datacenter
+// after it. Returns nullopt if the name does not have that form. `name` must have at least two labels.
 std::optional<Scope> parse_scope(const Name& name) {
     const auto is_kind = [&](size_t at) {
         return same_text(name[at], "service") || same_text(name[at], "node") || same_text(name[at], "addr");
@@ -163,7 +165,8 @@ class Resolver {
     void add_host(const std::string& host) {
         exists_ = true;
         if (const auto bytes = address_bytes(host); !bytes.empty()) return add_address(bytes);
-        // A CNAME must be the name's only record.
+        // Answer a host name with a CNAME, but only if there is no other answer: DNS allows no other records
+        // beside a CNAME.
         auto alias = host_name(host);
         if (answer_.answers.empty() && !alias.empty() &&
             (asks_for(Type::A) || asks_for(Type::AAAA) || asks_for(Type::CNAME)))

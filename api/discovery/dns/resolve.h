@@ -16,7 +16,8 @@
 
 namespace drover::discovery::dns {
 
-// Returns the instances in random order, or SERVFAIL if `catalog` is null.
+// Answers a DNS question from the catalog, listing service instances in random order. Answers SERVFAIL if
+// `catalog` is null.
 Answer resolve(const Question& question, const Catalog* catalog, std::minstd_rand& random);
 
 }  // namespace drover::discovery::dns

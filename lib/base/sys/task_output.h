@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Opens a task's stdout or stderr path. System calls only, since the shim uses it between clone and exec.
+// Opens a task's stdout or stderr path. This code makes only plain system calls, because the task shim runs
+// it between clone and exec.
 #pragma once
 #include <fcntl.h>
 #include <limits.h>
@@ -10,9 +11,9 @@
 
 namespace drover::sys {
 
-// Returns a descriptor, or -1 with errno. If the plugin runs under a Nomad agent, the path is a FIFO in
-// <allocation>/alloc/logs, which the task can modify. The call then fails if that directory or the FIFO is a
-// symlink. Other paths are trusted.
+// Opens a task's output path, and returns a descriptor, or -1 with errno set. Under a Nomad agent, the path
+// is a FIFO in <allocation>/alloc/logs. The task can modify that directory, so the call fails if the
+// directory or the FIFO is a symlink. All other paths are trusted.
 inline int open_task_output(const char* path, int flags) {
     constexpr char kLogs[] = "/alloc/logs";
     constexpr size_t kLogsLength = sizeof kLogs - 1;
