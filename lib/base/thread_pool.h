@@ -21,14 +21,16 @@ class ThreadPool {
         size_t threads_max = 1;
         std::optional<size_t> queue_max = {};  // jobs that may wait for a thread; unbounded if unset
         int64_t idle_ns = 10'000'000'000;      // a thread exits after this idle time; 0 means never
-        Job on_idle = {};                      // run by the last thread before it exits, except in stop()
+        // Called by the pool's last thread before it exits for lack of work. Not called during stop().
+        Job on_idle = {};
     };
 
     explicit ThreadPool(Options options) : options_(std::move(options)) {}
     ~ThreadPool() { stop(); }
 
-    // Returns false if the queue is full or stop() was called. If the pool has no thread and cannot start
-    // one, a bounded pool returns false and an unbounded one throws. The job must not throw.
+    // Queues a job, which must not throw. Returns false if the queue is full or stop() was called. If the
+    // pool has no thread and cannot start one, post() returns false when `queue_max` is set, and throws
+    // otherwise.
     bool post(Job job);
 
     // Refuses new jobs and waits for all threads. May be called repeatedly, but not from a job.

@@ -97,7 +97,8 @@ std::string unicode_lower(std::string_view text) {
 
 bool is_digit(uint32_t c) {
     if (c < 0x80) return c >= '0' && c <= '9';
-    // glibc classifies non-ASCII digits as letters. Each entry is the zero of a common script's ten digits.
+    // glibc classifies non-ASCII digits as letters, so use a table. It lists the digit zero of each common
+    // script; the digits 1 to 9 are the next nine code points.
     constexpr uint32_t kZeros[] = {0x0660, 0x06F0, 0x07C0, 0x0966, 0x09E6, 0x0A66, 0x0AE6, 0x0B66, 0x0BE6,
                                    0x0C66, 0x0CE6, 0x0D66, 0x0E50, 0x0ED0, 0x0F20, 0x1040, 0x17E0, 0xFF10};
     for (const auto zero : kZeros)

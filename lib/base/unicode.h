@@ -8,7 +8,7 @@
 
 namespace drover {
 
-// The code point at text[at] and its length; length 0 when the bytes are not UTF-8.
+// A decoded code point and the length of its encoding in bytes. The length is 0 for invalid UTF-8.
 struct CodePoint {
     uint32_t value = 0;
     size_t length = 0;

@@ -32,8 +32,8 @@ Status Cgroup::confine(const std::string& cpus) {
         const auto file = dir("") + "/cpuset.cpus";
         if (!cpus.empty()) return set(file, cpus);
         if (!path_exists(file)) return {};
-        // To lift the restriction, copy the parent's CPUs: the kernel rejects an empty cpuset for a cgroup
-        // that has processes.
+        // An empty `cpus` means no restriction. Write the parent's CPUs in that case, because the kernel
+        // rejects an empty cpuset for a cgroup that has processes.
         DROVER_TRY(const std::string all, read_file(dir("") + "/../cpuset.cpus.effective", 65536));
         return set(file, all);
     }
@@ -46,8 +46,8 @@ Status Cgroup::confine(const std::string& cpus) {
     DROVER_CHECK(make_group_dir(root, path_below(root), "cpuset"));
     DROVER_TRY(const std::string all, read_file(own.substr(0, own.rfind('/')) + "/cpuset.cpus", 65536));
     DROVER_CHECK(set_cpus_below(own, trim(all), cpus.empty() ? trim(all) : cpus, 0));
-    // Move the task's processes into the cpuset cgroup, in case it started without one. Repeat, because they
-    // may fork while being moved.
+    // Move the task's processes into the cpuset cgroup, because the task may have started without one. Repeat
+    // until no new process appears, since processes can fork during the move.
     std::set<pid_t> moved;
     for (int round = 0; round < kMoveRoundsMax; ++round) {
         const size_t before = moved.size();
@@ -55,7 +55,9 @@ Status Cgroup::confine(const std::string& cpus) {
             if (moved.insert(pid).second) static_cast<void>(set(own + "/cgroup.procs", std::to_string(pid)));
         if (moved.size() == before) break;
     }
-    if (moved.empty() && !had_one) ::rmdir(own.c_str());  // the group was removed meanwhile
+    // If there was no process to move, the task's cgroup was removed concurrently. Remove the cpuset
+    // directory that this call created.
+    if (moved.empty() && !had_one) ::rmdir(own.c_str());
     return {};
 }
 

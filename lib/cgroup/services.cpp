@@ -27,7 +27,8 @@ struct Group {
     ~Group() { ::cgroup_free(&made); }
 };
 
-// Logs the error number, because cgroup_strerror() returns a wrong message or none for some errors.
+// Logs a warning if `error` is a libcgroup failure. It logs the numeric code, because cgroup_strerror()
+// returns a wrong message or none for some codes.
 void check(int error, std::string_view what, const std::string& where) {
     if (error == 0) return;
     const std::string why =
@@ -54,7 +55,8 @@ void add_controllers(const Group& group, std::string_view configuration) {
 void make(std::string path, const std::vector<std::string>& configuration) {
     const Group plain(path);
     add_controllers(plain, "");
-    if (::cgroup_create_cgroup(plain.made, 0) != 0) return;  // Cgroup::create() reports the error
+    // Ignore a failure here. The caller runs Cgroup::create() afterwards, which reports it.
+    if (::cgroup_create_cgroup(plain.made, 0) != 0) return;
     for (std::string file : configuration) {
         const int unread = ::cgroup_init_templates_cache(file.data());
         check(unread, "ignoring an unreadable cgconfig file", file);

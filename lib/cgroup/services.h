@@ -6,11 +6,12 @@
 
 namespace drover::cgroup {
 
-// Lists the existing files among /etc/cgconfig.conf and /etc/cgconfig.d/*.conf.
+// Returns the paths of libcgroup's configuration files, /etc/cgconfig.conf and /etc/cgconfig.d/*.conf, if
+// they exist.
 std::vector<std::string> cgconfig_files();
 
-// Creates the cgroup and its missing parents. Each new one gets the settings of the cgconfig `template` named
-// after its path. Existing cgroups are not changed. Thread-safe.
+// Creates the cgroup and its missing parents. If a cgconfig file has a `template` section whose name is a new
+// cgroup's path, that section's settings are applied. Existing cgroups are not changed. Thread-safe.
 Result<Cgroup> make_service_group(const std::string& path,
                                   const std::vector<std::string>& configuration = cgconfig_files());
 

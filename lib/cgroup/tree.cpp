@@ -14,8 +14,9 @@ namespace drover::cgroup {
 namespace {
 
 // Copies the parent's CPUs and memory nodes to a new v1 cpuset, which starts empty and so accepts no process.
-// Also sets clone_children, so that the kernel does this for descendants at mkdir. That is faster than
-// writing the files for each task, which rebuilds the scheduling domains and checks every sibling.
+// Also sets clone_children, so that the kernel copies them to future child cgroups itself. This speeds up
+// task starts, because each write to a cpuset file makes the kernel rebuild its scheduling domains and check
+// every sibling cgroup.
 Status inherit_cpuset(const std::string& dir) {
     const std::string parent = dir.substr(0, dir.find_last_of('/'));
     bool copied = true;
@@ -30,7 +31,8 @@ Status inherit_cpuset(const std::string& dir) {
         DROVER_CHECK(set(dir + name, trim(theirs)));
         copied = false;
     }
-    if (!copied) static_cast<void>(set(dir + "/cgroup.clone_children", "1"));  // only an optimization
+    // A failure is ignored, because clone_children is only an optimization.
+    if (!copied) static_cast<void>(set(dir + "/cgroup.clone_children", "1"));
     return {};
 }
 
@@ -44,7 +46,7 @@ Status set(const std::string& file, std::string_view value) {
     return {};
 }
 
-// Uses d_type to avoid a stat() of every control file.
+// Lists a cgroup's child directories. Checks d_type, which avoids a stat() of every control file.
 std::vector<std::string> subgroups(const std::string& dir) {
     std::vector<std::string> found;
     DIR* open_dir = ::opendir(dir.c_str());

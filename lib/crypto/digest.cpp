@@ -48,7 +48,7 @@ std::string sha256(std::string_view bytes) {
 std::string hmac_sha256(std::string_view key, std::string_view bytes) {
     unsigned char out[EVP_MAX_MD_SIZE];
     unsigned size = 0;
-    // OpenSSL takes a null key as "no key", not as an empty one.
+    // Pass "" for an empty key, because OpenSSL treats a null pointer as "no key given".
     DROVER_ASSERT(HMAC(EVP_sha256(), key.empty() ? "" : key.data(), static_cast<int>(key.size()),
                        reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(), out, &size));
     return {out, out + size};

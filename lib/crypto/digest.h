@@ -28,7 +28,8 @@ class Hasher {
     std::unique_ptr<evp_md_ctx_st, void (*)(evp_md_ctx_st*)> context_;
 };
 
-// Fails as Hasher::create() does.
+// Hashes `bytes` with the named OpenSSL algorithm. Returns Unimplemented if the algorithm is unknown or
+// disabled.
 Result<std::string> digest(const std::string& algorithm, std::string_view bytes);
 std::string sha256(std::string_view bytes);
 std::string hmac_sha256(std::string_view key, std::string_view bytes);

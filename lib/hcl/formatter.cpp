@@ -46,13 +46,14 @@ bool space_before(TokenSpan tokens, size_t at) {
     const auto either = [&](Tok kind) { return left.kind == kind || right.kind == kind; };
     if (right.comment == CommentStyle::Line) return true;
     if (left.kind == Tok::Dot && right.kind == Tok::Number && earlier.kind == Tok::Number)
-        return true;  // in `list.0. 1`, the indexes must not merge into 0.1
+        return true;  // keep the space in `list.0. 1`, or the two indexes would parse as the number 0.1
     if (either(Tok::Dot) || either(Tok::DoubleColon)) return false;
     if (right.kind == Tok::Comma || right.kind == Tok::Ellipsis) return false;
     if (left.kind == Tok::Comma) return true;
     if (right.kind == Tok::OpenParen && left.kind == Tok::Identifier) return false;
     if (right.kind == Tok::OpenBracket && ends_operand(left))
-        return left.text == "in" && earlier.kind == Tok::Identifier;  // for x in [1], but list[1]
+        // Put a space before the bracket in `for x in [1]`, but not in an index such as `list[1]`.
+        return left.text == "in" && earlier.kind == Tok::Identifier;
     if (left.kind == Tok::Bang) return false;
     if (left.kind == Tok::Minus) return ends_operand(earlier);  // no space after a unary minus
     if (left.kind == Tok::OpenBrace || right.kind == Tok::CloseBrace)
@@ -85,7 +86,7 @@ class Indentation {
     }
 
  private:
-    std::vector<int> open_;  // open brackets per level
+    std::vector<int> open_;  // the number of unclosed brackets at each indentation level
 };
 
 FormattedLine split_columns(TokenSpan tokens, size_t indent) {
@@ -112,8 +113,8 @@ size_t last_line_width(std::string_view text) {
     return counter.pos().column - 1;
 }
 
-// Appends the text in `column` to each line's `front`, padded so that it is aligned across consecutive lines
-// that have this column. Returns false if that needs more than `padding_left` spaces.
+// Appends one column (the value or the comment) to each line's `front`, with spaces that align it across
+// consecutive lines. Returns false if the alignment needs more than `padding_left` spaces in total.
 bool append_column(std::vector<FormattedLine>& lines, std::string FormattedLine::*column,
                    size_t& padding_left) {
     for (size_t first = 0; first < lines.size();) {

@@ -10,8 +10,8 @@
 
 namespace drover::hcl {
 
-// Idempotent. Returns InvalidArgument with the parser's diagnostics for invalid HCL. As a safeguard, it fails
-// if the output does not have the same tokens as the input.
+// Formats HCL source text; formatting the result again changes nothing. Returns InvalidArgument with the
+// parser's diagnostics for invalid HCL. As a safeguard, also fails if formatting would change any token.
 Result<std::string> format_source(std::string_view text, const std::string& filename);
 
 }  // namespace drover::hcl

@@ -13,13 +13,14 @@ namespace drover::hcl {
 enum class CommentStyle { None, Line, Block };
 
 struct SourceToken {
-    Tok kind = Tok::Invalid;  // Invalid for comments
+    Tok kind = Tok::Invalid;  // a comment has the kind `Tok::Invalid`
     std::string_view text;    // points into the source; a Newline is "\n" or "\r\n"
     CommentStyle comment = CommentStyle::None;
     friend bool operator==(const SourceToken&, const SourceToken&) = default;
 };
 
-// Skips a byte order mark. Returns InvalidArgument for an unterminated token or a lone carriage return.
+// Splits HCL into tokens, skipping any byte order mark. Returns InvalidArgument for an unterminated token or
+// a lone carriage return.
 Result<std::vector<SourceToken>> source_tokens(std::string_view text);
 
 }  // namespace drover::hcl

@@ -26,7 +26,8 @@ class Work {
     std::function<void()> complete;
 };
 
-// Drives a Work on an executor, and keeps itself alive until that is done.
+// Runs the steps of a `Work` object on an executor. The Runner keeps itself alive until the work has
+// finished.
 class Runner : public std::enable_shared_from_this<Runner> {
  public:
     Runner(const asio::any_io_executor& on, std::unique_ptr<Work> work)

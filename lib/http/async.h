@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Asynchronous HTTP requests, for many small calls such as health checks. The Asio executor must run one
-// handler at a time: a strand, or a single-threaded io_context. `done` runs on it exactly once, and never
-// inside the initiating call. The request's canceller aborts it.
+// handler at a time, as a strand or a single-threaded io_context does. The `done` callback runs exactly once
+// on that executor, never inside the initiating call. To abort a request, use its `canceller`.
 #pragma once
 #include <cstdint>
 #include <functional>

@@ -75,7 +75,7 @@ TEST_F(AsyncTest, CancelledFromAnotherThread) {
     UnresponsiveServer unresponsive;
     Canceller canceller;
     std::thread other([&] {
-        // usually cancels during connect; any timing must work
+        // The delay usually makes cancel() happen during the connect, but the test must pass with any timing.
         std::this_thread::sleep_for(std::chrono::milliseconds(20));
         canceller.cancel();
     });

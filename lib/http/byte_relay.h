@@ -13,7 +13,8 @@ enum class RelayEnd { Eof, ReadFailed, WriteFailed };
 template <class Stream, size_t kBufferBytes>
 class ByteRelay {
  public:
-    // Called once when copying stops. It must keep the relay and both streams alive.
+    // A callback that runs once when copying stops. It must hold references that keep the relay and both
+    // streams alive until then.
     using Done = std::function<void(RelayEnd)>;
 
     ByteRelay(Stream& from, Stream& to) : from_(from), to_(to) {}
@@ -28,7 +29,8 @@ class ByteRelay {
             });
     }
 
-    // Writes `bytes` first, which must stay valid until they are written.
+    // Writes `bytes` to the destination, then starts copying as run() does. The buffer must stay valid until
+    // it has been written.
     void write_and_run(boost::asio::const_buffer bytes, Done done) {
         writing_ = true;
         boost::asio::async_write(
@@ -41,7 +43,7 @@ class ByteRelay {
     // Drops further input instead of copying it.
     void discard() { discarding_ = true; }
     bool writing() const { return writing_; }
-    // The caller may use the buffer until copying starts.
+    // Returns the relay's copy buffer, which the caller may use for its own data until copying starts.
     boost::asio::mutable_buffer buffer() { return boost::asio::buffer(buffer_); }
 
  private:

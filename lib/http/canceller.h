@@ -9,7 +9,8 @@
 
 namespace drover::http {
 
-// Requests only ever wait on sockets, so cancel() shuts those down, which wakes any poll on them.
+// cancel() shuts down the sockets of all associated requests. That interrupts the requests, because they only
+// ever block in a poll on a socket.
 class Canceller {
  public:
     void cancel();

@@ -21,7 +21,7 @@ Connection ClientState::take_idle(const std::string& route) {
         if (idle_[at].route != route) continue;
         Connection connection = std::move(idle_[at].connection);
         idle_.erase(idle_.begin() + static_cast<ptrdiff_t>(at));
-        // An idle connection is only readable if the server is closing it.
+        // Skip an idle connection that is readable, because that means the server is closing it.
         if (!is_ready(connection.fd(), POLLIN)) return connection;
     }
     return {};

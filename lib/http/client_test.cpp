@@ -21,7 +21,7 @@ using testing::UnresponsiveServer;
 
 constexpr int64_t kLong = 60 * kSecond;  // a timeout that no test reaches
 
-// "status: body", or "!error".
+// Formats a response as "STATUS: BODY", or an error as "!MESSAGE".
 std::string text(const Result<Response>& response) {
     return response ? fmt::format("{}: {}", response->status, response->body)
                     : "!" + response.error().message();

@@ -30,7 +30,8 @@ class Connection {
     // true if TLS has buffered data, which polling the socket would miss
     bool holds_input() const { return tls_ && tls_->holds_input(); }
     Result<IoResult> write(std::string_view bytes);
-    Result<IoResult> write(std::string_view head, std::string_view body);  // gathered write
+    // Writes `head` followed by `body`, like writev(2).
+    Result<IoResult> write(std::string_view head, std::string_view body);
     // Sends at most `size` bytes of a file, starting at `offset`, and advances `offset`.
     Result<IoResult> write_file(int file, off_t& offset, uint64_t size);
     void finish_writing();  // half-closes the connection

@@ -102,7 +102,8 @@ Step Dialer::look_up() {
     return Step();
 }
 
-// Divides the remaining time among the addresses, so that an unresponsive one cannot use all of it.
+// Starts connecting to the next address. Each address gets only a share of the remaining time, so that an
+// unresponsive one cannot use up the whole timeout.
 Step Dialer::connect() {
     if (next_ == addresses_.size()) return std::move(*failure_);
     const Address& address = addresses_[next_];

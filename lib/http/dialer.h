@@ -17,7 +17,8 @@ namespace drover::http {
 struct Route {
     Url to;
     std::optional<Url> proxy;
-    bool tunnel = false;  // use CONNECT; otherwise the proxy forwards plain HTTP requests
+    // True to open a tunnel through the proxy with CONNECT. False if the proxy forwards plain HTTP requests.
+    bool tunnel = false;
     std::string name;     // key in the connection pool
 };
 enum class Traffic { Http, Raw };

@@ -192,7 +192,8 @@ Step ExchangeMachine::send_file() {
     return Step();
 }
 
-// A server may reject a request before reading all of it, so try to read its response.
+// Saves a write error and goes on to read the response, because a server may send a rejection and close the
+// connection before it has read the whole request.
 Step ExchangeMachine::on_send_error(Error error) {
     send_error_ = std::move(error);
     state_ = State::ReadHeaders;
@@ -204,7 +205,8 @@ Step ExchangeMachine::read_headers() {
     auto io = connection_.read(buffer.data(), buffer.size());
     if (io && io->wait_for != 0) return Wait{connection_.fd(), io->wait_for, deadline_};
     if (!io || io->bytes == 0) {
-        // Prefer a TLS alert such as "certificate required" to the earlier write error.
+        // If sending the request failed too, report that error, unless the read failed for a more specific
+        // reason such as the TLS alert "certificate required".
         if (send_error_ && (io || io.error().code() == Code::Unavailable)) return std::move(*send_error_);
         if (!io) return std::move(io).error();
         DROVER_CHECK(reader_.end());

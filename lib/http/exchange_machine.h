@@ -17,7 +17,8 @@ class ExchangeMachine {
  public:
     ExchangeMachine(std::shared_ptr<ClientState> client, Request request, int64_t deadline);
 
-    // Completes when the response headers have been read.
+    // Continues the request without blocking. Returns the event to wait for, or nullopt once the response
+    // headers have been read.
     Step advance();
     int status() const { return reader_.status(); }
     const Headers& headers() const { return reader_.headers(); }

@@ -56,7 +56,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const std::string_view text(reinterpret_cast<const char*>(data) + 1, size - 1);
     if (data[0] == 'u') {
         read_addresses(text);
-    } else if (text.size() < kHeadBytesMax) {  // above the limit, the outcome depends on the chunk size
+    } else if (text.size() < kHeadBytesMax) {
+        // Within the header size limit, the result must not depend on how the input is split into reads.
         DROVER_ASSERT(read(text, 7) == read(text, 4096));
     }
     return 0;

@@ -18,7 +18,7 @@ struct Address {
     socklen_t size = 0;
 
     const sockaddr* get() const { return reinterpret_cast<const sockaddr*>(&storage); }
-    std::string text() const;  // "127.0.0.1:80", "[::1]:80", the path of a unix socket
+    std::string text() const;  // returns "127.0.0.1:80", "[::1]:80" or the path of a Unix socket
 };
 
 Result<Address> unix_address(const std::string& path);

@@ -10,19 +10,23 @@
 namespace drover::http {
 
 struct ProxyOptions {
-    std::string http;   // for http:// URLs: "http://user:password@host:port" or "host:port"; may be empty
+    // The proxy for http:// URLs, as "http://user:password@host:port" or "host:port". Empty means no proxy.
+    std::string http;
     std::string https;  // for https:// URLs
-    // Comma-separated hosts that bypass the proxy: "example.com" (with subdomains), ".example.com"
-    // (subdomains only), "10.1.2.3", each with an optional port; a network such as "10.0.0.0/8"; or "*" for
-    // all.
+    // A comma-separated list of hosts that bypass the proxy. An entry is one of:
+    // - "example.com": that domain and its subdomains, with an optional port
+    // - ".example.com": only the subdomains, with an optional port
+    // - "10.1.2.3": an address, with an optional port
+    // - "10.0.0.0/8": a network
+    // - "*": all hosts
     std::string no_proxy;
 
-    // Reads the variables in lowercase or uppercase. Under CGI, HTTP_PROXY is ignored, because a request's
-    // Proxy header can set it.
+    // Reads the environment variables http_proxy, https_proxy and no_proxy, in lowercase or uppercase. In a
+    // CGI process, HTTP_PROXY is ignored, because a request's Proxy header can set it.
     static ProxyOptions from_environment();
 };
 
-// Returns nullopt for a direct connection. Loopback addresses never use a proxy.
+// Returns the proxy to use for `url`, or nullopt to connect directly. Loopback addresses never use a proxy.
 Result<std::optional<Url>> proxy_for(const ProxyOptions& options, const Url& url);
 
 }  // namespace drover::http

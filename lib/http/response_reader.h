@@ -28,7 +28,8 @@ class ResponseReader {
     // Starts a new response. Needs the request's method, because a response to HEAD never has a body.
     void begin(std::string_view method);
 
-    // Receive into buffer(), then pass the number of bytes to add().
+    // Returns a buffer for the caller to fill with received data. The caller then reports the number of bytes
+    // to add().
     std::span<char> buffer();
     void add(size_t bytes);
     bool has_begun() const;  // at least one byte has been received
@@ -38,7 +39,8 @@ class ResponseReader {
     int status() const { return status_; }
     const Headers& headers() const { return headers_; }
 
-    // Returns the next part of the body, or "" if more input is needed or is_done().
+    // Returns the next part of the body. Returns "" if more input is needed or the body has ended; is_done()
+    // tells which.
     Result<std::string> read_body();
     bool is_done() const;
     // Signals EOF. Fails if the response is incomplete.

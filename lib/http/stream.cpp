@@ -12,7 +12,7 @@ using boost::system::error_code;
 Stream::State::State(const executor_type& executor, Connection given)
     : on(executor), connection(std::move(given)), socket(executor) {
     error_code error;
-    socket.assign(connection.fd(), error);  // an error surfaces at the first wait
+    socket.assign(connection.fd(), error);  // if this fails, the first wait on the socket fails too
 }
 
 void Stream::State::close() {

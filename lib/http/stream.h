@@ -47,8 +47,8 @@ class Stream {
             token, first<boost::asio::const_buffer>(buffers));
     }
 
-    // These let a caller do non-blocking I/O on the connection directly, and wait only if it would block.
-    // `event` is POLLIN or POLLOUT.
+    // connection() lets a caller do non-blocking I/O directly. If the I/O would block, the caller uses
+    // async_wait(), where `event` is POLLIN or POLLOUT.
     Connection& connection() { return state_->connection; }
     template <class Handler>
     void async_wait(short event, Handler handler) {

@@ -28,8 +28,9 @@ struct TlsOptions {
     std::string server_name;  // name to verify instead of the URL's host
     bool skip_verify = false;
 
-    // Set for agent-to-agent calls, where it replaces the files above. The peer's certificate must then have
-    // one of `names` instead of the URL's host. If `names` is empty, any certificate from the CA is accepted.
+    // For calls between agents, `identity` supplies the certificates in place of the files above. The peer's
+    // certificate is then checked for one of `names` instead of the URL's host. If `names` is empty, any
+    // certificate from the CA is accepted.
     std::shared_ptr<const tls::Identity> identity;
     std::vector<std::string> names;
 };
@@ -37,7 +38,7 @@ struct TlsOptions {
 // Certificates and TLS settings, loaded once and shared by many connections. Thread-safe.
 class TlsContext {
  public:
-    // An error names the file and what is wrong with it.
+    // Loads the certificates in `options`. If a file is invalid, the error names the file and the problem.
     static Result<std::shared_ptr<TlsContext>> create(const TlsOptions& options);
     ~TlsContext();
     TlsContext(const TlsContext&) = delete;
@@ -72,7 +73,7 @@ class TlsSession {
     TlsSession(const TlsSession&) = delete;
     TlsSession& operator=(const TlsSession&) = delete;
 
-    Result<IoResult> handshake();  // complete when wait_for is 0
+    Result<IoResult> handshake();  // the handshake is complete when the result's `wait_for` is 0
     Result<IoResult> read(char* to, size_t size);
     Result<IoResult> write(std::string_view bytes);
     void finish_writing();

@@ -21,7 +21,9 @@ class TlsServer {
     static Result<std::shared_ptr<TlsServer>> create(std::shared_ptr<const tls::Identity> identity,
                                                      Rules rules);
 
-    std::shared_ptr<TlsContext> context();  // call for each new connection
+    // Returns a context with the current certificates. Call it for each new connection, so that reloads take
+    // effect.
+    std::shared_ptr<TlsContext> context();
 
  private:
     TlsServer(std::shared_ptr<const tls::Identity> identity, Rules rules)
@@ -31,7 +33,7 @@ class TlsServer {
     const std::shared_ptr<const tls::Identity> identity_;
     const Rules rules_;
     std::mutex mutex_;
-    std::shared_ptr<const tls::Identity::Pems> pems_;  // the certificates in context_
+    std::shared_ptr<const tls::Identity::Pems> pems_;  // the certificates from which context_ was built
     std::shared_ptr<TlsContext> context_;
 };
 

@@ -11,7 +11,7 @@
 namespace drover::http {
 
 struct Url {
-    bool tls = false;  // https
+    bool tls = false;  // true if the scheme is https
     std::string host;  // in lower case, without brackets
     uint16_t port = 0;
     std::string target;     // path and query as they are sent: "/v1/jobs?prefix=a"

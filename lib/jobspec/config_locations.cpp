@@ -6,7 +6,8 @@
 namespace drover::jobspec {
 namespace {
 
-// Records locations under the paths that free_form() produces, where blocks of one type form a list.
+// Records the source location of each attribute and block in `body`. Blocks of the same type are numbered as
+// list elements ("volume[1].path"), to match the values that free_form() decodes.
 void record_locations(const hcl::Body& body, const std::string& path, ConfigPlaces& locations) {
     hcl::Diagnostics reported;  // discarded: these errors were reported when the values were decoded
     const auto all = body.everything(reported);
@@ -49,7 +50,7 @@ ConfigPlaces task_config_locations(const std::string& text, const std::string& f
                         std::move(location);
     };
     for (const auto& job : blocks_named(*file.body, "job", {"name"})) {
-        add_tasks(*job.body, nullptr);  // a task outside a group forms a group with its name
+        add_tasks(*job.body, nullptr);  // a task outside any group gets a group named after the task
         for (const auto& group : blocks_named(*job.body, "group", {"name"}))
             add_tasks(*group.body, &group.labels[0]);
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Source locations of the keys in a free-form `config` block. The block is validated later against a plugin's
-// schema, when only its values are left, and errors should still point into the file.
+// Records the source locations of the keys in a free-form `config` block. The block is validated against a
+// plugin's schema only after the syntax tree is gone, so validation errors need these locations to point into
+// the file.
 #pragma once
 #include <map>
 #include <string>

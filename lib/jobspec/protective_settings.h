@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks protective settings: those that restrict access or protect data. Unlike other unsupported keys,
-// which are listed as ignored, one that drover cannot enforce is reported as an error
-// (docs/operating/agent.md#protective-settings).
+// Checks protective settings, which are those that restrict access or protect data. If drover cannot enforce
+// such a setting, that is an error, whereas other unsupported settings are only listed as ignored. See
+// docs/operating/agent.md#protective-settings.
 #pragma once
 #include <map>
 #include <string>
@@ -16,8 +16,8 @@ namespace drover::jobspec {
 // Finds boolean security settings that one configuration file enables and a later file or flag disables.
 class ProtectiveSwitches {
  public:
-    // Records the settings of one configuration file, or of the flags. Call it in the order in which they are
-    // merged, and not for the built-in defaults.
+    // Records the settings from one source: a configuration file or the command-line flags. Add the sources
+    // in the order in which they are merged. Do not add the built-in defaults.
     void add(const std::string& source, const agentconfig::AgentConfig& layer);
     std::vector<std::string> conflicts() const;
 
@@ -32,7 +32,7 @@ std::vector<std::string> unenforced_settings(const agentconfig::AgentConfig& con
 struct UiPolicy {
     // Allowed sources for each Content-Security-Policy directive, such as "img-src".
     std::map<std::string, std::string> sources;
-    std::vector<std::string> problems;  // one for each invalid directive, which is omitted
+    std::vector<std::string> problems;  // an error message for each invalid directive, which `sources` omits
 };
 UiPolicy read_ui_policy(const agentconfig::AgentConfig& config);
 

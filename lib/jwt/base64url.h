@@ -5,8 +5,8 @@
 
 namespace drover::jwt {
 
-// Returns true if the last four-character group has only one character before the padding or the end, which
-// is invalid base64. cjose aborts the process if padding follows such a character.
+// Returns true if the text ends in a base64 group of a single character, not counting padding. Such text is
+// invalid, and cjose aborts the process when it decodes the padded form.
 inline bool is_truncated_base64(std::string_view text) {
     return text.substr(0, text.find('=')).size() % 4 == 1;
 }

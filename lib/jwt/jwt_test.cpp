@@ -133,7 +133,7 @@ TEST(Jwt, ReadsPemAndJwksKeys) {
     }
     EXPECT_TRUE(remove_tree(dir));
 
-    // From RFC 7515, A.3: ES256.
+    // The EC key is from the ES256 example in RFC 7515, appendix A.3.
     const auto keys = PublicKeys::from_jwks(
         R"({"keys":[{"kty":"oct","k":"AAAA"},{"kty":"OKP","crv":"Ed25519","x":"AAAA"},7,
         {"kty":"EC","crv":"P-256","x":"f83OJ3D2xF1Bg8vub9tLe1gHMzV76e8Tus9uPHvRVEU",

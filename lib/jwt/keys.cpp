@@ -152,7 +152,8 @@ Result<PublicKeys> PublicKeys::from_jwks(std::string_view json) {
         if ((kind != "RSA" && kind != "EC") || (!use.empty() && use != "sig")) continue;
         const auto truncated = [&](const char* name) { return is_truncated_base64(text_of(key, name)); };
         if (truncated("n") || truncated("e") || truncated("x") || truncated("y")) continue;
-        // Pass only the public fields, because cjose parses every field that it knows.
+        // Copy only the public key's fields. cjose would also decode the private fields, which were not
+        // checked above.
         Json needed;
         for (const char* name : {"kty", "kid", "n", "e", "crv", "x", "y"})
             if (auto text = text_of(key, name); !text.empty()) needed[name] = std::move(text);

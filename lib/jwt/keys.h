@@ -40,8 +40,8 @@ class PublicKeys {
     static Result<PublicKeys> from_pem(const std::vector<std::string>& texts);
 
     struct Key {
-        std::string id;     // may be empty
-        std::string curve;  // "P-256" ...; empty for RSA
+        std::string id;     // the key ID; if empty, the key is tried regardless of a token's `kid`
+        std::string curve;  // the elliptic curve, such as "P-256"; empty for an RSA key
         KeyHandle handle;
     };
     const std::vector<Key>& all() const { return keys_; }

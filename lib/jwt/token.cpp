@@ -18,7 +18,7 @@ constexpr int kDepthMax = 16;
 
 struct Algorithm {
     std::string_view name;
-    std::string_view curve;  // empty: RSA
+    std::string_view curve;  // the elliptic curve; empty for RSA algorithms
 };
 constexpr Algorithm kAlgorithms[] = {{"RS256", ""},      {"RS384", ""},      {"RS512", ""},
                                      {"PS256", ""},      {"PS384", ""},      {"PS512", ""},

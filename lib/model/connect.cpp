@@ -9,7 +9,8 @@
 namespace drover::model {
 namespace {
 
-constexpr int64_t kSameAsHostPort = -1;  // as a port mapping or bind port: use the allocated host port
+// As the target of a port mapping or as a bind port, this value stands for the allocated host port.
+constexpr int64_t kSameAsHostPort = -1;
 
 bool on_host_network(const TaskGroup& group) {
     return group.networks().empty() || group.networks(0).mode().empty() || group.networks(0).mode() == "host";
@@ -108,7 +109,8 @@ void convert_deprecated_fields(ConsulSidecarService& sidecar) {
     proxy.mutable_expose()->clear_path();
 }
 
-// Consul runs checks from outside the mesh, so the proxy exposes each check's path on a separate port.
+// For each check with `expose` set, makes the sidecar proxy expose the check's path on a separate port.
+// Consul needs this because it runs checks from outside the service mesh.
 void expose_checks(TaskGroup& group, Service& service) {
     for (auto& check : *service.mutable_checks()) {
         if (!check.expose() || (check.type() != "http" && check.type() != "grpc")) continue;

@@ -11,7 +11,8 @@ namespace drover::model {
 
 class Service;
 
-// "proxy", "native", "ingress", "terminating" or "mesh"; empty when the service is not in the mesh.
+// Returns the service's role in the mesh: "proxy", "native", "ingress", "terminating" or "mesh". Returns ""
+// if the service is not in the mesh.
 std::string_view connect_role(const Service& service);
 // Returns the proxy task's name, which is also its default port label.
 std::string connect_name(const Service& service);

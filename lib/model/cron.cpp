@@ -10,7 +10,7 @@ namespace drover::model {
 struct Cron::Values {
     std::string_view name;
     int64_t min, max;
-    std::vector<std::string_view> names;  // may be abbreviated to three letters
+    std::vector<std::string_view> names;  // month or weekday names, which may be shortened to three letters
 
     std::optional<int64_t> value(std::string_view text) const {
         for (size_t i = 0; i < names.size(); ++i)
@@ -158,7 +158,7 @@ bool Cron::is_day(absl::CivilDay day) const {
 }
 
 bool Cron::is_weekday(absl::CivilDay day) const {
-    // absl's weeks begin on Monday
+    // Cron numbers weekdays from Sunday, but absl numbers them from Monday.
     const auto weekday = (static_cast<size_t>(absl::GetWeekday(day)) + 1) % 7;
     return values_[Weekday][weekday] || (last_weekday_[weekday] && day.day() + 7 > days_of_month(day)) ||
            nth_weekday_[static_cast<size_t>(day.day() - 1) / 7][weekday];
@@ -207,7 +207,8 @@ std::optional<int64_t> Cron::next(int64_t after, const absl::TimeZone& zone) con
         }
         return std::nullopt;
     }
-    // Between zone transitions, local time advances with real time. Search one such interval at a time.
+    // The UTC offset is constant between two transitions of the time zone (such as daylight saving changes),
+    // so search one such interval at a time.
     for (int64_t from = after + 1;;) {
         const auto at = first_from(clock(from));
         if (!at) return std::nullopt;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cron expression in Nomad's dialect. It has the usual five fields, or six with a year at the end, or seven
-// with seconds at the start too. Supports month and day names, L, W and #.
+// A cron expression in Nomad's dialect. It has the usual five fields. A six-field expression adds the year at
+// the end, and a seven-field one also adds seconds at the start. Month and day names and the special
+// characters L, W and # are supported.
 #pragma once
 #include <absl/time/time.h>
 
@@ -19,10 +20,12 @@ class Cron {
     // Returns InvalidArgument for a syntax error or a date that never occurs.
     static Result<Cron> parse(std::string_view text);
 
-    // Returns the first match after `after`, in Unix seconds, or nullopt if there is none.
-    // Across daylight saving changes, a fixed time of day runs exactly once: a skipped time runs at the
-    // transition, and a repeated time at its first occurrence. An expression with * in its time fields
-    // ("every 15 minutes") follows elapsed time.
+    // Returns the first matching time later than `after`, in Unix seconds, or nullopt if there is none.
+    //
+    // A fixed time of day matches exactly once on the day of a daylight saving change. If the clock skips
+    // that time, it matches at the moment of the change. If the clock repeats it, only the first occurrence
+    // matches. An expression with * in its time fields, such as "every 15 minutes", keeps its interval in
+    // real time.
     std::optional<int64_t> next(int64_t after, const absl::TimeZone& zone) const;
 
  private:
@@ -34,17 +37,23 @@ class Cron {
     bool read_special(Field field, std::string_view part);
     bool has(Field field, int64_t value) const;
     std::optional<absl::CivilSecond> first_from(absl::CivilSecond from) const;
-    std::optional<int> first_in_day(int hour, int minute, int second) const;  // seconds after midnight
+    // Returns the first matching time of day from the given time on, in seconds after midnight.
+    std::optional<int> first_in_day(int hour, int minute, int second) const;
     bool matches_date(absl::CivilDay day) const;
     bool is_day(absl::CivilDay day) const;
     bool is_weekday(absl::CivilDay day) const;
 
-    std::array<std::bitset<130>, kFields> values_;  // bit 0 is the field's minimum value
-    std::array<bool, kFields> any_{};               // the field starts with * or ?
-    bool last_day_ = false, last_workday_ = false;  // L, LW
-    std::bitset<32> near_;                          // 15W: the weekday nearest the 15th
-    std::bitset<7> last_weekday_;                   // 5L: the last Friday
-    std::array<std::bitset<7>, 5> nth_weekday_;     // 5#3: the third Friday
+    // For each cron field, the set of values that match. Bit 0 stands for the field's minimum value.
+    std::array<std::bitset<130>, kFields> values_;
+    std::array<bool, kFields> any_{};               // For each cron field, true if it starts with * or ?.
+    // True if the day-of-month field has L (the month's last day) or LW (its last weekday), respectively.
+    bool last_day_ = false, last_workday_ = false;
+    // Days of the month with the suffix W. "15W" means the weekday nearest to the 15th.
+    std::bitset<32> near_;
+    // Days of the week with the suffix L. "5L" means the month's last Friday.
+    std::bitset<7> last_weekday_;
+    // Days of the week with the suffix #N, indexed by N - 1. "5#3" means the month's third Friday.
+    std::array<std::bitset<7>, 5> nth_weekday_;
 };
 
 }  // namespace drover::model

@@ -119,8 +119,8 @@ std::string csi_claim_blocked_reason(const CSIVolume& volume, const CSIClaim& cl
         if (csi_claims_conflict(claim, other))
             return fmt::format("allocation {} of job {:?} has it as {}", short_id(other.alloc_id()),
                                other.job_id(), other.mode().access_mode());
-    // A detach in progress blocks exclusive claims and claims on the same node, because a lost node may still
-    // write to the volume until the storage system has detached it.
+    // While the volume is being detached from a node, block new claims from that node and all claims that
+    // need exclusive access. A lost node may still write to the volume until the detach completes.
     const bool alone = is_single_node_mode(mode) || (claim.writes() && is_single_writer_mode(mode));
     for (const auto& one : volume.attachments())
         if (one.state() == CSIAttachment::DETACHING && (alone || one.node_id() == claim.node_id()))
@@ -139,7 +139,8 @@ const CSIAttachment* find_csi_attachment(const CSIVolume& volume, std::string_vi
     return found == volume.attachments().end() ? nullptr : &*found;
 }
 
-// The node may have more topology segments than the volume: a regional volume is accessible from each zone.
+// Returns true if the volume is accessible from the node. The node may have topology segments that the volume
+// lacks: for example, a volume that names only a region is accessible from every zone in that region.
 bool csi_topology_matches(const CSIVolume& volume, const CSINodeInfo& node) {
     const auto& here = node.accessible_topology().segments();
     const auto has_node = [&](const CSITopology& topology) {

@@ -10,7 +10,7 @@
 
 namespace drover::model {
 
-inline constexpr std::string_view kCsiVolume = "csi";   // the type of a volume block
+inline constexpr std::string_view kCsiVolume = "csi";   // the value of `type` in a CSI `volume` block
 inline constexpr int64_t kCsiCallNs = 120'000'000'000;  // timeout of a plugin RPC
 
 // Checks that a plugin or volume ID is safe as a directory name. `what` names the field in errors.
@@ -23,8 +23,8 @@ bool is_single_node_mode(const std::string& access_mode);
 bool is_reader_only_mode(const std::string& access_mode);
 bool is_single_writer_mode(const std::string& access_mode);
 
-// True if the group runs a CSI node or monolith plugin. It must then be drained after the allocations that
-// use it.
+// Returns true if the group runs a CSI node or monolith plugin. A drain must stop such a group only after the
+// allocations that use the plugin.
 bool runs_csi_node_plugin(const Job& job, std::string_view group);
 
 // Builds the claim for a volume block. The caller fills in the allocation and node.
@@ -32,7 +32,8 @@ CSIClaim csi_claim_of(const VolumeRequest& request);
 bool csi_allows(const CSIVolume& volume, const CSIVolumeCapability& mode);
 // True if the two claims cannot be held at the same time.
 bool csi_claims_conflict(const CSIClaim& one, const CSIClaim& other);
-// Returns why the claim cannot be granted now, or "" if it can be or already is.
+// Returns the reason why the claim cannot be granted now. Returns "" if the claim can be granted or is
+// already held.
 std::string csi_claim_blocked_reason(const CSIVolume& volume, const CSIClaim& claim);
 const CSIClaim* find_csi_claim(const CSIVolume& volume, std::string_view alloc_id);
 const CSIAttachment* find_csi_attachment(const CSIVolume& volume, std::string_view node_id);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Device memory sizes, and which allocations use which device.
+// Parses device memory sizes, and reports which allocations use each device.
 #pragma once
 #include <optional>
 #include <string_view>

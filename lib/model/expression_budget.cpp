@@ -77,7 +77,8 @@ class ExpressionList {
     }
 
     size_t crons_ = 0, cron_bytes_ = 0;
-    std::vector<std::pair<std::string_view, std::string_view>> patterns_;  // attribute, pattern
+    // Each entry is a constraint's attribute and the regular expression that is matched against it.
+    std::vector<std::pair<std::string_view, std::string_view>> patterns_;
 };
 
 }  // namespace

@@ -21,7 +21,8 @@ struct RequiredLevel {
     std::string feature;  // name of the field that requires the level in `server`, for error messages
 };
 
-// Returns the highest levels that the fields set in `message` need, at any depth.
+// Returns the feature levels that servers and clients must support to handle `message`. Each is the highest
+// level required by any field that is set, including nested fields.
 RequiredLevel required_level(const google::protobuf::Message& message);
 
 }  // namespace drover::model

@@ -143,7 +143,8 @@ Result<FieldPath> FieldPath::find(const google::protobuf::Descriptor& type,
         } else {
             if (at == names.size()) return path;  // the selector ends at an object
             field = plan->find(names[at]);
-            // Filtering on SecretID would reveal the secret one character at a time.
+            // Treat SecretID as an unknown field, because repeated filters on it could reveal the secret one
+            // character at a time.
             if (field == nullptr || field->name != names[at] || field->name == "SecretID")
                 return no_field(*plan, names, at);
             ++at;

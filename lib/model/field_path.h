@@ -25,12 +25,14 @@ class FieldPath {
     static Result<FieldPath> find(const google::protobuf::Descriptor& type,
                                   const std::vector<std::string>& names);
 
-    // Type of the selected value. An object can only be tested for presence.
+    // The type of the value that the path selects. For an `Object`, a filter can only test whether it is set.
     enum class End { Text, Number, Bool, Keys, Object, Any };
     End end() const { return end_; }
 
     struct Found {
-        std::vector<std::string> texts;  // a map yields its keys; a present object yields one empty string
+        // The selected values as text. For a map, these are its keys. For an object that is set, there is one
+        // empty string.
+        std::vector<std::string> texts;
         bool list = false;               // the value is a collection, possibly empty
     };
     Found read(const google::protobuf::Message& message) const;

@@ -21,23 +21,24 @@ namespace drover::model {
 
 class Filter {
  public:
-    // One representation of a listed item, such as the full object or its stub. A selector uses the first
-    // view that has the field.
+    // One representation of a listed item, such as the full object or its list stub. A field name in a filter
+    // expression refers to the first view that has such a field.
     struct View {
         const google::protobuf::Descriptor* type;
-        std::string_view under;  // selector prefix for this view's fields; usually empty
+        std::string_view under;  // if not empty, filters refer to this view's fields as `<under>.Field`
     };
-    // Returns InvalidArgument for a syntax error, an unknown field or a value of the wrong type. An empty
-    // expression matches everything. A filter serves one request on one thread, and may use `cpu_ns_max` of
-    // that thread's CPU time from this call on.
+    // parse() returns InvalidArgument for a syntax error, an unknown field or a value of the wrong type. An
+    // empty expression matches everything. Use the filter for one request and on one thread only. It fails
+    // once that thread has used `cpu_ns_max` of CPU time since parse().
     static constexpr int64_t kCpuNsMax = 5'000'000'000;
     static Result<Filter> parse(std::string_view text, std::span<const View> views,
                                 int64_t cpu_ns_max = kCpuNsMax);
 
-    // Builds an item's message for a view, on demand. Never returns null.
+    // A callback that builds the protobuf message for the item being tested, given the index of a `View`. It
+    // must not return null.
     using Messages = std::function<std::shared_ptr<const google::protobuf::Message>(size_t view)>;
-    // Tests one item. Once the filter has exhausted its budget, this returns false for every item, so check
-    // status() after the last one.
+    // Returns true if the item matches the filter. Once the filter has exceeded its resource limits, no item
+    // matches, so check status() after the last item.
     bool matches(const Messages& item);
     const Status& status() const { return status_; }
 

@@ -73,14 +73,14 @@ TEST(Filter, EvaluatesExpressions) {
           Case{"Datacenters is not empty", true}, Case{"Multiregion is empty", true},
           Case{"JobSummary.Summary.g.Running == 0", true},
           Case{"Type == batch and Status == running or ID == web-1", true},
-          // Fields that only the full job has.
+          // These fields exist in the full job, but not in its list stub.
           Case{"Version == 3", true}, Case{"Meta[\"cost.center\"] == \"7\"", true},
           Case{"TaskGroups.Tasks.Driver == docker", true},
           Case{"TaskGroups.Tasks.Config.image matches \"^redis\"", true},
           Case{"db in TaskGroups.Tasks.Config.ports", true},
           Case{"TaskGroups.Tasks.Config.none is empty", true}, Case{"Periodic.Spec == \"@daily\"", true},
           Case{"Periodic is not empty", true}, Case{"ParameterizedJob is empty", true},
-          // Fields that only the stub has.
+          // These fields exist in this form only in the job's list stub.
           Case{"Periodic == true", true}, Case{"JobSummary is not empty", true}}) {
         auto result = matches(c.text);
         ASSERT_TRUE(result) << c.text << ": " << result.error().message();

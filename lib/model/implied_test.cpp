@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tests which implied constraints a job can replace.
+// Tests when an explicit constraint in a job replaces one that drover would add implicitly.
 #include <algorithm>
 
 #include <gtest/gtest.h>
@@ -11,8 +11,8 @@
 namespace drover::model {
 namespace {
 
-// `replaced_at` is the block in which an explicit constraint replaces the implied one, as observed with Nomad
-// 1.11.3.
+// In each case, `replaced_at` names the block (such as group or task) where an explicit constraint must be
+// placed to replace the implied one. The expected values were observed with Nomad 1.11.3.
 TEST(Canonicalize, AnExplicitConstraintReplacesAnImpliedOneAtTheSameLevel) {
     struct Case {
         std::string group, attribute, replaced_at;
@@ -40,7 +40,7 @@ TEST(Canonicalize, AnExplicitConstraintReplacesAnImpliedOneAtTheSameLevel) {
             own->set_operand("!=");
             own->set_r_target("x");
             canonicalize(job);
-            canonicalize(job);  // must not add a second one
+            canonicalize(job);  // a second call must not duplicate the implied constraint
             const auto implied = std::ranges::count_if(group.constraints(), [&](const auto& constraint) {
                 return constraint.l_target() == target && constraint.operand() != "!=";
             });

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The node attribute with the agent's instance ID, which distinguishes agents that share a node ID because a
-// data directory was copied. The instance ID survives an agent restart, but changes with a reboot or a
-// different data directory. drover 0.1.0 does not set it.
+// Defines the node attribute that holds the agent's instance ID. If a data directory is copied, two agents
+// share a node ID, and the instance ID tells them apart. It survives an agent restart, but changes with a
+// reboot or a different data directory. drover 0.1.0 does not set the attribute.
 #pragma once
 
 namespace drover::model {

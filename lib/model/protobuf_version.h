@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Enables fast paths that use protobuf's internals, only for the version that they were checked against.
-// Other versions use the public API, which a build can also force by defining this macro as 0.
+// Enables fast paths that use protobuf's internals, but only with the protobuf version that they were
+// verified against. Other versions use the public API. To force the public API, define the macro below as 0.
 #pragma once
 #include <google/protobuf/stubs/common.h>
 

@@ -30,7 +30,8 @@ Result<RunSchedule> RunSchedule::of(const Task& task) {
     return RunSchedule(*start, *end, zone);
 }
 
-// The task should be running if a start time has passed at or after the most recent end time.
+// Returns the schedule's state at `now`. The task should be running if the latest start time is no earlier
+// than the latest end time.
 RunSchedule::Span RunSchedule::at(int64_t now) const {
     // How far to look back for the last daily end time. 26 hours are enough even across a daylight saving
     // change.

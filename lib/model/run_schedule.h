@@ -18,7 +18,7 @@ class RunSchedule {
 
     struct Span {
         bool open = false;  // the task should be running
-        int64_t until = 0;  // next change in Unix ns; 0 means never
+        int64_t until = 0;  // when `open` next changes, in Unix ns; 0 means never
     };
     Span at(int64_t now) const;
 

@@ -21,7 +21,8 @@ Task scheduled_task(const std::string& start, const std::string& end,
     return task;
 }
 
-// Returns "open until 03-27T16:00:00+01:00" or the like, or the error.
+// Describes the state of the task's schedule at `time`, such as "open until 03-27T16:00:00+01:00". Returns
+// the error message if the schedule is invalid.
 std::string span_at(const Task& task, const std::string& time = "2026-03-27T12:00:00Z") {
     const auto hours = RunSchedule::of(task);
     if (!hours) return hours.error().message();

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds and clears the fields that the schema marks `(server_set)`, at any depth except in map values.
+// Finds and clears the protobuf fields that have the `(server_set)` option. Nested messages are searched too,
+// unless they are map values.
 #pragma once
 
 namespace google::protobuf {

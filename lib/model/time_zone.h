@@ -10,7 +10,8 @@
 
 namespace drover::model {
 
-// Accepts a tzdata name, "UTC", "Local", or "" for UTC. Returns InvalidArgument otherwise.
+// Loads a time zone. `name` is a tzdata name, "Local", "UTC" or "" (which means UTC). Returns InvalidArgument
+// for any other name.
 Result<absl::TimeZone> find_time_zone(const std::string& name);
 
 // Formats Unix nanoseconds as RFC 3339 in the given zone.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Host volumes: states, validation and matching against `volume` blocks. Also the token for ephemeral disk
-// migration.
+// Defines the states of host volumes, validates volumes and matches them against `volume` blocks. Also
+// computes the token that authorizes migrating an ephemeral disk.
 #pragma once
 #include <string>
 #include <string_view>
@@ -13,16 +13,19 @@ namespace drover::model {
 class HostVolume;
 class VolumeRequest;
 
-inline constexpr std::string_view kVolumePending = "pending";  // the node has yet to create or verify it
+// The node has not created or verified the volume yet.
+inline constexpr std::string_view kVolumePending = "pending";
 inline constexpr std::string_view kVolumeReady = "ready";
-// the node failed to create or verify it
+// The node failed to create or verify the volume.
 inline constexpr std::string_view kVolumeUnavailable = "unavailable";
-inline constexpr std::string_view kVolumeDeleted = "deleted";  // the node has yet to remove it
+// The volume was deleted, but its node has not removed it yet.
+inline constexpr std::string_view kVolumeDeleted = "deleted";
 
 inline constexpr std::string_view kMkdirPlugin = "mkdir";
 inline constexpr std::string_view kSingleWriter = "single-node-single-writer";
 
-bool awaits_node(const HostVolume& volume);  // pending or deleted
+// Returns true if the volume is pending or deleted, so that its node still has to act on it.
+bool awaits_node(const HostVolume& volume);
 
 // Returns the volume name for an allocation. With per_alloc, it ends in the allocation's index.
 std::string volume_source(const VolumeRequest& request, std::string_view alloc_name);

@@ -10,7 +10,8 @@
 
 namespace drover::model {
 
-// The low three bits of a tag. The others are the field number.
+// A protobuf wire type, stored in the low three bits of a field's tag. The remaining bits hold the field
+// number.
 enum class WireType { Varint, Fixed64, Delimited, GroupStart, GroupEnd, Fixed32 };
 
 // Skips the value that follows `tag`. Returns false if it is malformed.
@@ -30,7 +31,8 @@ inline bool skip_wire_value(google::protobuf::io::CodedInputStream& in, uint32_t
 
 struct WireField {
     int number = 0;
-    bool is_integer = false, is_text = false;  // wire type; treat a field of an unexpected type as unknown
+    // These give the field's wire type. Callers should ignore a field whose type is not the one they expect.
+    bool is_integer = false, is_text = false;
     uint64_t integer = 0;
     std::string_view text;   // a string or a serialized message
     std::string_view whole;  // the encoded field, including its tag

@@ -18,23 +18,27 @@ constexpr const char* kCommonPluginDir = "/common_plugins";
 constexpr const char* kHostVolumePluginDir = "/host_volume_plugins";
 constexpr const char* kSecretsFolder = "/secrets";  // inside the common plugin directory
 
-// Runs `fingerprint` on each executable in the directory, and returns the versions by name. A missing
-// directory yields none.
+// Runs each executable in `folder` with the argument `fingerprint`, and returns each plugin's version by
+// name. Returns an empty map if the directory does not exist.
 std::map<std::string, Result<std::string>> versions(Kind kind, const std::string& folder);
 
 struct Call {
     std::string folder, plugin;
     StringMap environment = {};
-    std::function<bool()> given_up = {};  // polled; returning true terminates the plugin
-    // a locked file that the plugin inherits, so the lock is held while it runs
+    // Called periodically while the plugin runs. If it returns true, the plugin is terminated.
+    std::function<bool()> given_up = {};
+    // A descriptor of a locked file. The plugin inherits it, so the lock stays held as long as the plugin
+    // runs.
     int lock_fd = -1;
     int64_t timeout_ns = kDefaultTimeoutNs;
 };
 
-// The plugin is killed if the calling thread exits. Errors include only the "error" field of its output.
+// Runs a secret plugin to fetch the secret at `path`. The plugin is killed if the calling thread exits. Its
+// output may contain secrets, so error messages quote only the output's "error" field.
 Result<StringMap> fetch_secret(const Call& call, const std::string& path);
 
-// Volume plugins keep running if the caller is killed, so that they leave no half-created file system.
+// These run a host volume plugin. The plugin keeps running if the calling process is killed, so that it
+// leaves no half-created file system.
 Result<CreatedVolume> create_volume(const Call& call);
 Status delete_volume(const Call& call);
 

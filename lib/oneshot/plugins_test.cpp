@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tests, with shell scripts, the arguments and environment that plugins get, and that errors are clear and
-// leak no secrets.
+// Runs shell scripts as plugins. Tests the arguments and environment that they receive, and that error
+// messages are clear and contain no secrets.
 #include "oneshot/plugins.h"
 
 #include <gtest/gtest.h>

@@ -15,9 +15,9 @@ struct PortRequest {
 struct UploadRequest {
     std::string alloc_id;
     std::string path;        // relative to the allocation directory
-    uint64_t size = 0;       // exact number of bytes that follow
+    uint64_t size = 0;       // exact size of the file content that is sent after this request
     uint32_t mode = 0644;    // permission bits
-    bool directory = false;  // create a directory; no data follows
+    bool directory = false;  // if true, creates a directory, and no content is sent
 };
 
 }  // namespace drover::ports

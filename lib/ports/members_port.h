@@ -18,10 +18,10 @@ struct GossipKeys {
 class MembersPort {
  public:
     virtual ~MembersPort() = default;
-    // Returns how many addresses were joined. Fails if none was.
+    // Joins the servers at `addresses` and returns how many were joined. Fails if none could be joined.
     virtual Result<int> join(const std::vector<std::string>& addresses) = 0;
-    // `name` is <node>.<region>. With `prune`, the server is removed from the member list instead of marked
-    // as left.
+    // Marks the server `name` ("NODE.REGION") as having left. With `prune`, removes it from the member list
+    // instead.
     virtual Status force_leave(const std::string& name, bool prune) = 0;
     // Runs `action` (list, install, use or remove) on all servers. An error names those that failed.
     virtual Result<GossipKeys> keyring(const std::string& action, const std::string& key) = 0;

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Helpers to fill a MetricsResponse, which has only gauges and counters.
-// A summary `x` is the gauges `x` with a `quantile` label, plus the counters `x.sum` and `x.count`.
-// A histogram `x` is the counters `x.bucket` with an `le` label, `x.sum` and `x.count`.
+// Helpers to fill a MetricsResponse. That message has only gauges and counters, so other metric types are
+// encoded with them:
+// - A summary `x` becomes gauges `x` with a `quantile` label, and the counters `x.sum` and `x.count`.
+// - A histogram `x` becomes counters `x.bucket` with an `le` label, and the counters `x.sum` and `x.count`.
 #pragma once
 #include <map>
 #include <string>

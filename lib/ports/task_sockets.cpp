@@ -40,7 +40,7 @@ Result<std::optional<TaskSockets::Accepted>> TaskSockets::accept() {
     const auto& [fd, task] = sockets_.at(number);
     UniqueFd connection(::accept4(fd.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
     if (connection) return std::optional(Accepted{std::move(connection), task});
-    // the client has disconnected
+    // These errors mean that the client disconnected before it was accepted.
     if (errno == EAGAIN || errno == ECONNABORTED) return std::optional<Accepted>();
     return Error::from_errno("accept");
 }

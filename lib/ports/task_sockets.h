@@ -18,8 +18,8 @@ class TaskSockets : public std::enable_shared_from_this<TaskSockets> {
  public:
     static Result<std::shared_ptr<TaskSockets>> create();
 
-    // `task` identifies the caller to the HTTP server. The socket closes when the last copy of the
-    // Registration is destroyed.
+    // add() registers a task's listening socket. The HTTP server receives `task` with each connection, to
+    // identify the caller. The socket is closed when the last copy of the Registration is destroyed.
     using Registration = std::shared_ptr<const void>;
     Result<Registration> add(UniqueFd listening, std::string task);
 

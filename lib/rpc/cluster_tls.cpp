@@ -26,8 +26,10 @@ namespace {
 
 using Names = std::vector<std::string>;
 
-constexpr const char* kName = "drover-name";        // auth context property: one per certificate name
-constexpr const char* kRefused = "drover-refused";  // auth context property: the verification error
+// Properties that cache a client's verification result in gRPC's auth context. `kName` is set once for each
+// name in an accepted certificate. `kRefused` holds the error for a rejected one.
+constexpr const char* kName = "drover-name";
+constexpr const char* kRefused = "drover-refused";
 constexpr size_t kWarnedMax = 1000;
 constexpr int kHandshakeMs = 2000;
 // gRPC's prefix for an error from Verifier.
@@ -49,8 +51,8 @@ std::string shown(Names names) {
     return names.empty() ? "nobody" : join(names, ", ");
 }
 
-// Verifies server certificates, because gRPC's own check only reports a failed handshake. gRPC has already
-// checked that the server holds the key.
+// Verifies server certificates in place of gRPC's own check, whose errors do not say why a certificate was
+// rejected. gRPC has already checked that the server holds the certificate's private key.
 class Verifier final : public grpc::experimental::ExternalCertificateVerifier {
  public:
     Verifier(std::shared_ptr<const tls::Identity> identity, std::string name)
@@ -73,12 +75,12 @@ class Verifier final : public grpc::experimental::ExternalCertificateVerifier {
 
  private:
     const std::shared_ptr<const tls::Identity> identity_;
-    const std::string name_;  // empty accepts any name
+    const std::string name_;  // the name that the server's certificate must have; empty accepts any name
 };
 
-// Server credentials with a reloadable certificate, which only gRPC's C API offers. The handshake only proves
-// that the client holds its key. Its certificate is verified before the connection's first RPC and the result
-// is cached, so that a rejected client can be given the reason.
+// Server credentials with a reloadable certificate, which only gRPC's C API offers. The TLS handshake only
+// checks that the client holds its private key. The client's certificate is verified later, at the
+// connection's first RPC, so that a rejected client receives the reason as an RPC error.
 class Credentials final : public grpc::ServerCredentials {
  public:
     explicit Credentials(std::shared_ptr<const tls::Identity> identity)
@@ -103,7 +105,8 @@ class Credentials final : public grpc::ServerCredentials {
         return grpc_server_add_http2_port(server, address.c_str(), credentials_);
     }
 
-    // Called for each new connection.
+    // gRPC calls this for each new connection. It supplies the current certificates if they have changed
+    // since the last call.
     static grpc_ssl_certificate_config_reload_status fetch(void* pointer,
                                                            grpc_ssl_server_certificate_config** config) {
         auto& state = *static_cast<State*>(pointer);
@@ -121,7 +124,8 @@ class Credentials final : public grpc::ServerCredentials {
         return grpc_auth_property_iterator_next(&found) != nullptr;
     }
 
-    // Called for each RPC.
+    // gRPC calls this for each RPC. On a connection's first RPC, it verifies the client's certificate and
+    // caches the result in `context`.
     static void authenticate(void* pointer, grpc_auth_context* context, const grpc_metadata*, size_t,
                              grpc_process_auth_metadata_done_cb done, void* data) {
         if (!known(context, kName) && !known(context, kRefused)) {
@@ -142,13 +146,15 @@ class Credentials final : public grpc::ServerCredentials {
         done(data, nullptr, 0, nullptr, 0, GRPC_STATUS_OK, nullptr);
     }
 
-    State* const state_;  // owned by credentials_, which a server may keep alive after this object
+    State* const state_;  // owned by credentials_, which can outlive this object in a gRPC server
     grpc_server_credentials* const credentials_;
 };
 
-// gRPC reads one process-wide cipher list from the environment, once. The variable is unset again so that
-// child processes do not inherit it. gRPC cannot disable TLS 1.2, so to require 1.3 we allow only a PSK
-// cipher for which no key exists.
+// Sets gRPC's cipher list for the whole process. gRPC reads the list once, from an environment variable,
+// which is then unset so that child processes do not inherit it.
+//
+// gRPC has no option to disable TLS 1.2. To require TLS 1.3, the only TLS 1.2 cipher on the list is one that
+// needs a pre-shared key. No such key exists, so every TLS 1.2 handshake fails.
 void choose_ciphers(const tls::Protocol& protocol) {
     constexpr const char* kVariable = "GRPC_SSL_CIPHER_SUITES";
     const bool newest_only = protocol.min_version > TLS1_2_VERSION;
@@ -257,7 +263,7 @@ Status ClusterTls::authenticate(const grpc::ServerContextBase& call, AllowedPeer
     if (!checks_names_ || has(names, server)) return {};
     if (allowed == AllowedPeers::Servers)
         return refuse(fmt::format("the certificate is for {}; expected {}", shown(names), server));
-    // Servers of other regions forward requests here.
+    // Also accept servers of other regions, because they forward requests to this region.
     const bool elsewhere = std::any_of(names.begin(), names.end(), [](const std::string& name) {
         return starts_with(name, "server.") && ends_with(name, ".nomad");
     });

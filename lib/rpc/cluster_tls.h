@@ -33,7 +33,7 @@ namespace drover::ports {
 
 class ClusterTls {
  public:
-    ClusterTls() = default;  // plaintext
+    ClusterTls() = default;  // creates an instance with TLS disabled
     // Call before starting threads or gRPC connections: it sets gRPC's process-wide cipher suites.
     static Result<std::shared_ptr<ClusterTls>> create(const agentconfig::AgentConfig& config);
     // Reloads the certificate files for new connections. Changes nothing on error.
@@ -42,8 +42,8 @@ class ClusterTls {
     uint64_t generation() const;
     // Returns the certificates for other TLS users such as HTTP, or null if none are configured.
     std::shared_ptr<const tls::Identity> identity() const { return identity_; }
-    // Returns the valid certificate names for agents of a region ("" for ours). Empty if names are not
-    // verified.
+    // Returns the certificate names that servers and clients of `region` must have. An empty `region` means
+    // this agent's region. Returns an empty list if name verification is disabled.
     std::vector<std::string> agent_names(const std::string& region) const;
 
     // --- outgoing connections
@@ -59,7 +59,8 @@ class ClusterTls {
     std::shared_ptr<grpc::ServerCredentials> credentials() const;  // null if TLS is disabled
     bool accepts_plaintext() const { return !enabled_ || upgrade_; }
     bool checks_names() const { return checks_names_; }
-    // Who may call an RPC. Federation allows servers of any region, and Servers only those of this region.
+    // The peers that may call an RPC. `Servers` allows the servers of this region. `Federation` allows the
+    // servers of all regions. `Any` allows all servers and the clients of this region.
     enum class AllowedPeers { Any, Federation, Servers };
     // Authenticates the peer; call it first for each RPC. Logs rejections.
     grpc::Status admit(const grpc::ServerContextBase& call, AllowedPeers allowed) const;
@@ -73,7 +74,7 @@ class ClusterTls {
 
     std::shared_ptr<tls::Identity> identity_;  // null if neither RPC nor HTTP uses TLS
     std::string region_;
-    bool enabled_ = false;  // tls.rpc
+    bool enabled_ = false;  // the `tls.rpc` setting
     bool upgrade_ = false;  // tls.rpc_upgrade_mode: also accept plaintext
     bool checks_names_ = true;
     mutable std::mutex mutex_;  // guards the two members below

@@ -5,9 +5,11 @@
 
 namespace drover::ports {
 
-// Thread-safe. The first call keeps gRPC's callback threads alive for the life of the process. Otherwise gRPC
-// joins them when the last channel is destroyed. That often happens on a callback thread, which would then
-// join itself and use a freed queue.
+// Returns the base arguments for a gRPC channel. Thread-safe.
+//
+// The first call also keeps gRPC's callback threads alive until the process exits. gRPC would otherwise join
+// them when the last channel is destroyed. If that happened on a callback thread, as it often does, the
+// thread would join itself and use a freed queue.
 grpc::ChannelArguments channel_arguments();
 
 // Redirects gRPC's log from stderr to our debug log. Thread-safe; channel_arguments() calls it too.

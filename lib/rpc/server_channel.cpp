@@ -20,7 +20,8 @@ constexpr int64_t kHeartbeatNs = 4 * kSecond;
 // Timeout of CSI controller RPCs, during which the leader waits for a CSI plugin.
 constexpr int64_t kStorageNs = 5 * kMinute;
 constexpr int64_t kBlockingDefaultNs = 5 * kMinute;
-// Added to a blocking query's timeout, on top of the servers' jitter of up to 1/16 of the wait time.
+// Extra time before a blocking query times out. It is added to the query's wait time and to the jitter (up to
+// 1/16 of the wait time) that servers apply.
 constexpr int64_t kBlockingSlackNs = 20 * kSecond;
 constexpr int kMessageBytesMax = 256 << 20;
 

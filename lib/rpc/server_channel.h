@@ -12,7 +12,8 @@ namespace drover::ports {
 
 class ClusterTls;
 
-// Error message of a server that knows no leader. Clients match it, and may try another server.
+// The error message of a server that knows no leader. Clients compare errors with this text to decide whether
+// to try another server.
 inline constexpr std::string_view kNoLeader = "No cluster leader";
 
 // gRPC metadata key: how many servers have forwarded the call.
@@ -22,7 +23,7 @@ class ServerChannel {
  public:
     // `address` is the host:port of a server in `region`. Connects lazily.
     ServerChannel(std::string address, std::shared_ptr<const ClusterTls> tls, std::string region);
-    ~ServerChannel();  // calls in flight continue
+    ~ServerChannel();  // does not cancel calls that are in flight
     const std::string& address() const { return address_; }
 
     // Like ClusterPort::call. Fails with Unavailable if the server is unreachable or has no leader, and with

@@ -14,8 +14,8 @@ namespace drover::templates {
 namespace {
 
 constexpr uint64_t kBudgetBytes = kStepsMax * kBytesPerStep;
-// Reading the CPU clock is a system call, so the time limit is only checked after this many bytes of work, or
-// after 256 small operations.
+// Reading the CPU clock is a system call, so the time limit is checked only after `kBytesPerClockRead` bytes
+// have been charged to the budget, or after 256 calls of tick().
 constexpr uint64_t kBytesPerClockRead = 256 << 10;
 constexpr uint64_t kBytesPerTick = kBytesPerClockRead / 256;
 

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The memory and work budget of one rendering. It is thread-local, so that Value can charge every string,
-// list and map that any function creates.
+// Limits the memory and work that rendering one template may use. The budget is thread-local, so that Value's
+// constructors can charge it for every string, list and map.
 //
-// Before each call, the evaluator checks that enough is left for the function to copy or escape its
-// arguments. Code that can produce more calls require_*() before it allocates, and code that can take more
-// than linear time calls tick().
+// Before calling a template function, the evaluator checks that the budget has room to copy or escape the
+// arguments. A function whose result can be larger than that must call require_items() or require_text()
+// before it allocates. A function that can take more than linear time must call tick().
 //
-// All functions throw Failure when the budget is exhausted, and keep doing so if that is caught. Outside a
-// rendering they do nothing.
+// Once the budget is exhausted, the functions in this file throw Failure on every call. They do nothing while
+// no template is being rendered.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -15,7 +15,8 @@
 
 namespace drover::templates {
 
-// Starts a budget on this thread. A nested rendering shares the outer one.
+// Activates a rendering budget on this thread for the object's lifetime. A nested scope shares the outer
+// scope's budget.
 class BudgetScope {
  public:
     explicit BudgetScope(int64_t cpu_ns_max);
@@ -35,7 +36,7 @@ void spend_bytes(size_t bytes);
 void require_items(uint64_t count);
 void require_text(size_t bytes);  // includes headroom for escaping
 
-// `out += text`, after require_text().
+// Appends `text` to `out`, after checking the budget with require_text().
 void append_text(std::string& out, std::string_view text);
 
 // Throws Failure if `bytes` exceeds kOutputBytesMax, even when no template is being rendered. The error
@@ -43,6 +44,6 @@ void append_text(std::string& out, std::string_view text);
 void check_output_size(size_t bytes, const char* problem);
 
 void check_time();
-void tick();  // check_time() for inner loops: reads the clock only now and then
+void tick();  // a cheaper check_time() for inner loops, which reads the clock only occasionally
 
 }  // namespace drover::templates

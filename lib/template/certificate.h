@@ -12,7 +12,8 @@ struct Certificate {
     std::string key;
 };
 
-// "rsa" (4096 bits), "ecdsa" (P-256) or "ed25519". Throws Failure.
+// Generates a private key in PEM format. `kind` is "rsa" (4096 bits), "ecdsa" (P-256) or "ed25519". Throws
+// Failure on error.
 std::string new_private_key(const std::string& kind);
 
 struct CertificateRequest {
@@ -24,7 +25,8 @@ struct CertificateRequest {
     std::string key;  // if empty, a 2048-bit RSA key is generated
     bool authority = false;
 };
-// The certificate is self-signed if `issuer` is null. Throws Failure.
+// Generates a certificate signed by `issuer`, or a self-signed one if `issuer` is null. Throws Failure on
+// error.
 Certificate new_certificate(const CertificateRequest& request, const Certificate* issuer);
 
 // Throws Failure if the certificate or its key cannot be parsed.

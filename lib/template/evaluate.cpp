@@ -90,7 +90,7 @@ class Evaluator {
         Evaluator& evaluator;
     };
 
-    // ---- errors, which refer to the node evaluated last
+    // ---- errors, which report the position of the most recently evaluated syntax node
 
     template <class Node>
     void at(const Node& node) {
@@ -100,7 +100,8 @@ class Evaluator {
     }
 
     [[noreturn]] void fail(const std::string& what) const {
-        // Replace the message instead of truncating it: a partial secret could not be redacted.
+        // Replace an overlong message instead of truncating it. Truncation could cut a secret in half, and
+        // redaction would not recognize the remaining part.
         if (what.size() > kErrorBytesMax)
             fail(fmt::format("the error message is longer than {} KiB", kErrorBytesMax >> 10));
         if (!describe_) throw Failure{"template: " + what};
@@ -268,7 +269,8 @@ class Evaluator {
         return operand(first, dot, arguments, &command);
     }
 
-    // Evaluates an operand. The arguments go to the function, or to the method at the end of its field chain.
+    // Evaluates an operand. `arguments` are passed to the operand itself if it is a function, or to the last
+    // method in a chain such as `.a.b.Method`.
     Value operand(const Operand& operand, const Value& dot, const Arguments& arguments,
                   const Command* command) {
         Value value;
@@ -358,8 +360,7 @@ class Evaluator {
                              arguments.operands.size()));
         if (!variadic && arguments.count() != fixed)
             fail(fmt::format("wrong number of args for {}: want {} got {}", name, fixed, arguments.count()));
-        // Charge the budget for long argument lists. The step charged for the call itself covers two
-        // arguments.
+        // Charge the rendering budget one extra step for every three arguments.
         spend(arguments.count() / 3);
         if (!function.call) return short_circuit(function.name == "or", dot, arguments);
         Call call{run_, {}};

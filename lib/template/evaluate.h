@@ -11,8 +11,8 @@ namespace drover::templates {
 // What happens when a template reads a missing map key.
 enum class MissingKey { Empty, Error };
 
-// Throws Failure with a message in Go's format: `template: :2:7: executing "" at <parseInt "x">: error
-// calling parseInt: ...`.
+// Executes a parsed template and returns its output. On error, throws Failure with a message in Go's format:
+// `template: :2:7: executing "" at <parseInt "x">: error calling parseInt: ...`.
 std::string evaluate(const Syntax& syntax, const Value& data, MissingKey missing_key, Run& run);
 
 }  // namespace drover::templates

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sources for tests, described in JSON: {"env": {"PORT": "1"}, "now": "2026-01-31T15:04:05Z", "answers":
-// {"service web": [...], "key a/b": "text", "variable app@default": null}}. A null dependency is absent, and
-// an unlisted one is not fetched yet.
+// A fake implementation of `Sources` for tests, configured with JSON:
+// {"env": {"PORT": "1"}, "now": "2026-01-31T15:04:05Z",
+//  "answers": {"service web": [...], "key a/b": "text", "variable app@default": null}}
+// In "answers", null means that the data does not exist. Unlisted data counts as not fetched yet.
 #pragma once
 #include "base/clock.h"
 #include "template/json.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The interface of template functions. Each family has a table in a functions_*.cpp file, listed in
-// functions.h.
+// The interface of template functions. Each functions_*.cpp file defines a table of related functions, and
+// functions.h declares those tables.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -31,9 +31,9 @@ struct Call {
 
 struct Function {
     std::string_view name;
-    // One letter per parameter type: v any value, s string, i int, l int64, f float64, b bool, S []string, L
-    // []interface {}, M map[string]interface {}, T map[string]string. A trailing * makes the last one
-    // variadic.
+    // The parameter types, one letter each: v = any value, s = string, i = int, l = int64, f = float64, b =
+    // bool, S = []string, L = []interface{}, M = map[string]interface{}, T = map[string]string. A trailing *
+    // makes the last parameter variadic.
     std::string_view parameters;
     // The implementation, which throws Failure on error. Null for `and` and `or`, which the evaluator
     // short-circuits itself.
@@ -43,7 +43,8 @@ struct Function {
 // Returns the type that a letter of Function::parameters stands for.
 const Type* parameter_type(char letter);
 
-// Whether rendering only waits for the lookup to finish, or until the dependency exists.
+// When a template stops waiting for a dependency. With `UntilFetched`, any lookup result is enough, even "not
+// found". With `UntilExists`, the data must exist.
 enum class Wait { UntilFetched, UntilExists };
 
 // The state of one rendering.
@@ -51,7 +52,8 @@ struct Run {
     Sources* sources = nullptr;
     std::set<Dependency> dependencies;
     std::set<std::string> missing;  // labels of unavailable dependencies
-    // Records a dependency and returns its data, or nullopt if it is absent or not fetched yet.
+    // Adds a dependency to `dependencies` and returns its data, or nullopt if the data does not exist or has
+    // not been fetched yet. If the template has to wait for the data, also adds `label` to `missing`.
     std::optional<std::string> fetch(const Dependency& dependency, const std::string& label, Wait wait);
 
     Value data;  // the initial value of `.` in the template

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The tables of functions, by family.
+// Declares the template functions, with one table for each group of related functions.
 #pragma once
 #include <span>
 #include <vector>
@@ -28,7 +28,8 @@ FunctionTable sprig_value_functions();
 FunctionTable sprig_path_functions();
 FunctionTable sprig_secret_functions();
 
-// Returns all functions available to a job's `template` block. Rendering with them needs Sources.
+// Returns all functions available to a job's `template` block. They read external data, so Template::render()
+// needs a non-null `sources`.
 std::vector<FunctionTable> job_functions();
 
 }  // namespace drover::templates

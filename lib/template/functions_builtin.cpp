@@ -14,7 +14,7 @@ namespace {
 
 // ---- comparisons
 
-// Signed and unsigned integers are comparable with each other. Other values must be of the same kind.
+// Returns the kind of a boolean, number or string, and `Kind::Any` for nil and all other values.
 Kind basic_kind(const Value& value) {
     if (value.is_nil()) return Kind::Any;
     return value.kind() <= Kind::Text ? value.kind() : Kind::Any;
@@ -29,7 +29,8 @@ int compare_integers(const Value& a, const Value& b) {
     const bool b_below = b.kind() == Kind::Int && b.integer() < 0;
     if (a_below != b_below) return a_below ? -1 : 1;
     const auto x = static_cast<uint64_t>(as_int64(a)), y = static_cast<uint64_t>(as_int64(b));
-    return x < y ? -1 : x > y ? 1 : 0;  // unsigned comparison is also right for two negative numbers
+    // Two negative numbers keep their order when both are compared as unsigned.
+    return x < y ? -1 : x > y ? 1 : 0;
 }
 
 bool compare_as_floats(const Value& a, const Value& b) {
@@ -153,7 +154,8 @@ Value slice(Call& c) {
 
 // ---- escapes
 
-// Returns the input of html, js and urlquery. A missing value becomes "<no value>".
+// Joins the arguments of `html`, `js` or `urlquery` into the text to escape. A missing value becomes "<no
+// value>".
 std::string text_to_escape(const Call& c) {
     List values = c.args;
     for (auto& value : values)

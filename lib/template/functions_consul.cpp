@@ -26,7 +26,7 @@ constexpr const char* kCatalogPattern =
 
 struct ConsulQuery {
     Dependency dependency;
-    std::string label;  // for messages: "tag.web@dc1~near"
+    std::string label;  // the query as shown in messages, such as "tag.web@dc1~near"
     Parts parts;
 };
 
@@ -188,7 +188,7 @@ Value health(Call& c) {
                                                        [&](const Value& one) { return one.text() == tag; });
         if (!fits || !tagged) continue;
         auto fields = record(entry, {kHealth, kHealthFields}).items();
-        // default to the node's address
+        // A service without an address of its own uses its node's address.
         if (fields[kHealthAddress].text().empty()) fields[kHealthAddress] = fields[2];
         fields[kHealthStatus] = status;
         out.emplace_back(std::move(fields), kHealth);
@@ -294,7 +294,7 @@ Value datacenters(Call& c) {
     return {std::move(names), kTextList};
 }
 
-// ---- partitions and peerings, sorted by their leading string fields
+// ---- admin partitions and cluster peerings
 
 constexpr std::string_view kPartitionNames[] = {"Name", "Description"};
 constexpr Type kPartition{
@@ -431,7 +431,8 @@ Value by_key(Call& c) {
     return {std::move(out), kPairMaps};
 }
 
-// Groups instances by the joined values of metadata keys, given as "version,shard|int".
+// Groups service instances by their values for a comma-separated list of metadata keys, such as
+// "version,shard|int". The suffix "|int" marks a key whose values are numbers.
 Value by_meta(Call& c) {
     want(c[1], kHealthList);
     static const auto kOdd = regex("[^a-zA-Z0-9_-]");

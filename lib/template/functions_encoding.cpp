@@ -34,7 +34,8 @@ Value decode(std::string_view function, const std::string& text) {
                               std::min(plain.find_first_not_of(kDigits), plain.size() / 4 * 4))};
 }
 
-// An empty string parses as the zero value, because data that is not fetched yet renders as "".
+// Parses `text` with `parse`, and throws a Go-style Failure if it is invalid. Empty text returns `none`
+// instead of failing, because data that has not been fetched yet renders as "".
 template <class Parse>
 Value number(std::string_view function, std::string_view go_name, const std::string& text, Value none,
              Parse parse) {

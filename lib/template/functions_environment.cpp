@@ -55,7 +55,7 @@ Value refused(Call&) {
     throw Failure{"is not available: templates start no programs and write no files but their own"};
 }
 
-// ---- scratch
+// ---- `scratch`, a key-value store that templates can modify
 
 // Returns the named scratch map, creating it if needed.
 Value inner_map(Call& c, const Value& name) {
@@ -126,7 +126,8 @@ constexpr Function kEnvironmentFunctions[] = {
     {"writeToFile", "sssss*", refused},
     {"spew_sdump", "v*", [](Call& c) -> Value { return spew_dump(c.args); }},
     {"spew_sprintf", "sv*", [](Call& c) -> Value { return printf(c.text(0), c.from(1)); }},
-    {"spew_dump", "v*", [](Call&) -> Value { return ""; }},  // no-op: would print to the agent's stdout
+    // spew_dump and spew_printf do nothing, because their output would go to the agent's stdout.
+    {"spew_dump", "v*", [](Call&) -> Value { return ""; }},
     {"spew_printf", "sv*", [](Call&) -> Value { return ""; }},
 };
 

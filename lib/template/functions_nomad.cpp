@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Template functions for the cluster's services and variables, and for grouping service lists (also
-// Consul's).
+// Template functions for the cluster's services and variables. The functions that group service lists also
+// accept lists from Consul.
 #include <fmt/format.h>
 
 #include "template/functions.h"
@@ -148,8 +148,8 @@ constexpr std::string_view kItemNames[] = {"Key", "Value"};
 constexpr Function kItemMethods[] = {{"Metadata", "", metadata},
                                      {"Parent", "", parent},
                                      {"String", "", [](Call& c) -> Value { return c[0].items()[1]; }}};
-// One key and value of a variable. After the named fields it has two that only its methods use: the
-// variable's metadata and all of the variable's values.
+// The type of one key-value pair of a cluster variable. Besides Key and Value, it stores two hidden fields
+// for use by its methods: the variable's metadata, and a map of all the variable's values.
 constexpr Type kItem{.kind = Kind::Struct,
                      .name = "dependency.NomadVarItem",
                      .fields = kItemNames,
@@ -191,8 +191,8 @@ Value items_of(const Value& metadata, const Value& texts) {
     return {std::move(out), kItems};
 }
 
-// Given one item of a variable, returns it. Given a variable's map of items, returns the first, or null if
-// there is none.
+// Returns one key-value item of a cluster variable. If `value` is an item, returns `value` itself. If it is a
+// map of items, returns the first item, or null for an empty map.
 const Value* item_of(const Value& value) {
     if (value.kind() == Kind::Struct) return value.items().size() == 4 ? &value : nullptr;
     return value.entries().empty() ? nullptr : &value.entries().begin()->second;

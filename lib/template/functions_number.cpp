@@ -32,7 +32,8 @@ Value calculate(std::string_view function, Call& c, Whole integer_op, Real float
     return is_unsigned ? Value(result) : Value(static_cast<int64_t>(result));
 }
 
-// Divides `a` by `b`, treating them as two's complement unless `is_unsigned`.
+// Returns a / b, or a % b if `remainder` is set. The operands are treated as int64_t unless `is_unsigned` is
+// set.
 uint64_t divided(uint64_t a, uint64_t b, bool is_unsigned, bool remainder) {
     if (b == 0) throw Failure{"runtime error: integer divide by zero"};
     if (is_unsigned) return remainder ? a % b : a / b;

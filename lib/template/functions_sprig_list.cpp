@@ -18,7 +18,7 @@ Value part_of(const List& items, size_t from, size_t to) {
     return List(items.begin() + static_cast<int64_t>(from), items.begin() + static_cast<int64_t>(to));
 }
 
-// Returns an element, converting an untyped nil to "no value".
+// Returns items[at]. An untyped nil is returned as a missing value, which prints as "<no value>".
 Value item_or_nil(const List& items, size_t at) {
     return items[at].is(kAny) ? Value() : items[at];
 }
@@ -163,7 +163,7 @@ Value steps(int64_t from, int64_t to, int64_t step) {
     return {std::move(out), kIntList};
 }
 
-// Takes `[first [step]] last`, like seq(1).
+// Returns a space-separated sequence of integers. The arguments are `[first [step]] last`, as for seq(1).
 Value sequence(Call& c) {
     if (c.size() == 0 || c.size() > 3) return "";
     const auto from = c.size() == 1 ? 1 : c.integer(0), to = c.integer(c.size() - 1);
@@ -246,7 +246,8 @@ Value merge_all(Call& c) {
     return c[0];
 }
 
-// Usage: dig "key1" "key2" default map
+// Implements `dig KEY... DEFAULT MAP`: follows the keys through nested maps, and returns DEFAULT if a key is
+// missing.
 Value dig(Call& c) {
     if (c.size() < 3) throw Failure{"dig needs at least three arguments"};
     auto at = c[c.size() - 1];

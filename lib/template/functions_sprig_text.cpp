@@ -113,12 +113,15 @@ bool joins_words(uint32_t c) {
     return c == '_' || c == '-' || is_white_space(c);
 }
 
-// Converts "HTTPServer 2nd" to http_server_2nd. A word starts at an uppercase letter after a lowercase letter
-// or digit, at the last of several uppercase letters, and at digits followed by a lowercase letter.
+// Converts text to lowercase words joined by `separator`: "HTTPServer 2nd" becomes "http_server_2nd". A new
+// word starts at:
+// - an uppercase letter that follows a lowercase letter or a digit
+// - the last of several uppercase letters, if a lowercase letter follows
+// - digits that are followed by a lowercase letter
 std::string separated(std::string_view text, char separator) {
     const auto all = characters_of(text);
     auto small = [&](size_t i) { return i < all.size() && is_letter(all[i]) && !is_upper(all[i]); };
-    size_t behind = 0;  // the end of the digits that begin at i
+    size_t behind = 0;  // index of the first non-digit at or after position i
     std::string out;
     for (size_t i = 0; i < all.size(); ++i) {
         if (joins_words(all[i])) {
@@ -136,7 +139,8 @@ std::string separated(std::string_view text, char separator) {
     return out;
 }
 
-// Converts "HTTP_server" to HttpServer. Removes only one of several consecutive separators.
+// Converts text to camel case: "HTTP_server" becomes "HttpServer". If several separators stand between two
+// words, only the last one is removed.
 std::string camel(std::string_view text) {
     const auto all = characters_of(text);
     std::string out;
@@ -179,7 +183,7 @@ Value indent_all(Call& c) {
     return indented(c.text(1), std::max<int64_t>(c.integer(0), 0), EmptyLines::Indented);
 }
 
-// ---- regular expressions: the input argument precedes the replacement
+// ---- regular expressions
 
 Value find_all(Call& c) {
     const auto pattern = regex(c.text(0));

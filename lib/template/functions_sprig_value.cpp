@@ -129,7 +129,7 @@ std::string base32(std::string_view bytes) {
     return out;
 }
 
-// Like sprig, returns the error message as the result for invalid input.
+// Decodes base32. As in sprig, invalid input does not fail: the result is the error message.
 Value from_base32(Call& c) {
     std::string out;
     uint32_t bits = 0;

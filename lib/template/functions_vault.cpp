@@ -32,7 +32,8 @@ constexpr Type kSecret{
 constexpr Field kSecretFields[] = {{"request_id", &kText}, {"lease_id", &kText}, {"lease_duration", &kInt},
                                    {"renewable", &kBool},  {"data", &kAnyMap},   {"warnings", &kTextList}};
 
-// Parses the arguments `"path" "key=value"...`. Any pair makes the request a write.
+// Builds a Vault request from a template function's arguments: a path, then optional "key=value" strings. The
+// request is a write if there are such strings, and a read otherwise.
 Dependency vault_dependency(const Call& c, Dependency::Kind kind) {
     Dependency dependency{.kind = kind, .name = trim_any(trim_space(c.text(0)), "/", Ends::Both)};
     for (const auto& pair : c.from(1)) {

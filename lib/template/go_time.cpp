@@ -22,10 +22,10 @@ enum class Unit {
     LongMonth, Month, NumberMonth, ZeroMonth, LongDay, Day,
     NumberDate, BlankDate, ZeroDate, BlankYearDay, ZeroYearDay,
     Hour24, Hour12, ZeroHour12, Minute, ZeroMinute, Second, ZeroSecond, Year, ShortYear,
-    Upper, Lower,  // PM, pm
+    Upper, Lower,  // AM or PM, in uppercase or lowercase
     Zone, Offset, OffsetColon, OffsetHour, IsoOffset, IsoOffsetColon, IsoOffsetHour,
-    Fraction,       // .000: fixed number of digits
-    ShortFraction,  // .999: without trailing zeros
+    Fraction,       // fractional seconds with a fixed number of digits (".000" in a layout)
+    ShortFraction,  // fractional seconds without trailing zeros (".999" in a layout)
 };
 // clang-format on
 
@@ -33,7 +33,7 @@ struct LayoutWord {
     std::string_view text;
     Unit unit;
 };
-// Where one entry is a prefix of another, the longer comes first.
+// The first matching entry is used, so an entry such as "January" must precede its prefix "Jan".
 constexpr LayoutWord kLayoutWords[] = {
     {"January", Unit::LongMonth}, {"Jan", Unit::Month},        {"Monday", Unit::LongDay},
     {"Mon", Unit::Day},           {"MST", Unit::Zone},         {"01", Unit::ZeroMonth},
@@ -169,7 +169,8 @@ class TimeReader {
         if (afternoon_ && m_.hour < 12) m_.hour += 12;
         if (morning_ && m_.hour == 12) m_.hour = 0;
         const auto seconds = to_unix_seconds(m_);
-        constexpr int64_t kSecondsMax = int64_t{106'001} * 86400;  // fits int64 nanoseconds with any offset
+        // Reject times that could overflow int64 nanoseconds once the UTC offset is applied.
+        constexpr int64_t kSecondsMax = int64_t{106'001} * 86400;
         if (!text_.empty() || !seconds || std::abs(*seconds) >= kSecondsMax) return std::nullopt;
         return (*seconds - offset_) * kSecond + m_.ns;
     }
@@ -257,7 +258,8 @@ class TimeReader {
             case Unit::Second:
             case Unit::ZeroSecond:
                 if (!number(m_.second, piece.unit == Unit::Second ? 1 : 2, 2)) return false;
-                if (at_fraction()) fraction();  // accepted even if the layout has no fraction
+                // Accept fractional seconds even if the layout does not have them.
+                if (at_fraction()) fraction();
                 return true;
             case Unit::Year:
                 return number(m_.year, 4, 4);

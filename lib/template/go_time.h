@@ -11,7 +11,8 @@
 namespace drover::templates {
 
 std::string format_time(int64_t unix_ns, std::string_view layout);
-// Returns nullopt if the text does not match the layout. Applies a numeric offset, but ignores a zone name.
+// Parses a time into Unix nanoseconds, or returns nullopt if the text does not match the layout. A numeric
+// UTC offset in the text is applied, but a zone name is ignored.
 std::optional<int64_t> parse_time(std::string_view text, std::string_view layout);
 
 // Go's time.Time and its methods, stored as Unix nanoseconds.

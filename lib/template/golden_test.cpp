@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs the cases in tests/golden/template. The input is a template, and the output its result plus a newline.
-// A "given" case sets up the following cases in JSON: `data` is dot, and the rest configures FakeSources.
+// Runs the golden tests in tests/golden/template. Each input is a template, and the expected output is the
+// rendered text plus a newline. A "given" case instead holds JSON settings for the cases after it: the
+// key `data` is the template's initial `.`, and the other keys configure FakeSources.
 #include <gtest/gtest.h>
 
 #include "base/strings.h"

@@ -153,7 +153,7 @@ TEST_F(HostileTemplates, ALargeProxyConfigurationFits) {
     const Value given =
         Map{{"answers", Map{{"service web", "[" + repeat(service + ",", 999) + service + "]"}}}};
     FakeSources sources(given);
-    // Rendering 1,000 instances must fit into the remaining thirtieth of the budget.
+    // `kNearlySpent` leaves about 3% of the rendering budget, which must suffice for 1,000 service instances.
     const auto parsed = Template::parse(
         kNearlySpent +
             R"({{ range nomadService "web" }}{{ .Address }}:{{ .Port }} {{ join "," .Tags }};{{ end }})",

@@ -193,7 +193,8 @@ class JsonWriter {
             out_ += shortest(number, 'f');
             return;
         }
-        auto scientific = shortest(number, 'e');  // Go writes e-9, not e-09
+        // Remove the exponent's leading zero, because Go writes 1e-9 and not 1e-09.
+        auto scientific = shortest(number, 'e');
         const auto exponent = scientific.find("e-0");
         if (exponent != scientific.npos) scientific.erase(exponent + 2, 1);
         out_ += scientific;

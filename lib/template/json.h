@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// JSON as Go's encoding/json reads and writes free-form values.
+// Parses and encodes JSON for template values, with the same results as Go's encoding/json.
 #pragma once
 #include <string>
 #include <string_view>
@@ -8,17 +8,18 @@
 
 namespace drover::templates {
 
-// Numbers become float64, or keep their digits as json.Number (used for API responses).
+// How parse_json() represents numbers. `Real` converts them to float64. `Digits` keeps their text, like Go's
+// json.Number, and is used for API responses.
 enum class Numbers { Real, Digits };
 
-// Throws Failure with the error's position.
+// Parses JSON. For invalid input, throws a Failure that gives the position of the error.
 Value parse_json(std::string_view text, Numbers numbers = Numbers::Real);
 
 struct JsonStyle {
-    std::string_view indent;  // per level; empty gives compact output
+    std::string_view indent;  // the indentation for each nesting level; empty gives compact output
     bool escape_html = true;  // write <, > and & as \u escapes
 };
-// Sorts keys. Throws Failure for values that JSON cannot represent.
+// Encodes a value as JSON with sorted map keys. Throws Failure for values that JSON cannot represent.
 std::string to_json(const Value& value, const JsonStyle& style = {});
 
 }  // namespace drover::templates

@@ -125,7 +125,7 @@ Token Lexer::action() {
 
 Token Lexer::space() {
     auto count = std::min(rest().find_first_not_of(kSpace), rest().size());
-    // If a trim marker follows, the last space is part of it.
+    // If the closing delimiter " -}}" follows, leave the last space, which is part of that delimiter.
     if (peek(count) == '-' && starts_with(rest().substr(count + 1), close_)) --count;
     if (count == 0) return close(closing());
     return take(Tok::Space, count);
@@ -145,7 +145,7 @@ Token Lexer::quoted(char quote) {
                                : "unterminated raw quoted string");
 }
 
-// Only finds the token's end. The parser validates the number.
+// Scans a number token. It only finds where the token ends; the parser validates the number.
 Token Lexer::number() {
     size_t end = 0;
     auto take_any = [&](std::string_view of) {

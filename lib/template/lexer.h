@@ -10,7 +10,7 @@ namespace drover::templates {
 enum class Tok {
     Error,  // the token's text is the message
     End,
-    Text,  // outside of actions
+    Text,  // literal text outside of {{ }}
     Open,
     Close,
     Space,
@@ -45,7 +45,7 @@ class Lexer {
     Lexer(std::string_view text, std::string_view open, std::string_view close)
         : text_(text), open_(open), close_(close) {}
 
-    // After an error, keeps returning that error.
+    // Returns the next token. After an error token, every further call returns that same token.
     Token next();
 
  private:
@@ -66,7 +66,7 @@ class Lexer {
     // none.
     size_t closing() const;
     Token close(size_t bytes);
-    // Whether an operand may end here.
+    // Returns true if the text at the current position may follow an operand.
     bool at_terminator() const;
     size_t alphanumeric(size_t at) const;
     std::string bad_character() const;

@@ -48,7 +48,8 @@ bool append_escape(std::string& out, std::string_view text, size_t& at, char quo
     return true;
 }
 
-// Go allows one underscore between digits, and after a prefix.
+// Removes the underscores from a Go number literal such as 1_000. Returns false if an underscore is leading,
+// trailing or doubled.
 bool drop_underscores(std::string& text) {
     std::string out;
     char before = '_';

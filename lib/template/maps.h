@@ -5,7 +5,8 @@
 
 namespace drover::templates {
 
-// Throws Failure if the map would contain itself: a cycle could be neither printed nor freed.
+// Sets map[key] to `value`. Throws Failure if the map would then contain itself, because a cycle could be
+// neither printed nor freed.
 void put(const Value& map, const Value& key, Value value);
 
 enum class Prefer { Existing, New };

@@ -93,7 +93,8 @@ class Parser {
     [[noreturn]] void unexpected(const Token& token, std::string_view context) const {
         if (token.kind == Tok::Error) {
             if (action_line_ == 0 || action_line_ == token.line) fail(token.text);
-            const bool action = ends_with(token.text, " action");  // avoids "unclosed action in action"
+            // Omit " in action" if the message already ends in "action", as "unclosed action" does.
+            const bool action = ends_with(token.text, " action");
             fail(fmt::format("{}{} started at :{}", token.text, action ? "" : " in action", action_line_));
         }
         std::string text = "EOF";
@@ -135,7 +136,8 @@ class Parser {
         fail("unexpected EOF");
     }
 
-    // Returns nullopt for `define`, `else` and `end`. `define` is only allowed at the top level.
+    // Parses one statement. Returns nullopt for {{define}}, {{else}} and {{end}}, which add no statement to
+    // the current block. {{define}} is only allowed at the top level, where `top` is true.
     std::optional<Statement> statement(std::string& ended, bool top) {
         count();
         auto token = next_word();
@@ -171,7 +173,7 @@ class Parser {
             return Statement{word == "break" ? Statement::Break : Statement::Continue, at, "", {}, {}, {}};
         }
         ended = "{{" + word + "}}";
-        // branch() handles "else if" and "else with".
+        // In "else if" and "else with", leave the rest of the action for branch() to parse.
         const bool chained =
             word == "else" && peek_word().kind == Tok::Word && (peek().text == "if" || peek().text == "with");
         if (chained) return std::nullopt;
@@ -191,7 +193,8 @@ class Parser {
             if (chained) {
                 const DepthGuard guard(*this);
                 const auto inner = next();
-                statement.otherwise.push_back(branch(kind, inner.at, word));  // consumes the {{end}}
+                // The nested branch() consumes the {{end}} that closes the whole chain.
+                statement.otherwise.push_back(branch(kind, inner.at, word));
             } else {
                 ended.clear();
                 statement.otherwise = list(ended);
@@ -214,7 +217,7 @@ class Parser {
         return std::move(*text);
     }
 
-    // {{template "name" pipeline}} and {{block "name" pipeline}}...{{end}}.
+    // Parses {{template "name" pipeline}} or {{block "name" pipeline}}...{{end}}.
     Statement invocation(const std::string& word) {
         const auto context = word + " clause";
         Statement statement{Statement::Invoke, peek_word().at, template_name(context), {}, {}, {}};
@@ -233,7 +236,7 @@ class Parser {
         body_of(name, context);
     }
 
-    // A named template cannot see the variables of the enclosing scope.
+    // Parses the body of a named template, in a new scope that hides the enclosing variables.
     void body_of(const std::string& name, const std::string& context) {
         auto variables = std::exchange(variables_, {});
         const auto ranges = std::exchange(ranges_, 0);
@@ -286,7 +289,7 @@ class Parser {
     void declarations(Pipeline& out, const std::string& context) {
         while (peek_word().kind == Tok::Variable) {
             auto variable = next();
-            // "$x foo" is not a declaration, so the space may have to be pushed back.
+            // Look past a space for `=`, `:=` or `,`. Without one, as in `$x foo`, push the tokens back.
             const bool blank = peek().kind == Tok::Space;
             const auto after = blank ? next() : Token();
             const auto kind = peek().kind;

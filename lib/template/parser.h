@@ -12,7 +12,7 @@ namespace drover::templates {
 
 using FindFunction = std::function<const Function*(std::string_view name)>;
 
-// Throws Failure.
+// Parses a template whose actions are delimited by `open` and `close`. Throws Failure on a syntax error.
 std::shared_ptr<const Syntax> parse(std::string text, std::string_view open, std::string_view close,
                                     const FindFunction& find);
 

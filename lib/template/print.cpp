@@ -72,7 +72,7 @@ class Printer {
     void bad_verb(const Value& value) {
         out_ += "%!";
         append_utf8(out_, verb_);
-        // The flags still apply, so a width pads the value.
+        // The directive's flags and width also apply to the value inside the parentheses.
         out_ += value.exists() ? fmt::format("({}={})", value.type().name, Printer(flags_, 'v')(value))
                                : "(<nil>)";
     }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Values as Go's fmt package prints them.
+// Formats template values as Go's fmt package does.
 #pragma once
 #include <span>
 #include <string>
@@ -20,8 +20,8 @@ std::string printf(std::string_view format, std::span<const Value> values);
 
 // Quotes a string like Go's %q.
 std::string go_quoted(std::string_view text);
-// As strconv.FormatFloat(number, verb, -1, 64) with 'e', 'f' or 'g': the shortest digits that read back the
-// same.
+// Formats a number with the fewest digits that parse back to the same value, like Go's
+// strconv.FormatFloat(number, verb, -1, 64). `verb` is 'e', 'f' or 'g'.
 std::string shortest(double number, char verb);
 
 }  // namespace drover::templates

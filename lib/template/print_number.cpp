@@ -30,14 +30,15 @@ std::string digits(double number, std::chars_format format, int precision) {
 
 std::string general(double number, int precision) {
     if (precision >= 0) return digits(number, std::chars_format::general, precision);
-    // Only the exponent selects the notation: 123456789 prints as 1.23456789e+08.
+    // As in Go, use scientific notation if the exponent is below -4 or above 5, even where it is longer:
+    // 123456789 prints as 1.23456789e+08.
     const auto scientific = digits(number, std::chars_format::scientific, -1);
     const auto exponent = std::atoi(scientific.c_str() + scientific.find('e') + 1);
     return exponent < -4 || exponent >= 6 ? scientific : digits(number, std::chars_format::fixed, -1);
 }
 
 std::string escaped(uint32_t point, char quote, bool ascii) {
-    constexpr std::string_view kLetters = "abtnvfr";  // escapes for the codes 7 to 13
+    constexpr std::string_view kLetters = "abtnvfr";  // the escapes \a to \r, for ASCII codes 7 to 13
     if (point == static_cast<uint32_t>(quote) || point == '\\') return {'\\', static_cast<char>(point)};
     if (point >= 7 && point < 14) return {'\\', kLetters[point - 7]};
     if (ascii ? point >= 0x20 && point < 0x7F : is_printable(point)) {
@@ -116,7 +117,7 @@ std::string Flags::real(double number, char verb, int default_precision) const {
         text = digits(magnitude, std::chars_format::scientific, digits_wanted);
     } else if (verb == 'f' || verb == 'F') {
         text = digits(magnitude, std::chars_format::fixed, digits_wanted);
-    } else if (verb == 'b') {  // integer mantissa and binary exponent
+    } else if (verb == 'b') {  // %b prints an integer mantissa and a binary exponent.
         int exponent = 0;
         const double mantissa = std::frexp(magnitude, &exponent);
         text = magnitude == 0
@@ -125,7 +126,7 @@ std::string Flags::real(double number, char verb, int default_precision) const {
     } else if (verb == 'x' || verb == 'X') {
         text = "0x" + digits(magnitude, std::chars_format::hex, digits_wanted);
         if (text.size() - text.find('p') == 3)
-            text.insert(text.size() - 1, "0");  // exponents have two digits
+            text.insert(text.size() - 1, "0");  // Pad the exponent to two digits.
     } else {
         text = general(magnitude, digits_wanted);
     }

@@ -16,14 +16,14 @@ struct Flags {
     std::optional<int> width;
     std::optional<int> precision;
 
-    // Pads to the width.
+    // Pads `text` to the field width in `width`, if that is set.
     std::string padded(std::string text) const;
     std::string integer(uint64_t magnitude, bool negative, int base, char verb) const;
     // A precision of -1 gives the fewest digits that round-trip.
     std::string real(double number, char verb, int precision) const;
-    std::string character(uint64_t code_point) const;         // %c
-    std::string quoted_character(uint64_t code_point) const;  // %q
-    std::string code_point(uint64_t code_point) const;        // %U
+    std::string character(uint64_t code_point) const;         // formats for the verb %c
+    std::string quoted_character(uint64_t code_point) const;  // formats for the verb %q
+    std::string code_point(uint64_t code_point) const;        // formats for the verb %U
 };
 
 // Quotes a string with Go's escapes. With `ascii`, also escapes all non-ASCII characters.

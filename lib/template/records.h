@@ -12,7 +12,8 @@ namespace drover::templates {
 inline constexpr Type kTags{
     .kind = Kind::List, .name = "dependency.ServiceTags", .element = &kText, .plain = &kTextList};
 
-// A struct field's JSON path ("Service.Port") and type.
+// Describes how to fill one field of a template struct: `from` is the path of its value in the JSON response,
+// such as "Service.Port".
 struct Field {
     std::string_view from;
     const Type* type;
@@ -22,8 +23,8 @@ struct Record {
     std::span<const Field> fields;  // in the order of type.fields
 };
 
-// Converts JSON parsed with Numbers::Digits to `type`. An absent value becomes the zero value. Sorts kTags
-// lists.
+// Converts a JSON value to `type`. The JSON must have been parsed with `Numbers::Digits`. A null `json` gives
+// the type's zero value. Lists of service tags (`kTags`) are sorted.
 Value typed(const Value* json, const Type& type);
 const Value* at_path(const Value& json, std::string_view path);
 Value record(const Value& json, const Record& record);
@@ -33,7 +34,8 @@ Value records(const Value& json, const Record& record, const Type& list);
 std::optional<Value> fetch_json(Call& call, const Dependency& dependency, const std::string& label,
                                 Wait wait);
 
-// Splits a query such as "tag.name@dc" by a pattern's named groups. `function` prefixes the error.
+// parts_of() matches a query such as "tag.name@dc" against the regular expression `pattern`, and returns the
+// text of each named group. On a mismatch, it throws a Failure whose message starts with `function`.
 using Parts = std::map<std::string, std::string, std::less<>>;
 Parts parts_of(const std::string& text, const char* pattern, std::string_view function);
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks that docs/reference/template-functions.md is current; DROVER_GOLDEN_REWRITE=1 rewrites it. The page
-// is reference.md.in, with each line `@ NAME[,ALIAS...] PARAMETER...: DESCRIPTION` expanded to a table row
-// whose types come from the function tables.
+// Checks that docs/reference/template-functions.md is up to date; set DROVER_GOLDEN_REWRITE=1 to regenerate
+// it. The page is generated from reference.md.in. Each line of the form `@ NAME[,ALIAS...] PARAMETER...:
+// DESCRIPTION` becomes a table row, with parameter types taken from the function's definition.
 #include <gtest/gtest.h>
 
 #include "base/files.h"

@@ -30,13 +30,14 @@ std::optional<Version> read(const std::string& text) {
         return std::nullopt;
     for (const auto& part : parts) {
         const auto number = parse_uint64(part, 10);
-        if (!number) break;  // a wildcard, or omitted
+        if (!number) break;  // this part of the version is a wildcard or is missing
         out.numbers[out.given++] = *number;
     }
     return out;
 }
 
-// Numeric identifiers sort by value and before other identifiers. A release sorts after its prereleases.
+// Compares the prerelease parts of two versions. Numeric identifiers sort by value, and before non-numeric
+// ones. An empty part denotes a release, which sorts after its prereleases.
 int compare_prerelease(const std::string& a, const std::string& b) {
     if (a.empty() || b.empty()) return a.empty() == b.empty() ? 0 : a.empty() ? 1 : -1;
     const auto x = split_text(a, "."), y = split_text(b, ".");
@@ -56,7 +57,7 @@ int compare(const Version& a, const Version& b) {
     return compare_prerelease(a.prerelease, b.prerelease);
 }
 
-// Whether the first `count` numbers are the same.
+// Returns true if two versions agree in their first `count` components (major, minor, patch).
 bool same(const Version& a, const Version& b, int count) {
     return std::equal(a.numbers, a.numbers + count, b.numbers);
 }

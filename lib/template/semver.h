@@ -7,9 +7,11 @@
 
 namespace drover::templates {
 
-// Returns a struct with .Major, .Minor, .Patch, .Prerelease, .Metadata and .Original. Throws Failure.
+// Parses a semantic version into a struct with .Major, .Minor, .Patch, .Prerelease, .Metadata and .Original.
+// Throws Failure if the version is invalid.
 Value parse_semver(const std::string& text);
-// Constraints such as ">=1.2, <2 || ~3.1", "^1.2", "1.x", "1.2 - 1.4". Throws Failure.
+// Returns true if `version` satisfies a constraint such as ">=1.2, <2 || ~3.1", "^1.2", "1.x" or "1.2 - 1.4".
+// Throws Failure for invalid input.
 bool semver_matches(const std::string& version, const std::string& constraint);
 
 }  // namespace drover::templates

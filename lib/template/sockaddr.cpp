@@ -116,7 +116,7 @@ Value only(const List& all, Keep keep) {
     return {std::move(out), kAddresses};
 }
 
-// ---- include, exclude
+// ---- the `include` and `exclude` filters
 
 bool flag_fits(const Value& address, const std::string& wanted) {
     const auto flag = to_lower(wanted);

@@ -17,13 +17,14 @@ namespace drover::templates {
 // Identifies data that can change while a task runs. Equal dependencies have the same data.
 struct Dependency {
     enum class Kind {
-        File,       // name: the path
-        Variable,   // a cluster variable; name: its path
-        Variables,  // metadata of all variables whose path starts with name
-        // a service in the built-in registry; `choose` ("count|key") selects some of its instances
+        File,       // the file whose path is `name`
+        Variable,   // the cluster variable whose path is `name`
+        Variables,  // the metadata of all variables whose path starts with `name`
+        // The instances of a service in the built-in registry. If `choose` is set to "COUNT|KEY", only COUNT
+        // instances are selected, based on KEY.
         Service,
         Services,
-        ConsulKey,  // all Consul kinds have the datacenter in `place`
+        ConsulKey,  // one key in Consul's KV store
         ConsulKeys,
         ConsulHealth,   // a service's instances and their checks
         ConsulConnect,  // a service's Connect-capable instances
@@ -37,14 +38,16 @@ struct Dependency {
         ConsulImportedServices,
         ConsulCaRoots,
         ConsulCaLeaf,
-        VaultSecret,  // name: the path; a write if there are parameters
+        VaultSecret,  // reads the path in `name`, or writes `parameters` to it if there are any
         VaultSecrets,
         VaultCertificate,
     };
     Kind kind;
     std::string name;
-    std::string place;                    // namespace or datacenter
-    std::string region;                   // for Consul, the `near` node to sort by
+    std::string place;                    // a variable's namespace, or the datacenter of a Consul query
+    // The region to query. Consul queries use this field for their `near` parameter instead: the node by
+    // whose distance the results are sorted.
+    std::string region;
     std::vector<std::string> parameters;  // "key=value" for Consul queries and Vault writes
     std::string choose;
     auto operator<=>(const Dependency&) const = default;
@@ -52,7 +55,7 @@ struct Dependency {
 
 struct DependencyData {
     enum class State {
-        Unknown,  // not fetched yet: renders as empty, so render again once it arrives
+        Unknown,  // not fetched yet; renders as empty, so the caller must render again once it arrives
         Absent,   // does not exist
         Present,
     };
@@ -64,7 +67,7 @@ struct DependencyData {
 class Sources {
  public:
     virtual ~Sources() = default;
-    // An error ends the rendering.
+    // Returns the current data of a dependency. If this returns an error, rendering fails.
     virtual Result<DependencyData> lookup(const Dependency& dependency) = 0;
     // Looks up a task environment variable, or a node.*, attr.* or meta.* value.
     virtual std::optional<std::string> environment(std::string_view name) = 0;

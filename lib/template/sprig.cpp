@@ -25,7 +25,7 @@ int64_t sprig_int(const Value& value) {
         return std::fabs(value.real()) < kMax ? static_cast<int64_t>(value.real()) : INT64_MIN;
     }
     if (value.kind() != Kind::Text) return 0;
-    // "5.00" is 5, but "5.5" is invalid.
+    // Strip a fraction of only zeros, so that "5.00" gives 5. "5.5" fails to parse and gives 0.
     auto text = value.text();
     const auto point = text.find('.');
     if (point != text.npos && text.find_first_not_of('0', point + 1) == text.npos) text.resize(point);

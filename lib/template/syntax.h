@@ -16,11 +16,12 @@ struct Pipeline;
 struct Operand {
     enum Kind { Call, Pipe, Variable, Field, Dot, Nil, Bool, Number, Text } kind = Nil;
     size_t at = 0;
-    std::string source;              // as written: "$x.a", `"text"`, "1e3"
-    std::vector<std::string> names;  // chain of field or method names after the term
+    std::string source;              // the operand's text in the template, such as `$x.a` or `1e3`
+    std::vector<std::string> names;  // fields or methods accessed on the operand: a and b in `$x.a.b`
     const Function* function = nullptr;
     std::shared_ptr<const Pipeline> pipe;
-    // A literal's value. A number is also stored in each type that can represent it.
+    // The value, if the operand is a literal. A number is also stored in each field below that can represent
+    // it.
     Value value;
     std::optional<int64_t> integer;
     std::optional<uint64_t> unsigned_integer;
@@ -53,7 +54,7 @@ struct Syntax {
     std::map<std::string, std::vector<Statement>> definitions;  // by name; the main template is ""
 };
 
-// Reconstruct the source text for error messages.
+// These reconstruct a syntax node's source text, for error messages.
 std::string source_of(const Operand& operand);
 std::string source_of(const Command& command);
 std::string source_of(const Pipeline& pipeline);

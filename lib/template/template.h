@@ -36,7 +36,8 @@ struct Rendering {
 
 class Template {
  public:
-    // An error names the line: `template: :2: function "nosuch" not defined`.
+    // Parses a template. Error messages include the line number: `template: :2: function "nosuch" not
+    // defined`.
     static Result<Template> parse(std::string text, const Options& options,
                                   const std::vector<FunctionTable>& functions);
 

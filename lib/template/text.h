@@ -16,14 +16,16 @@ enum class EmptyLines { Bare, Indented };
 std::string trim_space(std::string_view text);
 // Trims all characters that occur in `characters`.
 std::string trim_any(std::string_view text, std::string_view characters, Ends ends);
-// Replaces the first `count` occurrences, or all if it is negative. An empty `from` matches between
-// characters.
+// Replaces the first `count` occurrences of `from` with `to`; a negative `count` means no limit. An empty
+// `from` matches between characters.
 std::string replace_text(std::string_view text, std::string_view from, std::string_view to, int64_t count);
-// Splits into at most `count` parts, or all if it is negative. An empty separator splits into characters.
+// Splits `text` into at most `count` parts; a negative `count` means no limit. An empty separator splits the
+// text into characters.
 std::vector<std::string> split_text(std::string_view text, std::string_view separator, int64_t count = -1);
 std::string indented(std::string_view text, int64_t spaces, EmptyLines empty);
 std::string repeated(std::string_view text, int64_t count);
-// `algorithm` is an OpenSSL name such as "sha256". Throws Failure if it is not available.
+// Returns the digest of `text` in hexadecimal. `algorithm` is an OpenSSL name such as "sha256". Throws
+// Failure if the algorithm is not available.
 std::string hex_digest(const char* algorithm, std::string_view text);
 
 extern const Regex::Limits kRegexLimits;

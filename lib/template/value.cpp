@@ -14,7 +14,8 @@ int order(const T& a, const T& b) {
     return a < b ? -1 : b < a ? 1 : 0;
 }
 
-// Orders keys of different kinds as Nomad prints them.
+// Returns the sort rank of a map key's kind, so that a map with keys of mixed kinds prints in the same order
+// as in Nomad.
 int key_rank(Kind kind) {
     constexpr Kind kOrder[] = {Kind::Any, Kind::Text, Kind::Uint, Kind::Int, Kind::Float, Kind::Bool};
     return static_cast<int>(std::find(std::begin(kOrder), std::end(kOrder), kind) - std::begin(kOrder));
@@ -44,8 +45,8 @@ int compare_to_name(const Value& key, std::string_view name) {
     return key.is_nil() ? -1 : key.text().compare(name);
 }
 
-// Lists and maps waiting to be freed. A template can nest a million of them, so recursive destruction would
-// overflow the stack. Those released during another's destruction are queued here instead.
+// Lists and maps that are waiting to be freed. A template can nest a million collections, so recursive
+// destruction would overflow the stack. A collection's destruction therefore queues its children here.
 struct ReleaseQueue {
     std::vector<const List*> lists;
     std::vector<const Map*> maps;
@@ -221,7 +222,7 @@ Value zero(const Type& type) {
         case Kind::Text:
             return {std::string(), type};
         case Kind::Struct:
-            // A struct value, unlike a pointer, cannot be nil.
+            // Only a pointer to a struct can be nil. A plain struct's zero value has empty fields.
             if (!type.pointer) return {List(type.fields.size(), Value("")), type};
             [[fallthrough]];
         default:

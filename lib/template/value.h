@@ -22,17 +22,17 @@ enum class Kind : uint8_t { Any, Bool, Int, Uint, Float, Text, List, Map, Struct
 
 struct Type {
     Kind kind;
-    std::string_view name;          // as %T prints it
-    const Type* element = nullptr;  // for lists and maps
-    const Type* key = nullptr;      // for maps
+    std::string_view name;          // the Go type name, as printf's %T prints it
+    const Type* element = nullptr;  // the element type of a list, or the value type of a map
+    const Type* key = nullptr;      // the key type of a map
     std::span<const std::string_view> fields = {};
-    std::span<const Function> methods = {};       // each takes the receiver first
+    std::span<const Function> methods = {};       // each method gets the receiver as its first argument
     std::string (*text)(const Value&) = nullptr;  // Go's String() method, if any
     // The underlying type of a named type. For example, ServiceTags is assignable to []string.
     const Type* plain = nullptr;
     bool pointer = false;
-    bool strict_keys = false;     // reading a missing map key is an error
-    bool untyped_number = false;  // usable as both an integer and a float
+    bool strict_keys = false;     // if true, reading a missing map key is an error
+    bool untyped_number = false;  // if true, a value is usable as both an integer and a float
 };
 
 inline constexpr Type kAny{Kind::Any, "interface {}"};
@@ -87,7 +87,7 @@ class Value {
     Kind kind() const { return type().kind; }
     bool is(const Type& type) const { return type_ == &type; }
 
-    // Each accessor requires the matching kind.
+    // Each of these accessors throws std::bad_variant_access if the value is of another kind.
     bool boolean() const { return std::get<bool>(data_); }
     int64_t integer() const { return std::get<int64_t>(data_); }
     uint64_t unsigned_integer() const { return std::get<uint64_t>(data_); }
@@ -95,7 +95,8 @@ class Value {
     const std::string& text() const { return *std::get<std::shared_ptr<const std::string>>(data_); }
     // Returns a list's elements or a struct's fields in order. Empty for nil.
     const List& items() const;
-    // Returns a struct's named fields. Any further items are private to its methods.
+    // Returns a struct's named fields. Unlike items(), omits hidden values that only the struct's methods
+    // use.
     std::span<const Value> fields() const;
     const Map& entries() const;
     // Returns the map that all copies of this value share.
@@ -103,7 +104,7 @@ class Value {
 
     // Looks up a string key or struct field. Returns null if it is absent.
     const Value* find(std::string_view name) const;
-    // Returns the same data with another type of the same kind.
+    // Returns this value's data with its Go type changed to `type`, which must be of the same `Kind`.
     Value as(const Type& type) const;
     // Returns the address of a list's or map's shared storage, or null for other values.
     const void* identity() const;
@@ -124,10 +125,10 @@ int64_t as_int64(const Value& value);
 bool is_integer(const Value& value);
 bool is_number(const Value& value);
 double as_float(const Value& value);
-// Go's reflect.DeepEqual.
+// Compares two values recursively, like Go's reflect.DeepEqual.
 bool deep_equal(const Value& a, const Value& b, int depth = 0);
 
-// A parse or evaluation error. Template converts it to a Result.
+// The exception for parse and evaluation errors. The `Template` class catches it and returns an error Result.
 struct Failure {
     std::string message;
 };

@@ -8,7 +8,7 @@
 
 namespace drover::templates {
 
-// Parses the first document. Throws Failure with the line number.
+// Parses the first YAML document in `text`. For invalid input, throws a Failure that gives the line number.
 Value parse_yaml(std::string_view text);
 std::string to_yaml(const Value& value);
 

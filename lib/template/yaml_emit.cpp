@@ -33,7 +33,8 @@ bool key_before(std::string_view a, std::string_view b) {
         const bool x_letter = is_letter(x.value), y_letter = is_letter(y.value);
         if (x_letter && y_letter) return x.value < y.value;
         if (x_letter || y_letter) return y_letter;
-        // A zero inside a number is significant, so compare from the number's first digit.
+        // If the keys first differ at a '0', go back to the start of the number, so that the '0' is not
+        // mistaken for a leading zero.
         size_t digits = i;
         if (x.value == '0' || y.value == '0')
             while (digits > 0 && a[digits - 1] >= '0' && a[digits - 1] <= '9') --digits;

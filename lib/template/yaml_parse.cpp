@@ -132,7 +132,8 @@ class YamlParser {
             else
                 merged.push_back(std::move(value));
         }
-        // Explicit keys override merged ones, and an earlier merged map overrides a later one.
+        // Apply YAML merge keys (<<). Explicit keys take precedence, followed by the merged maps in their
+        // listed order.
         for (const auto& map : merged) {
             if (map.kind() != Kind::Map) fail("map merge requires map or sequence of maps as the value");
             merged_ += map.entries().size();

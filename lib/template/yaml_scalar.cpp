@@ -48,7 +48,8 @@ Value plain_scalar(const std::string& text) {
 }
 
 bool reads_as_text(const std::string& text) {
-    // Also quote dates and base-60 numbers, which other YAML parsers do not read as strings.
+    // Return false for dates and base-60 numbers, so that they get quoted. Other YAML parsers would not read
+    // them as strings.
     static const re2::RE2 kDate(
         R"([0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([Tt\s]\s*[0-9]{1,2}:[0-9]{1,2}:[0-9]{1,2}(\.[0-9]+)?\s*(Z|[-+][0-9:]+)?)?)");
     static const re2::RE2 kBase60(R"([-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?)");

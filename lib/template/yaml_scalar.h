@@ -7,7 +7,8 @@
 
 namespace drover::templates {
 
-// `yes` is true, `0x1f` is 31 and `~` is nil. Anything unrecognized is a string.
+// Converts an unquoted YAML scalar to a typed value: `yes` becomes true, `0x1f` 31 and `~` nil. Anything
+// unrecognized stays a string.
 Value plain_scalar(const std::string& text);
 // True if the string parses as a string even without quotes.
 bool reads_as_text(const std::string& text);

@@ -14,7 +14,7 @@
 namespace drover::tls {
 namespace {
 
-constexpr size_t kNamesShown = 5;  // in error messages
+constexpr size_t kNamesShown = 5;  // max certificate names listed in an error message
 
 std::string text_of(const X509_NAME* name) {
     BIO* out = BIO_new(BIO_s_mem());
@@ -41,7 +41,9 @@ int64_t time_of(const ASN1_TIME* time) {
     if (!time || ASN1_TIME_to_tm(time, &parts) != 1) return 0;
     const auto seconds = to_unix_seconds(
         {parts.tm_year + 1900, parts.tm_mon + 1, parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec});
-    constexpr int64_t kSecondsMax = INT64_MAX / kSecond;  // a certificate can be valid until the year 9999
+    // Clamp the time, because a certificate can be valid until the year 9999, which overflows int64
+    // nanoseconds.
+    constexpr int64_t kSecondsMax = INT64_MAX / kSecond;
     return std::clamp(seconds.value_or(0), -kSecondsMax, kSecondsMax) * kSecond;
 }
 

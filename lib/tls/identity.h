@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // An agent's certificate, private key and trusted CAs, for cluster RPC and HTTP. The files can be reloaded at
-// run time, and replace the old ones only if they are valid.
+// run time. If the new files are invalid, the old certificates stay in use.
 #pragma once
 #include <memory>
 #include <mutex>
@@ -27,7 +27,9 @@ class Identity {
     struct Pems {
         std::string ca, certificate, key;
     };
-    std::shared_ptr<const Pems> pems() const;  // a new object after each reload
+    // Returns the current certificates and key. Each reload creates a new object, so comparing pointers
+    // detects a reload.
+    std::shared_ptr<const Pems> pems() const;
 
     // Verifies a peer's PEM chain, leaf first, and returns the leaf's names. The TLS handshake has already
     // proved that the peer holds the key.

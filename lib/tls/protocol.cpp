@@ -12,7 +12,7 @@ namespace drover::tls {
 namespace {
 
 struct Suite {
-    std::string_view name;  // as in the configuration
+    std::string_view name;  // the name used in `tls_cipher_suites`
     std::string_view openssl;
 };
 constexpr std::array kSuites{

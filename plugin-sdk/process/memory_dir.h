@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Mounts and removes a tmpfs in a driver's state directory. No task may have access to the path.
+// Mounts and removes a tmpfs in a driver's state directory. Callers must pass a path that no task can access.
 #pragma once
 #include <string>
 
@@ -11,7 +11,7 @@ namespace drover::sdk {
 // leaves a plain directory, if this process may not mount.
 Result<bool> mount_memory_dir(const std::string& path);
 
-// Detaches the tmpfs and the mounts below it, if there is one.
+// Unmounts the tmpfs at `path` and all mounts below it. Does nothing if `path` is not a mount point.
 Status unmount_memory_dir(const std::string& path);
 // Like unmount_memory_dir(), and also removes the directory.
 Status remove_memory_dir(const std::string& path);

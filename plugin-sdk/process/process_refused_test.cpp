@@ -15,14 +15,16 @@ class RefusedCalls : public ProcessTaskTest, public ::testing::WithParamInterfac
         ProcessTaskTest::SetUp();
         if (IsSkipped()) return;
         std::thread([this] {
-            // Profiles return ENOSYS for clone3, because libc falls back to clone only on that error.
+            // Real seccomp profiles deny clone3 with ENOSYS, because libc falls back to clone only on that
+            // error.
             EXPECT_TRUE(refuse_calls({{SYS_clone3, ENOSYS},
                                       {SYS_pidfd_open, GetParam()},
                                       {SYS_pidfd_send_signal, GetParam()},
                                       {SYS_openat2, GetParam()},
                                       {SYS_close_range, GetParam()}}));
             reopen();
-            // Starting the first task spawns the process that forks shims, so do it on this thread.
+            // The first task spawns the process that forks all shims. Start it on this thread, so that the
+            // process inherits the seccomp filter.
             EXPECT_EQ(end_of(start(shell("exit 3"))).exit_code, 3);
         }).join();
     }

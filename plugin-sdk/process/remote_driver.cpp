@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Each task has a record on disk, written before submission, after submission and on exit. A restarted plugin
-// finds it by task ID and reports the same exit result.
+// Implements RemoteDriver. Each task has a record on disk, which is written before submission, after
+// submission and on exit. A restarted plugin finds the record by task ID, so it reports the same exit result
+// as before.
 #include "drover/remote_driver.h"
 
 #include <unistd.h>
@@ -56,15 +57,15 @@ const Schema<Record>& record_schema() {
 struct RemoteDriver::Task {
     Record record;
     std::vector<ExitCallback> waiting;
-    bool unreachable = false;  // a polling failure has been logged
+    bool unreachable = false;  // true once a failure to poll this task has been logged
     bool ended() const { return record.completed_unix_ns != 0; }
 };
 
 struct RemoteDriver::Table {
     std::mutex mutex;
     std::condition_variable changed;
-    std::map<std::string, TaskPtr> tasks;  // null while the task is starting
-    std::string state_dir;                 // as configured
+    std::map<std::string, TaskPtr> tasks;  // by task ID; an entry is null while its task is starting
+    std::string state_dir;                 // set by configure(); empty selects the default directory
     std::thread watch;
     bool watching = false;
 };
@@ -232,7 +233,7 @@ Result<StartedTask> RemoteDriver::start(const TaskConfig& config) {
             if (!remote) ::unlink(record_file(config.id).c_str());
         }
         if (!remote)
-            // if find() failed, the task may be running, so its record stays
+            // A failure of find() leaves the record file in place, because the task may be running.
             return std::move(remote).error();
         record.remote_id = std::move(*remote);
         record.started_unix_ns = unix_now();
@@ -256,7 +257,7 @@ Result<StartedTask> RemoteDriver::start(const TaskConfig& config) {
 Status RemoteDriver::recover_task(const TaskHandle& handle) {
     const std::string& id = handle.config.id;
     {
-        // Wait for any start_task() of this task that is still running from before the agent restarted.
+        // A start_task() call from before the agent restarted may still be starting this task. Wait for it.
         std::unique_lock lock(table_->mutex);
         table_->changed.wait(lock, [&] {
             const auto it = table_->tasks.find(id);

@@ -37,7 +37,7 @@ class MsgpackWriter {
             put_length(0xda, value.size());
         out_ += value;
     }
-    // These write a header, which `size` values or key-value pairs must follow.
+    // These start an array or a map. The caller must then write `size` values or key-value pairs.
     void array(size_t size) { size < 16 ? put(0x90 | size) : put_length(0xdc, size); }
     void map(size_t size) { size < 16 ? put(0x80 | size) : put_length(0xde, size); }
 

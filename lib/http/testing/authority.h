@@ -15,7 +15,7 @@ class Authority {
     explicit Authority(const std::string& name = "Test CA")
         : made_(*tls::Authority::create({.subject = {{"CN", name}}, .days = 1, .domains = {}})) {}
     std::string pem() const { return made_.pems().pem; }
-    // Valid until `days` from now.
+    // Issues a certificate for `hosts` that expires in `days` days.
     Certificate issue(const std::vector<std::string>& hosts, int days = 1) const {
         return *made_.issue("test", hosts, days);
     }

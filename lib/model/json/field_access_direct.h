@@ -13,7 +13,7 @@ namespace google::protobuf::expr {
 class CelMapReflectionFriend {
  public:
     static MapIterator begin(const Message& message, const FieldDescriptor* field) {
-        // does not modify the message
+        // The const_cast is safe, because MapBegin() does not modify the message.
         return message.GetReflection()->MapBegin(const_cast<Message*>(&message), field);
     }
     static MapIterator end(const Message& message, const FieldDescriptor* field) {

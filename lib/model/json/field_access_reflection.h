@@ -12,7 +12,7 @@ namespace drover::model::json {
 struct MapValueRef {
     const google::protobuf::Message* message;
     const google::protobuf::FieldDescriptor* field;
-    google::protobuf::Message* writable = nullptr;  // set by MapWriter
+    google::protobuf::Message* writable = nullptr;  // a mutable pointer to `message`, set only by MapWriter
 
     const google::protobuf::Reflection& api() const { return *message->GetReflection(); }
     bool GetBoolValue() const { return api().GetBool(*message, field); }

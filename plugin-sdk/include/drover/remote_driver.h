@@ -27,11 +27,13 @@ struct RemoteStatus {
 class RemoteDriver : public Driver {
  public:
     RemoteDriver();
-    // No task may be running. serve() never destroys its driver, so plugins are not affected.
+    // Must not be called while a task is running. A plugin that uses serve() need not ensure this, because
+    // serve() never destroys its driver.
     ~RemoteDriver() override;
 
-    // The Driver interface. Besides the subclass's errors, these return AlreadyExists, NotFound, and
-    // FailedPrecondition (for signaling an exited task or destroying a running one).
+    // These implement the Driver interface. They pass on errors from the subclass, and can also return
+    // AlreadyExists or NotFound. Signaling an exited task or destroying a running one returns
+    // FailedPrecondition.
     Result<StartedTask> start_task(const TaskConfig& config) override;
     Status recover_task(const TaskHandle& handle) override;
     Status wait_task(const std::string& task_id, ExitCallback done) override;
@@ -41,23 +43,26 @@ class RemoteDriver : public Driver {
     Status signal_task(const std::string& task_id, const std::string& signal) override;
 
  protected:
-    // Submits the task and returns its ID in the external system. A failure is shown to the user and must
-    // leave nothing behind.
+    // Submits the task and returns its ID in the external system. On failure, it must leave nothing behind in
+    // that system. The error is shown to the user.
     virtual Result<std::string> submit(const TaskConfig& config) = 0;
-    // Returns the remote ID of a task that was submitted just before the plugin crashed, or NotFound if it
-    // never arrived. The default always returns NotFound, which orphans such a task.
+    // Called after the plugin crashed during submit(). Returns the task's ID in the external system, or
+    // NotFound if the submission never arrived there. The default implementation always returns NotFound, so
+    // the task is submitted again and any earlier copy is orphaned.
     virtual Result<std::string> find(const std::string& task_id);
-    // Polls a task. NotFound ends it with an unknown exit status. Other errors are retried.
+    // Returns a task's current status in the external system. If this returns NotFound, the task is reported
+    // as exited with an unknown status. After any other error, the task is polled again.
     virtual Result<RemoteStatus> look(const std::string& remote_id) = 0;
     // Sends a signal such as "SIGHUP". Must succeed if the task has exited or is missing.
     virtual Status signal(const std::string& remote_id, const std::string& name) = 0;
-    // Removes an exited task from the external system. Must succeed if it is missing.
+    // Removes an exited task from the external system. Must also succeed if the task no longer exists there.
     virtual Status forget(const std::string& remote_id) = 0;
     // Returns the polling interval.
     virtual int64_t look_period_ns() const { return 1'000'000'000; }
 
-    // Sets the state directory; call it from set_config(). It must be the same after a crash. An empty string
-    // selects a directory provided by the agent, or /var/lib/drover-plugins/<name> under another host.
+    // Sets the state directory; call this from set_config(). The plugin must pass the same directory after a
+    // crash. An empty string selects a directory provided by the agent, or /var/lib/drover-plugins/<name> if
+    // the program that launched the plugin provides none.
     void configure(const std::string& state_dir);
     // The driver may store its own files and sockets here. The subdirectory `tasks` is reserved.
     std::string state_dir() const;
