@@ -17,8 +17,8 @@ Error server_restarting() {
     return {Code::Unavailable, "the server is restarting to join another cluster"};
 }
 
-// Moves the server directory to `server.discarded`, and creates a new one with only the gossip keys. It takes
-// a single rename, so a crash leaves the whole state or none of it.
+// Renames the server directory to `server.discarded`, and creates a new one that holds only the gossip keys.
+// The rename is atomic, so a crash cannot leave part of the old state in place.
 Status set_state_aside(const std::string& data_dir) {
     if (data_dir.empty()) return {};
     std::error_code error;
@@ -134,7 +134,7 @@ Result<int> JoinableServer::discard_and_join(const std::vector<std::string>& add
     return pool->join(addresses);
 }
 
-// Returns the current Server, stopped and no longer reachable through the ports.
+// Stops the current Server and returns it. New requests no longer reach it.
 std::unique_ptr<Server> JoinableServer::detach() {
     std::unique_lock lock(mutex_);
     auto server = std::move(server_);
@@ -147,7 +147,8 @@ std::unique_ptr<Server> JoinableServer::detach() {
 Status JoinableServer::restart(int64_t bootstrap_expect) {
     auto config = std::make_shared<agentconfig::AgentConfig>(*options_.config);
     config->mutable_server()->set_bootstrap_expect(bootstrap_expect);
-    config->mutable_server()->clear_start_join();  // applies only to the agent's start
+    // Clear `start_join`, which applies when the agent starts but not when its server is restarted.
+    config->mutable_server()->clear_start_join();
     config->mutable_server()->mutable_server_join()->clear_start_join();
     auto options = options_;
     options.config = std::move(config);

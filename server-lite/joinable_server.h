@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Server of an agent. A server that starts alone creates a cluster. If nobody has used that cluster when
-// `server join` names another one in the same region, the Server is replaced by an empty one that joins.
-// The HTTP API and the client hold this object's ports, which outlast the replacement. Thread-safe.
+// Wraps an agent's Server so that it can be replaced at run time. A server that starts alone creates its own
+// cluster. If that cluster is still unused when `server join` names another cluster in the same region, the
+// Server is replaced by an empty one, which joins. The HTTP API and the client call this wrapper, so their
+// references stay valid. Thread-safe.
 #pragma once
 #include <condition_variable>
 #include <memory>
@@ -33,7 +34,7 @@ class JoinableServer final : private ports::ClusterPort, private ports::MembersP
     Status force_leave(const std::string& name, bool prune) override;
     Result<ports::GossipKeys> keyring(const std::string& action, const std::string& key) override;
 
-    // The current Server is not replaced while a Borrowed pointer exists.
+    // The deleter of a `Borrowed` pointer. The current Server is not replaced while such a pointer exists.
     struct Release {
         JoinableServer* owner;
         void operator()(Server* server) const;
@@ -41,7 +42,7 @@ class JoinableServer final : private ports::ClusterPort, private ports::MembersP
     using Borrowed = std::unique_ptr<Server, Release>;
     Borrowed borrow();  // null while the Server is being replaced
 
-    // These need `admin_mutex_`.
+    // The caller of the next four methods must hold `admin_mutex_`.
     Result<ports::MembersPort*> gossip();
     std::unique_ptr<Server> detach();
     Status restart(int64_t bootstrap_expect);
@@ -52,7 +53,7 @@ class JoinableServer final : private ports::ClusterPort, private ports::MembersP
     std::mutex mutex_;
     std::condition_variable released_;
     size_t borrowers_ = 0;
-    std::unique_ptr<Server> server_;  // changed with both mutexes held
+    std::unique_ptr<Server> server_;  // Changing `server_` requires both `admin_mutex_` and `mutex_`.
 };
 
 }  // namespace drover::server

@@ -114,7 +114,7 @@ Status Authorizer::may_use_variable(const Caller& caller, const Message& request
 // Returns true for the operator RPCs that a client agent may call with its node secret: Node.List for DNS,
 // and the RPCs with which it drains its own node (drain_on_shutdown).
 bool Authorizer::allows_node(const model::Node& node, const Message& request) const {
-    // Node.Allocations filters its results
+    // Node.Allocations is allowed for any node ID, because its endpoint filters the results.
     if (method_ == "Node.List" || method_ == "Node.Allocations") return true;
     if (node_.get(request) != node.id()) return false;
     const auto* drain = dynamic_cast<const cluster::NodeUpdateDrainRequest*>(&request);

@@ -15,13 +15,15 @@ jwt::Claims introduction_claims(const Replica& replica, const std::string& pool,
                                 int64_t ttl_ns);
 jwt::Claims node_identity_claims(const Replica& replica, const State& state, const model::Node& node);
 
-// Unauthenticated if the token is invalid or expired; PermissionDenied if it is for another pool or node.
+// Both functions fail with Unauthenticated if the token is invalid or expired, and with PermissionDenied if
+// it was issued for another pool or node.
 Status verify_introduction(const Replica& replica, const State& state, const std::string& token,
                            const model::Node& node);
 Status verify_node_identity(const Replica& replica, const State& state, const std::string& token,
                             const model::Node& node);
 
-// True while a node may need a token that was signed before the last key rotation.
+// Returns true if nodes need a token to register, and tokens signed before the last key rotation may not have
+// expired yet.
 bool nodes_need_old_keys(const Replica& replica, const State& state);
 
 }  // namespace drover::server

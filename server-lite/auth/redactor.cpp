@@ -18,7 +18,7 @@ bool Redactor::can_read_jobs(const std::string& ns) const {
 
 bool Redactor::can_read_alloc(const std::string& id) const {
     if (const auto record = state_.alloc(id)) return can_read_jobs(record->alloc->namespace_());
-    // The allocation was garbage-collected, so its namespace is unknown.
+    // The allocation was garbage-collected and its namespace is unknown, so require a management token.
     return caller() && caller()->rights.management();
 }
 

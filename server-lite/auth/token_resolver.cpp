@@ -58,7 +58,9 @@ Result<CallerPtr> TokenResolver::resolve(const State& state, const std::string& 
         DROVER_TRY(caller, look_up(state, secret));
         if (caller->node) return caller;
         const std::unique_lock lock(mutex_);
-        if (version > version_) {  // a reader of an older snapshot must not evict newer entries
+        // Clear the cache only for a newer version, so that a request on an older state snapshot does not
+        // evict current entries.
+        if (version > version_) {
             cache_.clear();
             version_ = version;
         }

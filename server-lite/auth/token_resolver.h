@@ -17,7 +17,7 @@
 
 namespace drover::server {
 
-// Clients match this exact message.
+// Do not change this error message: API clients compare against its exact text.
 inline Error permission_denied() {
     return Error(Code::PermissionDenied, "Permission denied");
 }

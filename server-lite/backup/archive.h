@@ -19,9 +19,9 @@ struct ArchiveInfo {
 Result<ArchiveInfo> write_archive(int fd, cmd::BackupMeta meta, const SnapshotWriter& state,
                                   const cmd::KeyBundle* keys = nullptr);
 
-// Streams the records from `fd`, which must be at offset 0. Checksums are verified only at the end, so a
-// caller that acts on the records must read the file twice. Errors name `file`. `keys` stays empty if the
-// file has none.
+// Reads a snapshot from `fd`, which must be at offset 0, and passes each record to `record`. Checksums are
+// verified only at the end, so validate the file in a first pass before acting on its records. `file` is the
+// name used in errors. `keys` receives the encrypted root keys, if the snapshot has any.
 Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft::RecordSink& record,
                                      cmd::KeyBundle* keys = nullptr);
 

@@ -12,10 +12,11 @@
 
 namespace drover::server {
 
-// At most one of `passphrase_file` and `transit_key` is set.
+// Selects how a snapshot's data key is encrypted: with a passphrase or by Vault. At most one of
+// `passphrase_file` and `transit_key` is set.
 struct KeyProtection {
     std::string passphrase_file;
-    std::string transit_key;  // MOUNT/NAME
+    std::string transit_key;  // the Vault transit key, in the form MOUNT/NAME
     VaultAccess vault;
 
     bool empty() const { return passphrase_file.empty() && transit_key.empty(); }

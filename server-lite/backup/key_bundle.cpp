@@ -58,8 +58,8 @@ Status check_root_keys(const State& state, const Keyring& keys) {
 
 Result<cmd::KeyBundle> encrypt_key_bundle(const State& state, const Keyring& keys, const DataKey& data_key) {
     PlainRootKeys plain;
-    // Copy the keys before checking them, because another thread may change `keys` between the export and the
-    // check.
+    // Export and check a private copy of the keys, because another thread could change `keys` between those
+    // two steps.
     DROVER_TRY(const auto included, Keyring::open(""));
     for (const auto& id : root_key_ids(state)) {
         DROVER_CHECK(included->copy_from(keys, id));

@@ -14,8 +14,8 @@ namespace drover::server {
 
 std::vector<std::string> root_key_ids(const State& state);
 
-// Fails unless `keys` has every key that `state` uses, and decrypts its variables and signing keys. Variables
-// whose key an operator removed by force are not checked.
+// Checks that `keys` contains every root key that `state` uses, and that they decrypt its variables and
+// signing keys. Variables whose key an operator removed by force are not checked.
 Status check_root_keys(const State& state, const Keyring& keys);
 
 // Encrypts the keys of `state`. Fails if check_root_keys() does.

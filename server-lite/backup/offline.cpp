@@ -55,7 +55,7 @@ const google::protobuf::Descriptor* type_of() {
         return T::Row::descriptor();
 }
 
-// Prints only the tables that have the fields named in `filter`.
+// Prints the state as JSON. A table is skipped if its rows lack a field that `filter` refers to.
 Status write_json(const State& state, const std::string& filter, const std::string& meta,
                   const TextSink& text) {
     text("{\n");
@@ -120,7 +120,8 @@ Status read_log(const std::string& data_dir, int indent, const TextSink& text) {
             if (!command.ParseFromString(*entry.command))
                 return make_error(Code::DataLoss, "{}: entry {} cannot be read", dir, entry.index);
             if (command.has_node_upsert()) command.mutable_node_upsert()->mutable_node()->clear_secret_id();
-            // Commands have oneofs and enums, which the API's JSON codec does not support.
+            // Use protobuf's JSON printer, because the API's JSON codec does not support the oneofs and enums
+            // in commands.
             what.clear();
             if (!google::protobuf::util::MessageToJsonString(command, &what).ok())
                 return make_error(Code::DataLoss, "{}: entry {} cannot be printed as JSON", dir, entry.index);

@@ -18,7 +18,7 @@ namespace {
 
 constexpr size_t kRestoreEntryBytes = 1u << 20;
 
-// Calls `start` with a callback, and blocks until that gets its result.
+// Calls `start` with a completion callback, blocks until the callback runs, and returns its result.
 template <class T, class Start>
 T await_callback(const Start& start) {
     const auto promise = std::make_shared<std::promise<T>>();
@@ -35,7 +35,7 @@ Status gather_root_keys(const RestoreTarget& target, std::vector<std::string> id
     for (const auto& peer : target.replica.log().peers()) {
         std::erase_if(ids, [&](const std::string& id) { return into.has(id); });
         if (ids.empty() || peer.id == own_id || !target.key_exchange) continue;
-        // The keys of an unreachable server count as missing.
+        // Ignore errors. Keys that only an unreachable server has are treated as missing.
         (void)await_callback<Status>(
             [&](auto done) { target.key_exchange->fetch(peer.address, ids, into, done); });
     }

@@ -25,9 +25,9 @@ Result<ArchiveInfo> save_snapshot(const Replica& replica, Keyring& keyring, cons
 struct RestoreTarget {
     Replica& replica;
     Keyring& keyring;
-    KeyExchange* key_exchange;  // may be null
-    // The leadership term in which the restore must finish. A new leader discards root keys that are not yet
-    // in the state.
+    KeyExchange* key_exchange;  // null if root keys are not shared with other servers
+    // The leadership term in which the restore must finish. It cannot continue in a later term, because a new
+    // leader discards the imported root keys that the state does not list yet.
     uint64_t term;
     std::function<Status(uint32_t level)> await_feature_level;
 };

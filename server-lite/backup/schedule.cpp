@@ -109,7 +109,8 @@ Status BackupSchedule::save_if_due(int64_t interval) {
     return {};
 }
 
-// On success the file is durable and has been read back, so an older one can be removed.
+// Writes a backup to `path`. On success the file is durable and has been verified by reading it back, so the
+// caller can safely remove an older backup.
 Status BackupSchedule::save(const State& state, const std::string& temporary, const std::string& path) {
     DROVER_TRY(const auto key, data_key());
     ::unlink(temporary.c_str());  // left by a crash

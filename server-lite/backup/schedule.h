@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Saves snapshots as `server { backup { } }` configures. The file names are the only record of past backups,
-// so a restart keeps the schedule. Owned by Server.
+// Saves snapshots periodically, as configured in the server's `backup` block. The times of past backups are
+// read from their file names, so the schedule survives a restart. Owned by Server.
 #pragma once
 #include <memory>
 #include <optional>
@@ -21,7 +21,7 @@ class BackupSchedule {
     BackupSchedule(const Replica& replica, Keyring& keyring, ServerMetrics& metrics)
         : replica_(replica), keyring_(keyring), metrics_(metrics) {}
 
-    void start();  // does nothing without a backup block
+    void start();  // does nothing unless the server configuration has a `backup` block
     void stop();   // waits for a snapshot in progress; call before the log stops
 
  private:

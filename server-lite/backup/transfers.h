@@ -17,19 +17,23 @@ class Transfers {
  public:
     static constexpr size_t kChunkBytes = 1u << 20;
 
-    // `dir` holds the files. If it is empty, the system's temporary directory does.
+    // Temporary files are created in `dir`, or in the system's temporary directory if `dir` is "".
     explicit Transfers(std::string dir) : dir_(std::move(dir)) {}
 
-    // Returns a file filled by `write`. If that fails, as on a full disk, tries again in memory.
+    // Returns a temporary file that `write` has filled. If writing fails, for example on a full disk, tries
+    // again with an in-memory file.
     Result<UniqueFd> stage(const std::function<Status(int fd)>& write) const;
     Status offer(const std::string& id, UniqueFd file, uint64_t size, int64_t now);
     // Reading the last chunk ends the transfer.
     Result<std::string> read(const std::string& id, uint64_t offset, int64_t now);
-    // Offset 0 creates the file. Each later chunk must continue the file or repeat an earlier offset.
+    // Writes a chunk of an upload. Offset 0 creates the file. Fails with InvalidArgument if `offset` is
+    // beyond the bytes received so far.
     Status write(const std::string& id, uint64_t offset, std::string_view data, int64_t now);
-    Result<UniqueFd> take(const std::string& id, uint64_t size);  // NotFound unless it has this size
+    // Ends an upload and returns its file. Fails with NotFound unless exactly `size` bytes have arrived.
+    Result<UniqueFd> take(const std::string& id, uint64_t size);
 
-    // Ends the transfer if it has been idle for minutes. Otherwise returns when to check again.
+    // Ends the transfer if it has been idle for five minutes. Returns the time at which to check again, or
+    // nullopt if the transfer no longer exists.
     std::optional<int64_t> expire(const std::string& id, int64_t now);
 
  private:

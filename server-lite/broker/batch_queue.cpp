@@ -31,7 +31,8 @@ std::vector<BatchQueue::Amounts> BatchQueue::needs_of(const model::Evaluation& e
     for (const auto& [name, metric] : eval.failed_tg_allocs()) {
         const auto* group = model::find_group(*job, name);
         if (!group) return {};
-        // With distinct_property, an allocation that ends on one node can make other nodes feasible.
+        // Report no minimum needs if a `distinct_property` constraint excluded nodes. An allocation that ends
+        // on one node can then make other nodes feasible, so any freed capacity must trigger a retry.
         for (const auto& [why, nodes] : metric.constraint_filtered())
             if (why.starts_with("distinct_property")) return {};
         auto& need = out.emplace_back(Amounts{model::comparable(model::ask_of(*group, false))});

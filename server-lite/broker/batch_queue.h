@@ -20,32 +20,35 @@ class BatchQueue {
     static bool takes(const model::Evaluation& eval);
 
     void clear();
-    // Enqueues the evaluation. If it was the one being scheduled, the next job may take its turn. If its job
-    // already has an evaluation queued, returns whichever of the two is redundant.
+    // Adds a blocked evaluation to the queue. If that evaluation was being scheduled, the next job may now
+    // proceed. A job has at most one queued evaluation: if it already had one, the redundant one of the two
+    // is returned.
     EvalPtr wait(EvalPtr eval, const State& state);
     void remove(const JobId& job);
-    // if this evaluation was being scheduled, lets the next job proceed
+    // Reports that an evaluation has finished. If the queue was waiting for it, the next job may proceed.
     void finished(const std::string& eval_id);
 
     void capacity_freed_on(const std::set<std::string>& nodes, uint64_t index);
     void quota_freed(const std::string& quota, uint64_t index);
     void capacity_freed_anywhere(uint64_t index);
 
-    // Holds a newly submitted job while freed capacity is offered to the queue, so that it cannot jump ahead.
-    // Returns true if it is held; next() releases it.
+    // Delays a newly submitted job's evaluation while a queued job of equal or higher priority is being
+    // scheduled, so that the new job cannot take the freed capacity first. Returns true if the evaluation was
+    // delayed; next() returns it later.
     bool holds_back(const EvalPtr& arrival);
     // Returns the evaluations to schedule now.
     std::vector<EvalPtr> next(const State& state);
     // Returns the sequence number of the current turn (one queued job's scheduling attempt), or 0 if none is
     // in progress.
     uint64_t turn() const;
-    // Handles a timeout: ends `turn` if it is still in progress, since its evaluation may be stuck. Returns
-    // the evaluations that holds_back() was holding.
+    // Ends the scheduling attempt numbered `turn` after a timeout, so that a stuck evaluation cannot stall
+    // the queue. Returns the evaluations that holds_back() was delaying.
     std::vector<EvalPtr> expire_turn(uint64_t turn);
 
     size_t size() const;
     size_t count(const std::function<bool(const model::Evaluation&)>& which) const;
-    // Sets the evaluation's queue position and length, counting only namespaces that `counts` accepts.
+    // Stores the evaluation's queue position and the queue's length in `eval`. Only jobs in namespaces for
+    // which `counts` returns true are counted.
     void set_queue_position(model::Evaluation& eval,
                             const std::function<bool(const std::string&)>& counts) const;
 
@@ -57,7 +60,8 @@ class BatchQueue {
     };
     struct Waiting {
         EvalPtr eval;
-        uint64_t checked_index = 0;  // capacity freed up to this index was not enough
+        // The job is known not to fit into the capacity that was freed up to this log index.
+        uint64_t checked_index = 0;
         // The resources that each unplaced task group needs. If empty, any freed capacity may help.
         std::vector<Amounts> needs;
     };
@@ -75,12 +79,14 @@ class BatchQueue {
     mutable std::mutex mutex_;
     std::map<Rank, Waiting> queue_;
     std::map<JobId, Rank> ranks_;
-    std::map<std::string, uint64_t> nodes_, quotas_;  // the index at which each last gained capacity
+    // For each node and each quota, the log index at which it last gained capacity.
+    std::map<std::string, uint64_t> nodes_, quotas_;
     uint64_t newest_ = 0;                             // index at which capacity was last freed
-    // It is unknown which nodes gained capacity up to this index, so a job last checked before it is always
-    // retried.
+    // For capacity freed up to this log index, the queue has no record of which nodes gained it. A job that
+    // was last checked before this index is therefore always retried.
     uint64_t untracked_until_ = 0;
-    bool needs_scan_ = false;  // some jobs have not been checked against the newest capacity
+    // True while some queued jobs have not been checked against the most recently freed capacity.
+    bool needs_scan_ = false;
     EvalPtr current_;
     uint64_t turns_ = 0;
     std::vector<EvalPtr> arrivals_;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tests on simulated time that large jobs are serialized, in order, only after a large plan conflict.
+// Tests, on simulated time, that large jobs are scheduled one at a time and in order, but only after a plan
+// has had many placements rejected.
 #include "server-lite/broker/plan_throttle.h"
 
 #include <gtest/gtest.h>

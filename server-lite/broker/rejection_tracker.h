@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Detects nodes whose plans are rejected repeatedly although they appear to have capacity. Every evaluation
-// would otherwise pick such a node again, and fail. Pure: the caller supplies the time.
+// Detects nodes on which placements are rejected repeatedly although the node appears to have capacity.
+// Unless such a node is made ineligible, every evaluation picks it again and fails. The tracker reads no
+// clock; the caller supplies the time.
 #pragma once
 #include <deque>
 #include <map>

@@ -57,7 +57,8 @@ Status check_id_prefix(const cluster::QueryOptions& query, std::string_view what
 
 // Fails with PermissionDenied unless the node registered with `secret`.
 Status check_secret(const model::Node& node, const std::string& secret);
-// Returns the node if `secret` matches. NotFound makes the client register again.
+// Returns the node if `secret` matches. Fails with NotFound for an unknown node, which makes the client
+// register again.
 Result<NodePtr> authenticate_node(const State& state, const std::string& id, const std::string& secret);
 
 // Returns true if the caller has quota:read, or access to a namespace that uses the quota.

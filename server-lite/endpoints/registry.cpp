@@ -3,7 +3,7 @@
 
 namespace drover::server {
 
-// Each is defined in its service's *_endpoint.cpp.
+// Each of these functions is defined in the *_endpoint.cpp file of its service.
 void register_acl_endpoints(Endpoints&);
 void register_alloc_endpoints(Endpoints&, const DutyRef<RollingRestart>&);
 void register_cluster_endpoints(Endpoints&, const Membership&, ServerMetrics&, const DutyRef<Leader>&);

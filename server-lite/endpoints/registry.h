@@ -10,7 +10,7 @@ class Endpoints;
 
 struct EndpointDependencies {
     Keyring& keyring;
-    KeyExchange* key_exchange;  // may be null
+    KeyExchange* key_exchange;  // null if root keys are not shared with other servers
     const Membership& membership;
     IdentityProviders& providers;
     ServerMetrics& metrics;

@@ -10,8 +10,9 @@ class AccessChange;
 
 namespace drover::server {
 
-// Rejects a second ACL bootstrap, and a secret that another token already has. The leader calls this before
-// proposing the change. Once all servers support the check, the FSM repeats it to catch concurrent requests.
+// Rejects a repeated ACL bootstrap, and a token whose secret belongs to another token. The leader calls this
+// before proposing the change. Once all servers support the check, the FSM repeats it to catch concurrent
+// requests.
 Status check_token_change(const State& state, const cmd::AccessChange& change);
 
 }  // namespace drover::server

@@ -25,7 +25,8 @@ bool finished_before_moving(const model::Allocation& alloc) {
 void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     const auto found = w.state().alloc(stop.alloc_id());
     if (!found) return;
-    // Do not mark it as stopped, or the scheduler would rerun work that has already finished.
+    // If the allocation completed before it could be migrated, do not mark it as stopped. The scheduler would
+    // otherwise rerun the finished work.
     if (finished_before_moving(*found->alloc)) return;
     const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
     if (evicts && model::terminal(*found->alloc)) return;  // already stopping or finished
@@ -106,8 +107,9 @@ void disconnect_alloc(StateWriter& w, const AllocPtr& found) {
     });
 }
 
-// Client updates are the most frequent write, so this splices the changed fields into the serialized
-// allocation without parsing it. The caller reuses `patch`, which is expensive to construct.
+// Applies a client's allocation update. This is the most frequent write, so the changed fields are spliced
+// into the serialized allocation without parsing it. `patch` is scratch space that the caller reuses, because
+// it is expensive to construct.
 void apply_client_report(StateWriter& w, const AllocRecord& found, model::Allocation& update,
                          model::Allocation& patch) {
     using model::Allocation;
@@ -142,8 +144,9 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
 Status apply_plan(StateWriter& w, cmd::Plan& plan) {
     const auto current = w.state().job(plan.namespace_(), plan.job_id());
     if (current && plan.job_create_index() != 0 && current->create_index() != plan.job_create_index()) {
-        put_evals(w,
-                  plan.final_evals());  // the plan is stale: the job was purged and registered again
+        // The job was purged and registered again after the plan was made. Store the plan's
+        // evaluation updates and ignore the rest.
+        put_evals(w, plan.final_evals());
         return {};
     }
     if (plan.has_deployment()) {

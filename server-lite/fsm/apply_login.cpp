@@ -26,7 +26,8 @@ void make_one_time(StateWriter& w, const model::OneTimeToken& token) {
     put_row<OneTimeTokens>(w, token);
 }
 
-// Marks the token as used. It stays until it expires, so that a retried request can be answered.
+// Marks a one-time token as used. The token stays in the state until it expires, so that a retry of the same
+// request can be answered.
 Status use_one_time(StateWriter& w, const std::string& secret) {
     for (const auto& found : w.state().one_time_tokens.in(OneTimeTokens::BySecret, secret)) {
         if (found->used() || found->expires_at() <= w.time()) break;

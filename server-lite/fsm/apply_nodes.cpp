@@ -95,7 +95,8 @@ Status node_drain(StateWriter& w, const cmd::NodeDrain& command) {
         *node.mutable_drain_strategy() = command.strategy();
         node.set_drain(true);
         node.set_scheduling_eligibility(std::string(model::kNodeIneligible));
-        if (!existing->has_drain_strategy()) {  // a new drain, even if the previous one has only just ended
+        // A new drain begins, so reset the start time, even if the previous drain has only just ended.
+        if (!existing->has_drain_strategy()) {
             last.set_started_at(w.time());
             node.mutable_drain_strategy()->set_started_at(w.time());
         }

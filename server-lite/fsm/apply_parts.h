@@ -27,8 +27,8 @@ Status csi_change(StateWriter& w, const cmd::CSIChange& change);
 // apply_launches.cpp
 Status job_launch(StateWriter& w, cmd::JobLaunch& launch);
 Status periodic_begins(StateWriter& w, const cmd::PeriodicLaunch& launch);
-// Call before `job` replaces `existing` (null for a new job). Restarts a periodic job's schedule from now,
-// unless the same schedule is already active.
+// Restarts a periodic job's schedule from the current time, unless the same schedule is already active. Call
+// it before `job` replaces `existing`, which is null for a new job.
 void keep_schedule(StateWriter& w, const model::Job* existing, const model::Job& job);
 
 // apply_scaling.cpp

@@ -14,7 +14,8 @@ Error not_active(std::string_view key_id) {
     return make_error(Code::FailedPrecondition, "root key {} is not the active one any more", key_id);
 }
 
-// Checks the CAS index and the lock. On a conflict, API users get the current variable, not these messages.
+// Fails with Aborted if the check-and-set index or the variable's lock forbids the change. API users do not
+// see these error messages; they receive the current variable instead.
 Status may_change(const VariableChange& change, const cmd::StoredVariable* found) {
     const uint64_t index = found ? found->meta().modify_index() : 0;
     if (change.check() && index != change.check_index())
@@ -49,7 +50,8 @@ void put_key(StateWriter& w, const model::RootKeyMeta& key, std::string_view sta
     w.put<RootKeys>(std::move(changed));
 }
 
-// A signing key is active exactly while its root key is active or prepublished.
+// Marks a signing key as in use (`signs`) or retired. It is in use while its root key is active or
+// prepublished.
 void set_signing(StateWriter& w, const std::string& key_id, bool signs) {
     const auto found = w.state().signing_keys.get(key_id);
     if (!found || (found->ended_index() == 0) == signs) return;

@@ -103,7 +103,8 @@ class FsmTest : public ::testing::Test {
     std::vector<std::string> records_;
 };
 
-// For any earlier allocation list, the delta either produces the current list or is reported as unavailable.
+// Given any earlier list of a node's allocations, applying the changes since then must produce the current
+// list, unless those changes are reported as unavailable.
 TEST_F(FsmTest, NodeDeltasBringAnyEarlierListUpToDate) {
     using List = std::map<std::string, uint64_t>;
     std::mt19937 random(1);
@@ -168,7 +169,7 @@ TEST_F(FsmTest, ARestoreTakesEffectAtItsLastChunk) {
     EXPECT_EQ(restored->jobs.size(), 5);
     EXPECT_EQ(restored->versions.size(), old_.state()->versions.size());
     EXPECT_EQ(restored->alloc("b")->job->id(), "job2");
-    // so that its client refetches it
+    // The restore raises the allocation's modify index, so that its client fetches it again.
     EXPECT_EQ(restored->alloc("b")->alloc->alloc_modify_index(), restored->index);
     EXPECT_EQ(restored->usage_of("node").allocs, 2);
     EXPECT_GT(restored->index, old_.state()->index);

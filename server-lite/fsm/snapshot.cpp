@@ -176,7 +176,8 @@ Status StateReader::put(ParsedRecord& record) {
     } else if constexpr (std::is_same_v<T, Submissions>) {
         auto& of = static_cast<cmd::SubmissionOf&>(message);
         auto submission = std::move(*of.mutable_submission());
-        submission.set_namespace_(of.namespace_());  // earlier releases left these fields unset
+        // Fill in the namespace, job ID and version, which older drover releases left unset.
+        submission.set_namespace_(of.namespace_());
         submission.set_job_id(of.job_id());
         submission.set_version(of.version());
         rows_.of<T>().push_back(std::make_shared<const model::JobSubmission>(std::move(submission)));

@@ -34,9 +34,10 @@ struct ParsedRecord {
     explicit ParsedRecord(std::string_view bytes);
     Status status;  // DataLoss if the record is malformed
     std::shared_ptr<cmd::SnapshotRecord> record;
-    std::shared_ptr<AllocRecord> alloc;  // set for an allocation record; its job is linked later
-    std::unique_ptr<model::Allocation>
-        with_resources;  // that allocation with its resources, unless it has ended
+    // Set if the record is an allocation. StateReader fills in the allocation's job later.
+    std::shared_ptr<AllocRecord> alloc;
+    // `alloc`, parsed with its resources to compute node and quota usage. Null if the allocation has ended.
+    std::unique_ptr<model::Allocation> with_resources;
 };
 
 // Builds a state from snapshot records, one at a time.

@@ -38,11 +38,13 @@ struct KeyExchange::Push {
     Quorum quorum = Quorum::Majority;
     int64_t deadline = 0;                    // deadline for retries
     std::mutex mutex;                        // guards the members below
-    size_t servers = 0, have = 0, open = 0;  // voters; voters that have the key; pending RPCs
+    // `servers` counts the voters, `have` the voters that have the key, and `open` the pending RPCs.
+    size_t servers = 0, have = 0, open = 0;
     std::vector<std::string> errors;
     std::function<void(Status)> done;  // null once called
 
-    // Returns the completion callback once the outcome is known, otherwise null. Requires `mutex`.
+    // Returns the completion callback once the distribution has succeeded or failed, and null before that.
+    // The caller must hold `mutex`.
     std::function<void()> outcome() {
         const size_t needed = quorum == Quorum::All ? servers : servers / 2 + 1;
         const bool enough = have >= needed;
@@ -117,9 +119,11 @@ void KeyExchange::sync(bool is_leader) {
     std::vector<std::string> missing;
     replica_.store.snapshot()->root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         const auto& id = key->key_id();
+        // Only followers mark a pending key file as permanent here. On the leader, KeyRotator does so, and
+        // it may be in the middle of removing this key.
         if (!keyring_.load(id))
             missing.push_back(id);
-        else if (!is_leader)  // the leader's KeyRotator resolves pending keys, and may be removing this one
+        else if (!is_leader)
             keyring_.settle(id, Keyring::Resolution::Keep);
     });
     auto others = replica_.log().peers();
@@ -158,8 +162,8 @@ void KeyExchange::changed(const Changes& changes) {
         if (!removed || change.now<RootKeys>()) continue;
         const bool replayed = change.index - replica_.store.snapshot()->ahead <= start_index_;
         replica_.pool.post([this, replayed, id = removed->key_id()] {
-            // Keep the key if an operator has put its file back since the removal, or has restored a snapshot
-            // that uses it.
+            // Delete the removed key's file, except in two cases: this is an old removal replayed at startup
+            // and an operator has put the file back, or a restored snapshot uses the key again.
             if ((replayed && keyring_.was_loaded(id)) || replica_.store.snapshot()->root_keys.find(id))
                 return;
             keyring_.settle(id, Keyring::Resolution::Discard);

@@ -29,10 +29,15 @@ class KeyExchange {
     ~KeyExchange() { stop(); }
 
     enum class Quorum {
-        Majority,  // For Raft: a majority always includes the next leader or a server that voted for it.
-        All,       // For etcd, where any single server may be the only one left. Stopped servers count too.
+        // A majority of the voters. Used with Raft, where it includes the next leader or a server that voted
+        // for that leader.
+        Majority,
+        // Every server, including stopped ones. Used with etcd, where the cluster can continue with any
+        // single server.
+        All,
     };
-    // Calls `done` when the quorum, counting this server, has the key on disk.
+    // Sends the key to the other servers. Calls `done` once enough servers for `quorum`, including this one,
+    // have the key on disk.
     void distribute(const std::string& key_id, Quorum quorum, std::function<void(Status)> done);
     // Fetches the keys `ids` from the server at `address`, and adds those that it has to `into`.
     void fetch(const std::string& address, const std::vector<std::string>& ids, Keyring& into,

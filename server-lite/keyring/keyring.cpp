@@ -21,7 +21,8 @@ namespace {
 constexpr uint64_t kFileBytesMax = 64u << 10;
 constexpr uint32_t kKeyFileFormat = 1;
 constexpr uint32_t kEncryptedKeyFileFormat = 2;
-constexpr size_t kKeysHeldMax = 2000;  // twice the number that an operator can create
+// The maximum number of root keys in the keystore. It is twice the number that an operator can create.
+constexpr size_t kKeysHeldMax = 2000;
 constexpr std::string_view kFile = ".json";
 constexpr std::string_view kPending = ".json.pending";
 
@@ -89,7 +90,7 @@ Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir, std::shared_ptr<
         const bool pending = ends_with(name, kPending);
         const auto id = name.substr(0, name.find('.'));
         if (!is_uuid(id) || (!pending && name != id + std::string(kFile))) {
-            // A crash during a write left this partial file. Its key was never used.
+            // Delete temporary files left by a crash during a write. The keys in them were never used.
             if (name.find(".tmp.") != std::string::npos) ::unlink(join_path(ring->dir_, name).c_str());
             continue;
         }

@@ -29,18 +29,20 @@ class KeystoreCipher;
 
 inline constexpr std::string_view kKeyAlgorithm = "aes256-gcm";
 
-// Thread-safe. Methods that add, retire or settle keys write files, so do not call them on the apply thread.
+// Stores this server's root keys. Thread-safe. The methods that add, retire or settle keys write files, so do
+// not call them on the thread that applies log entries.
 class Keyring {
  public:
-    // `dir` is created with the first key; if it is empty, nothing is stored (agent -dev). An unreadable key
-    // file is only logged, since the rest of the server can run without it.
+    // Opens the keystore in `dir`, which is created when the first key is stored. If `dir` is "", keys are
+    // kept only in memory (agent -dev). An unreadable key file is logged and skipped, since the rest of the
+    // server can run without it.
     static Result<std::unique_ptr<Keyring>> open(std::string dir);
-    // Opens the keystore with `cipher`, and rewrites the key files as encrypted or plain to match it. Fails
-    // if Vault cannot decrypt a file.
+    // Opens the keystore with `cipher`. Existing key files are rewritten as needed: encrypted if `cipher`
+    // encrypts, and in plaintext otherwise. Fails if Vault cannot decrypt a file.
     static Result<std::unique_ptr<Keyring>> open(std::string dir, std::shared_ptr<KeystoreCipher> cipher);
 
     Result<std::string> make(std::string id);  // generates a key, and returns its ID
-    // Transfer keys between servers. An import never replaces an existing key.
+    // These methods transfer keys between servers. An import never replaces an existing key.
     Status import_key(const cluster::RootKeyBytes& given);
     Status export_key(const std::string& id, cluster::RootKeyBytes& to) const;
     Status copy_from(const Keyring& other, const std::string& id);  // does nothing if `other` lacks the key
@@ -56,7 +58,8 @@ class Keyring {
     void settle_all(const std::function<bool(const std::string& id)>& known);
 
     bool has(const std::string& id) const;
-    // A missing key is DataLoss, because callers take NotFound to mean that the variable does not exist.
+    // Both methods fail with DataLoss if the root key `id` is missing. They avoid NotFound, which callers
+    // would take to mean that the variable does not exist.
     Result<std::string> encrypt(const std::string& id, std::string_view plain, std::string_view aad) const;
     Result<std::string> decrypt(const std::string& id, std::string_view ciphertext,
                                 std::string_view aad) const;

@@ -10,13 +10,15 @@
 namespace drover::server {
 namespace {
 
-// The settings of one block. Reading a setting removes it, so that the unknown ones remain.
+// The settings of one `keyring` block. Each setting is removed when it is read, so any that remain at the end
+// are unknown.
 class KeyringSettings {
  public:
     explicit KeyringSettings(const agentconfig::Keyring& block)
         : unread_(block.settings().fields().begin(), block.settings().fields().end()) {}
 
-    // Returns the setting, or else `inherited`, or else the environment variable.
+    // Returns the setting `name`. If the block omits it, falls back to `inherited`, and then to the
+    // environment variable named `variable`.
     std::string text(const std::string& name, const std::string& inherited = "",
                      const char* variable = nullptr) {
         if (const auto entry = unread_.extract(name)) {

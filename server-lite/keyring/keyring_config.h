@@ -9,7 +9,7 @@
 namespace drover::server {
 
 struct TransitKey {
-    std::string path;  // MOUNT/NAME
+    std::string path;  // the Vault transit key, in the form MOUNT/NAME
     VaultAccess vault;
     bool active = false;  // inactive keys only decrypt
     bool renew_token = true;

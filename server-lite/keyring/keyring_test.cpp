@@ -80,7 +80,7 @@ TEST(Keyring, AfterACrashTheLogDecidesAboutAKey) {
         EXPECT_EQ(*keys->decrypt(kept, ciphertext, ""), "x");
     }
     const auto keys = ring(store);
-    // Keys that are already settled no longer depend on the state.
+    // Once a key is no longer pending, settle_all() keeps it even if the state does not list it.
     keys->settle_all([](const std::string&) { return false; });
     EXPECT_TRUE(keys->has(made) && keys->has(kept));
     EXPECT_FALSE(keys->has(lost) || keys->has(removed));

@@ -27,7 +27,7 @@ Result<std::shared_ptr<KeystoreCipher>> KeystoreCipher::create(const agentconfig
             return Error(Code::InvalidArgument, "keyring \"transit\": set address or VAULT_ADDR");
         if (!transit.active) continue;
         DROVER_CHECK(cipher->create_data_key(transit).context("keyring \"transit\""));
-        // Without a token, a Vault proxy authenticates the requests.
+        // There is nothing to renew if no token is configured, as when a Vault proxy authenticates requests.
         if (transit.renew_token && !transit.vault.token.empty())
             cipher->renewer_ = std::make_unique<TransitTokenRenewer>(runtime, transit.vault);
     }

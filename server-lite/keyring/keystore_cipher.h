@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Envelope encryption of key files. Each start creates a data key, has Vault encrypt it, and stores the
-// result in every file. A running server therefore stores new root keys without Vault, and each file can be
-// copied alone.
+// Envelope encryption of root key files. At startup, the server generates a data key and has Vault encrypt
+// it. Each file holds a root key encrypted with a data key, plus that encrypted data key. A running server
+// can therefore store new root keys without contacting Vault, and each file is self-contained.
 #pragma once
 #include <map>
 #include <memory>
@@ -18,17 +18,19 @@ namespace drover::server {
 class Runtime;
 class TransitTokenRenewer;
 
-// The const methods are thread-safe and do not contact Vault.
+// Encrypts and decrypts root key files. The const methods are thread-safe and do not contact Vault.
 class KeystoreCipher {
  public:
     KeystoreCipher();  // encrypts nothing
     ~KeystoreCipher();
-    // Fails unless Vault both encrypts and decrypts with the active key. Writes no file.
+    // Creates a cipher from the `keyring` blocks in `config`, without writing any file. If a transit key is
+    // active, fails unless Vault can both encrypt and decrypt with it.
     static Result<std::shared_ptr<KeystoreCipher>> create(const agentconfig::AgentConfig& config,
                                                           Runtime& runtime);
 
     bool encrypts() const { return !active_.empty(); }
-    // Has Vault decrypt the file's data key, if it has one. Call it before the server starts.
+    // If `file` is encrypted, asks Vault to decrypt the file's data key, so that get_key() can read the file.
+    // Call it before the server starts.
     Status unlock(const cmd::KeyFile& file);
     // Stores `key` in `file`, encrypted if encrypts() is true. The file's key ID must already be set.
     Status put_key(const crypto::Key& key, cmd::KeyFile& file) const;
@@ -39,8 +41,9 @@ class KeystoreCipher {
     Status add_data_key(const TransitKey& transit, const std::string& wrapped);
 
     std::vector<TransitKey> transit_keys_;
-    std::map<std::string, crypto::Key> data_keys_;  // by their wrapped form
-    std::string active_;                            // the wrapped data key for new files
+    // Plaintext data keys, indexed by their Vault-encrypted form.
+    std::map<std::string, crypto::Key> data_keys_;
+    std::string active_;                            // the Vault-encrypted data key used for new files
     std::unique_ptr<TransitTokenRenewer> renewer_;
 };
 

@@ -27,7 +27,7 @@ struct TransitOperation {
 constexpr TransitOperation kTransitEncrypt{"encrypt", "plaintext", "ciphertext"};
 constexpr TransitOperation kTransitDecrypt{"decrypt", "ciphertext", "plaintext"};
 
-// Fails with InvalidArgument if Vault responds with status 400.
+// Sends a POST request to Vault and returns the parsed response. HTTP status 400 becomes InvalidArgument.
 Result<model::Value> post_to_vault(const VaultAccess& vault, std::string_view path, std::string body) {
     http::Request request;
     request.method = "POST";

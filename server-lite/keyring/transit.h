@@ -23,7 +23,7 @@ struct VaultAccess {
 // The address, namespace and TLS settings of the default `vault` block.
 VaultAccess default_vault(const agentconfig::AgentConfig& config);
 
-// `key` is MOUNT/NAME.
+// Encrypt and decrypt with Vault's transit engine. `key` names the transit key in the form MOUNT/NAME.
 Result<std::string> transit_encrypt(const VaultAccess& vault, const std::string& key, std::string_view bytes);
 Result<std::string> transit_decrypt(const VaultAccess& vault, const std::string& key,
                                     std::string_view ciphertext);

@@ -20,8 +20,8 @@ class CsiAttacher final : public Duty {
  private:
     void reconcile_all();
     void reconcile(const std::string& key);
-    // Only one attempt per volume and node is in flight, because controllers need not support concurrent
-    // calls.
+    // Tries to attach the volume `key` to the node, or to detach it. Only one attempt per volume and node
+    // runs at a time, because CSI controllers need not support concurrent calls.
     void attempt(const std::string& key, const std::string& node_id, int64_t retries);
     void record_attempt(const std::string& key, model::CSIAttachment attachment, const Status& status,
                         int64_t retries);

@@ -7,7 +7,8 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kCsiPollNs = 20 * kSecond;        // shorter than a client's RPC timeout
+// The longest that a node's poll for CSI calls blocks. It is shorter than the client's RPC timeout.
+constexpr int64_t kCsiPollNs = 20 * kSecond;
 constexpr int64_t kCsiReassignNs = 5 * kSecond;     // an unacknowledged call is reassigned after this time
 constexpr int64_t kCsiAckTimeoutNs = 20 * kSecond;  // an unacknowledged call fails after this time
 constexpr size_t kCsiCallsMax = 10'000;
@@ -72,7 +73,9 @@ void CsiCalls::schedule_timeout(const std::string& id) {
             auto& pending = found->second;
             pending.age_ns += kCsiReassignNs;
             if (pending.age_ns <= (pending.taken ? model::kCsiCallNs : kCsiAckTimeoutNs)) {
-                if (!pending.taken) pending.node.clear();  // the poll response may have been lost
+                // Reassign an unacknowledged call, because the poll response that carried it may have been
+                // lost.
+                if (!pending.taken) pending.node.clear();
                 schedule_timeout(id);
                 return assign_calls(callbacks);
             }

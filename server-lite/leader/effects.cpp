@@ -11,7 +11,8 @@ void add_alloc(const AllocRecord* before, const AllocRecord* after, const State&
     const auto& alloc = after ? after->brief : before->brief;
     if (after && !alloc.deployment_id.empty()) out.deployments.emplace(alloc.deployment_id);
     const bool freed = before && holds_resources(*before) && !(after && holds_resources(*after));
-    // Report the node for a new allocation too, because it may have started draining since the plan was made.
+    // Count the node as changed for a new allocation too, because the node may have started draining since
+    // the plan was made.
     if (!before || freed) out.nodes.emplace(alloc.node_id);
     if (before && takes_quota(*before) && !(after && takes_quota(*after)))
         if (const auto of = state.namespaces.get(alloc.ns); of && !of->quota().empty())
@@ -61,7 +62,7 @@ Effects effects_of(const Changes& changes, StatePtr state) {
                 if (before && after && has_started(before->brief, after->brief) && never_started(*before))
                     out.started.push_back(change.now<Allocs>());
             } else if constexpr (std::is_same_v<T, Namespaces>) {
-                // The namespace may have switched quotas.
+                // The namespace may have switched to another quota, which would free capacity in the old one.
                 if (before) out.freed_quotas.insert(before->quota());
             } else if constexpr (std::is_same_v<T, Quotas>) {
                 out.freed_quotas.insert(T::key(after ? *after : *before));

@@ -78,7 +78,8 @@ void Evaluations::changed(const Effects& effects) {
         batch.quota_freed(quota, state.index);
     }
     if (effects.rules_changed) {
-        blocked.unblock("", state.index);  // no evaluation excludes the empty class, so all are unblocked
+        // Unblock all evaluations. None of them lists the empty node class as ineligible.
+        blocked.unblock("", state.index);
         batch.capacity_freed_anywhere(state.index);
     }
     serve_batch(state);
@@ -143,8 +144,8 @@ void Evaluations::unblock_max_plans_later() {
     });
 }
 
-// Rate-limits unblocking, because every stopped allocation frees capacity and every blocked job then costs a
-// scheduler run. The first release is immediate; later ones are batched per interval.
+// Requeues blocked evaluations, at most once per kReleaseIntervalNs. Without this limit, each stopped
+// allocation could cause a scheduler run for every blocked job.
 void Evaluations::release_blocked() {
     if (release_throttled_ || !blocked.has_room() || release_throttled_.exchange(true)) return;
     blocked.release();
@@ -154,7 +155,7 @@ void Evaluations::release_blocked() {
     });
 }
 
-// Called when a queue's next deadline moves earlier, or when it has dropped evaluations.
+// Called when an evaluation queue has a new, earlier deadline, or has dropped evaluations.
 void Evaluations::on_queue_event() {
     rearm();
     if (!reap_posted_.exchange(true))
@@ -165,7 +166,8 @@ void Evaluations::on_queue_event() {
 }
 
 void Evaluations::rearm() {
-    std::lock_guard lock(rearm_mutex_);  // lock before tick(), so that the latest deadline sets the timer
+    // Lock before calling tick(), so that a concurrent call cannot set the timer from a stale deadline.
+    std::lock_guard lock(rearm_mutex_);
     const Now at = now();
     const int64_t due = broker.tick(at);
     if (timer_ != 0) term_.cancel(timer_);

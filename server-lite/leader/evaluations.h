@@ -23,7 +23,7 @@ class Evaluations final : public Duty {
 
     // Pauses or resumes the queues after a scheduler configuration change. Always calls `then`.
     void config_changed(std::function<void()> then);
-    // Blocks an evaluation that again found no capacity.
+    // Returns a blocked evaluation to its queue after a retry that again found no capacity.
     void block_again(EvalPtr eval);
     void skip(const std::string& eval_id);  // drops an evaluation that is already terminal
     Now now() const;

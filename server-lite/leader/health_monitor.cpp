@@ -10,7 +10,8 @@
 namespace drover::server {
 namespace {
 constexpr int64_t kProbeIntervalNs = kSecond;
-// With etcd, the last contact is the last renewal of the server's lease, which lasts this long.
+// The minimum `last_contact_threshold` with etcd. There, a server's last contact is the last renewal of its
+// etcd lease, and a lease lasts this long.
 constexpr int64_t kEtcdContactNs = 3 * kSecond;
 }  // namespace
 
@@ -115,7 +116,7 @@ void HealthMonitor::fill(cluster::OperatorHealth& out) const {
         server.set_address(peer.address);
         server.set_voter(peer.voter);
         server.set_leader(peer.id == standing.id);
-        // Gossip is optional with etcd.
+        // With etcd, gossip is optional, so report a server as alive unless gossip says otherwise.
         if (replica_.config.log().engine() == "etcd") server.set_serf_status("alive");
         for (const auto& member : members.members()) {
             if (member_tag(member, "id") != peer.id) continue;

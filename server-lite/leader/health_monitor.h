@@ -24,7 +24,8 @@ class HealthMonitor final : public Duty {
     void end() override;
 
     cluster::OperatorHealth report() const;
-    bool is_stable(const std::string& server_id) const;  // true once the server has been healthy long enough
+    // Returns true once the server has been healthy for autopilot's stabilization time.
+    bool is_stable(const std::string& server_id) const;
     // Returns the feature level from each server's latest response, by server ID.
     std::map<std::string, uint32_t> feature_levels() const;
 
@@ -36,7 +37,7 @@ class HealthMonitor final : public Duty {
 
     const Membership& membership_;
     const std::shared_ptr<Probes> probes_;
-    // By address; used only by probe().
+    // RPC channels by server address. Only probe() uses them.
     std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;
     int64_t began_ = 0;
     mutable std::mutex mutex_;

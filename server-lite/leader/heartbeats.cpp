@@ -11,7 +11,7 @@
 namespace drover::server {
 namespace {
 
-// Returns true if a pending evaluation will process the job on a state that includes `index`.
+// Returns true if the allocation's job has a pending, undelayed evaluation from log index `index` or later.
 bool awaits_evaluation(const State& state, const model::Allocation& alloc, uint64_t index) {
     for (const auto& eval : state.job_evals(alloc.namespace_(), alloc.job_id()))
         if (eval->status() == model::kEvalStatusPending && eval->modify_index() >= index &&
@@ -98,7 +98,7 @@ void Heartbeats::expired(const std::string& node_id, uint64_t generation) {
     {
         std::lock_guard lock(mutex_);
         auto found = timers_.find(node_id);
-        // A heartbeat arrived after this timer fired, too late to cancel it.
+        // Ignore this expiry if the timer was removed, or restarted by a heartbeat, just after it fired.
         if (found == timers_.end() || found->second.generation != generation) return;
         suspended = found->second.awake != awake_.since();
         if (!suspended) timers_.erase(found);
@@ -111,8 +111,8 @@ void Heartbeats::mark_down(const std::string& node_id) {
     const auto state = replica_.store.snapshot();
     const auto node = state->node(node_id);
     if (!node || node->status() == model::kNodeStatusDown) return;
-    // While any job's disconnect window is open, the node is only marked disconnected, and is checked again
-    // later.
+    // While a job on the node still allows time for it to reconnect, mark the node disconnected instead of
+    // down, and check again later.
     const bool waited_for = awaits_reconnect(*state, *node, replica_.runtime.unix_now());
     if (waited_for) start(node_id, replica_.config.min_heartbeat_ttl());
     if (waited_for && node->status() == model::kNodeStatusDisconnected) return;

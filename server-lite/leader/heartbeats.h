@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps one heartbeat timer per node. When a timer expires, marks the node down and creates evaluations for
-// its jobs in the same log entry. Timers are not persisted: after an election or a suspend, every node gets
-// the failover TTL to report.
+// its jobs in the same log entry. Timers are not persisted. After an election, or after the leader's machine
+// resumes from suspend, every node has `failover_heartbeat_ttl` to send a heartbeat.
 #pragma once
 #include <mutex>
 #include <optional>
@@ -39,7 +39,8 @@ class Heartbeats final : public Duty {
         int64_t started = 0;
         bool from_heartbeat = false;  // started by a heartbeat
     };
-    // Returns the heartbeat TTL before jitter, which can double it. Requires mutex_.
+    // Returns the heartbeat TTL without random jitter, which can up to double it. The caller must hold
+    // `mutex_`.
     int64_t base_ttl() const;
     void expired(const std::string& node_id, uint64_t generation);
     void mark_down(const std::string& node_id);

@@ -22,8 +22,9 @@ void log_key_event(std::string_view what, const std::string& key_id, const Statu
 }  // namespace
 
 void KeyRotator::begin(const State& state) {
-    // Keep or delete the pending key files of earlier terms now, before this term creates new ones. That
-    // justifies the disk I/O on the apply thread.
+    // Keep or delete the key files that earlier leadership terms left pending. This must finish before the
+    // new term creates pending files of its own, so it runs here even though it blocks the apply thread on
+    // disk I/O.
     keyring_.settle_all([&](const std::string& id) { return state.root_keys.find(id) != nullptr; });
     state.root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         const auto used = state.variables.in(Variables::ByRootKey, key->key_id()).size();
@@ -39,8 +40,8 @@ void KeyRotator::changed(const Effects& effects) {
 }
 
 void KeyRotator::active(Done then) {
-    // Do not create a second key if peers may have the active one: each server could then decrypt only some
-    // variables.
+    // If the leader lacks the active key but other servers may have it, fail instead of creating a
+    // replacement. With two different keys, each server could decrypt only some of the variables.
     const auto current = replica_.store.snapshot()->active_root_key();
     if (current && !keyring_.has(current->key_id()) && !is_only_server())
         return then(

@@ -36,8 +36,8 @@ class KeyRotator final : public Duty {
     void propose_new(const Rotation& rotation, const std::string& key_id, Done done);
     // Rotates, publishes and removes keys as needed. Runs periodically and whenever the keys change.
     void reconcile();
-    // Keeps or deletes a pending key file once its log entry is decided: applies `fate` if the entry was
-    // committed, and the opposite if it was rejected.
+    // Keeps or deletes a pending key file after the proposal to add or remove the key has finished. `fate`
+    // says what to do if the proposal was committed; if it was rejected, the opposite is done.
     void resolve_key_file(const std::string& key_id, const Result<uint64_t>& index, Keyring::Resolution fate,
                           std::function<void()> then);
     void publish(const State& state, const model::RootKeyMeta& key);

@@ -44,7 +44,7 @@ class Leader final : public Term {
     Leader(Replica& replica, uint64_t number, const Dependencies& deps)
         : Term(replica, number), deps_(deps) {}
 
-    // These three run on the log's apply thread.
+    // begin(), changed() and end() run on the thread that applies log entries.
     void begin() {
         const auto state = replica().store.snapshot();
         for (auto* duty : duties_) duty->begin(*state);
@@ -90,7 +90,8 @@ class Leader final : public Term {
                                         &multiregion,  &tracer,  &csi_calls,   &csi_attacher, &upgrades};
 };
 
-// Narrows a reference to the current leader to one of its duties.
+// Given a function that returns the current Leader, builds a function that returns that Leader's member
+// `duty`.
 template <class T>
 DutyRef<T> duty_of(DutyRef<Leader> current_leader, T Leader::*duty) {
     return [current_leader = std::move(current_leader), duty] {

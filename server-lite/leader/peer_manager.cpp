@@ -193,7 +193,8 @@ void PeerManager::update_peers(const Servers& known) {
     }
 }
 
-// Returns the servers that can be added safely. A server with another cluster's log would lose its data.
+// Returns the IDs of the servers that can be added to Raft safely. A server that holds another cluster's log
+// is excluded, because adding it would destroy that data.
 std::set<std::string> PeerManager::addable_servers(const Servers& known,
                                                    const std::vector<raft::Peer>& peers) {
     std::set<std::string> found;
@@ -223,8 +224,8 @@ std::set<std::string> PeerManager::addable_servers(const Servers& known,
                          server.name)
                    : fmt::format("{}: {}", server.name, theirs.error().message()));
     }
-    // If the region may contain a second cluster, a single-server cluster adds no servers: they could be
-    // meant for the other one.
+    // If this cluster has only one server and the region may contain a second cluster, add no servers. The
+    // candidates could be intended for that second cluster.
     if (others && peers.size() == 1) found.clear();
     return found;
 }

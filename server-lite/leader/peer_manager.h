@@ -26,7 +26,8 @@ class PeerManager {
     ~PeerManager();
 
     void start();  // call after the log and gossip have started
-    void leave();  // on the leader, removes this server from Raft; call after leaving gossip
+    // Removes this server from the Raft configuration if it is the leader. Call it after leaving gossip.
+    void leave();
     void stop();   // transfers leadership, if held; call before gossip stops
 
  private:
@@ -49,7 +50,8 @@ class PeerManager {
     template <class Response>
     Result<Response> call_peer(const Server& server, std::string_view method);
     void log_waiting(const std::string& why);
-    // Runs a last Raft operation if this server is the leader, and waits a few seconds for it.
+    // Runs a Raft operation during shutdown, such as a leadership transfer, and waits a few seconds for it.
+    // Does nothing unless this server is the leader and has peers.
     void run_final_operation(const std::function<void(raft::Consensus::Done done)>& operation);
 
     const Replica& replica_;

@@ -16,8 +16,8 @@ class ReplicationResponse;
 
 namespace drover::server {
 
-// Returns the commands that make `state` match the response. Returns nullopt if an incremental response omits
-// tokens that are missing here.
+// Returns the commands that make `state` match the authoritative region's response. Returns nullopt if the
+// response lists an ACL token as unchanged but `state` lacks that token.
 std::optional<std::vector<cmd::Command>> replication_commands(const State& state,
                                                               const cluster::ReplicationResponse& response);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs three Cores on one Raft log, and checks that a new leader continues the previous leader's work.
+// Runs three servers in one Raft cluster, and checks that a new leader continues the previous leader's work.
 #include <grpcpp/grpcpp.h>
 
 #include <deque>

@@ -38,8 +38,8 @@ bool is_serving(const State& state, const model::TaskGroup& group, const model::
         });
 }
 
-// A lower bound on the time since the last task started. It never compares the client's clock with the
-// server's.
+// Returns a lower bound on the time since the allocation's most recent task start. To tolerate clock skew, it
+// adds an interval measured on the client's clock to one measured on the server's.
 int64_t min_uptime(const model::Allocation& alloc, int64_t now) {
     int64_t started = 0, last_event = 0;
     for (const auto& [name, task] : alloc.task_states()) {
@@ -82,8 +82,8 @@ void RollingRestart::begin(const State& /*state*/) {
 
 bool RollingRestart::is_down(const State& state, const model::TaskGroup& group,
                              const model::Allocation& alloc, int64_t now) const {
-    // Treat a modification from before this leader's term as a restart, because the previous leader may have
-    // granted one.
+    // If the allocation was last modified before this leader took over, assume that it restarted at that
+    // time. The modification may have been the previous leader granting a restart.
     const int64_t stable_for =
         std::min(min_uptime(alloc, now), now - std::min(alloc.modify_time(), term_start_));
     return settling_.contains(alloc.id()) || stable_for < settle_time(group) ||
@@ -125,8 +125,8 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     }
     granting_[group] = alloc.id();
     lock.unlock();
-    // Record the grant with an empty transition. It updates the allocation's modify time, which a new leader
-    // treats as a restart.
+    // Record the granted restart in the log as an empty desired transition. That updates the allocation's
+    // modify time, from which a new leader infers that the allocation may have restarted.
     cmd::Command command;
     (*command.mutable_alloc_transition()->mutable_transitions())[alloc.id()];
     const int64_t settle = spec ? settle_time(*spec) : 0;

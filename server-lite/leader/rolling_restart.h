@@ -24,13 +24,14 @@ class RollingRestart final : public Duty {
  private:
     bool is_down(const State& state, const model::TaskGroup& group, const model::Allocation& alloc,
                  int64_t now) const;
-    // Returns the ID of an allocation that must be healthy before `alloc` restarts, or an empty string.
+    // Returns the ID of an allocation that must become healthy before `alloc` may restart, or an empty string
+    // if `alloc` may restart now.
     std::string blocker(const State& state, const model::Job& job, const model::TaskGroup& group,
                         const model::Allocation& alloc, int64_t now) const;
 
     std::mutex mutex_;
     int64_t term_start_ = INT64_MAX;  // Unix ns
-    // Allocation ID -> until when it counts as down after a restart.
+    // For each recently restarted allocation, by ID: the time until which it counts as unavailable.
     std::map<std::string, int64_t> settling_;
     // Task group -> allocation whose restart is granted but not yet committed.
     std::map<std::string, std::string> granting_;

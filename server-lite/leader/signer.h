@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Manages the keys that sign workload identities. Each root key encrypts the private half of one signing key,
-// so they rotate together; the first is created on demand. A retired key stays valid while any allocation may
-// hold a token that it signed, because some programs read their token only at startup.
+// so the two rotate together. The first signing key is created on demand. A retired key stays valid while any
+// allocation may hold a token that it signed, because some programs read their token only at startup.
 #pragma once
 #include <functional>
 #include <map>

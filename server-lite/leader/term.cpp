@@ -6,7 +6,8 @@
 
 namespace drover::server {
 
-// Also asks the consensus log for this server's role, because leadership can be lost before end() is called.
+// Checks this server's role in the consensus log as well as `ended_`, because leadership can be lost before
+// end() is called.
 bool Term::has_ended() const {
     if (ended_) return true;
     const auto standing = replica_.log().standing();

@@ -15,18 +15,20 @@ class Term : public std::enable_shared_from_this<Term> {
     const Replica& replica() const { return replica_; }
     uint64_t number() const { return number_; }
 
-    // The following methods are thread-safe. Their callbacks keep the duties alive, so they may capture
-    // `this`.
+    // The following methods are thread-safe. The leader's components stay alive while a callback passed to
+    // these methods runs, so a component may capture its `this` pointer.
 
     // Runs `work` on the worker pool, unless the term has ended by then.
     void post(std::function<void()> work);
     // Like post(), but after `delay` ns. Returns a non-zero timer ID.
     uint64_t after(int64_t delay, std::function<void()> work);
     void cancel(uint64_t timer) { replica_.timers.cancel(timer); }
-    // Appends `command` to the log only in this term. If the term has ended, `done` receives Cancelled.
+    // Appends `command` to the log, provided that this leadership term is still current. Otherwise `done`
+    // receives Cancelled.
     void propose(cmd::Command command, raft::Consensus::Done done);
-    void propose_quietly(cmd::Command command, std::string_view what);  // only logs a failure
-    // Proposes a command that nothing else would trigger again if it failed. One second after a failure, runs
+    // Like propose(), but has no callback. A failure is logged and otherwise ignored.
+    void propose_quietly(cmd::Command command, std::string_view what);
+    // Proposes a command, for callers that have no other way to retry it. One second after a failure, runs
     // `again` on the worker pool; `again` should rebuild the command from the current state.
     void propose_with_retry(cmd::Command command, std::string_view what, std::function<void()> again);
 
@@ -41,8 +43,8 @@ class Term : public std::enable_shared_from_this<Term> {
 
     Replica& replica_;
     const uint64_t number_;
-    // State::restored when the term began. The FSM rejects this term's proposals if a snapshot has been
-    // restored since.
+    // The value of State::restored (the index of the last snapshot restore) when the term began. The FSM
+    // rejects this term's proposals if another snapshot has been restored since.
     const uint64_t restored_;
     std::atomic<bool> ended_{false};
 };

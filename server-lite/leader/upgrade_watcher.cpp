@@ -44,8 +44,8 @@ model::RequiredLevel level_for_command(const cmd::Command& command) {
 }  // namespace
 
 void UpgradeWatcher::begin(const State& state) {
-    // If the state has no server list yet, only gossip knows about stopped servers. This server may have just
-    // started, so give it time to rejoin gossip first.
+    // If the state does not list the cluster's servers yet, stopped servers are known only through gossip.
+    // Delay the first update, because this server may have just started and not yet rejoined gossip.
     if (stores_server_list(replica_) && !state.features && !state.cluster_id.empty())
         term_.after(kGossipRejoinNs, [this] { update(); });
     else

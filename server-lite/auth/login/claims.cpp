@@ -14,7 +14,7 @@ const jwt::Claims* find_claim(const jwt::Claims& claims, const std::string& name
         const auto found = claims.find(name);
         return found == claims.end() ? nullptr : &*found;
     }
-    const auto* at = &claims;  // a JSON pointer; array indexes are not supported
+    const auto* at = &claims;  // Resolve `name` as a JSON pointer. Array indexes are not supported.
     for (const auto& part : split(std::string_view(name).substr(1), '/')) {
         const auto found =
             at->is_object() ? at->find(replace_all(replace_all(part, "~1", "/"), "~0", "~")) : at->end();

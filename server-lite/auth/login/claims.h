@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Turns a login's claims into an ACL token, using the auth method's claim mappings and binding rules. Pure.
+// Turns a login's claims into an ACL token, using the auth method's claim mappings and binding rules. These
+// functions have no side effects.
 #pragma once
 #include "jwt/token.h"
 #include "server-lite/state/state.h"

@@ -23,8 +23,9 @@ std::string discovery_ca(const model::ACLAuthMethodConfig& config);     // CAs f
 std::string string_claim(const jwt::Claims& object, const char* name);  // empty if missing
 void discover(IdentityProviders& providers, const AuthMethodPtr& method, ResultCallback<OidcDiscovery> done);
 
-// Returns the claims, Unauthenticated if the token is invalid, or Aborted if the keys cannot be fetched. The
-// token must match one of the method's bound audiences and one of `audiences`; an empty list matches any.
+// Passes the token's claims to `done`. Fails with Unauthenticated if the token is invalid, or with Aborted if
+// the verification keys cannot be fetched. The token must name one of the auth method's bound audiences and
+// one of `audiences`. If either list is empty, that list is not checked.
 void verify_jwt(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method,
                 std::string token, std::vector<std::string> audiences, ResultCallback<jwt::Claims> done);
 

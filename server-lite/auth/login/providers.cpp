@@ -97,7 +97,7 @@ void IdentityProviders::fetch(const Key& key) {
     for (const auto& done : waiting) done(text);
 }
 
-// The caller holds the mutex.
+// Evicts the oldest documents while the cache is over its limit. The caller must hold `mutex_`.
 void IdentityProviders::evict_oldest() {
     while (documents_.size() > kDocumentsMax) {
         auto oldest = documents_.end();

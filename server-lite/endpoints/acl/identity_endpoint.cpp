@@ -16,7 +16,8 @@ using model::WorkloadIdentity;
 
 // The default TTL of Vault and Consul identities.
 constexpr int64_t kIntegrationIdentityTtlNs = kHour;
-// Keeps the base64-encoded token, with its standard claims, under the size limit.
+// Limits the size of an identity's extra claims, so that the whole base64-encoded JWT stays under the token
+// size limit.
 constexpr size_t kExtraClaimsBytesMax = jwt::kTokenBytesMax / 2;
 
 std::string cluster_or_default(const std::string& name) {
@@ -136,8 +137,8 @@ ClaimMap claim_variables(const Replica& replica, const AllocRecord& record, cons
     return variables;
 }
 
-// Adds the extra claims that the namespace and the server configuration define. A job can only select among
-// them.
+// Adds the extra claims that the namespace and the server configuration define. A job can opt in to its
+// namespace's optional claims, but cannot define its own.
 Status add_extra_claims(const Replica& replica, const State& state, const SignIdentityRequest& r,
                         const AllocRecord& record, const model::Task* task, ResolvedIdentity& found) {
     ClaimMap wanted;

@@ -19,12 +19,13 @@ class DriverConfigs {
     using Places = google::protobuf::Map<std::string, std::string>;
 
     explicit DriverConfigs(const ServerOptions& options) : options_(options) {}
-    // Returns an error for each task whose config no node's driver accepts. One match is enough, because
-    // schemas differ between nodes during a plugin upgrade.
+    // Returns an error for each task whose driver config is invalid on every node. A config that one node
+    // accepts is valid, because schemas differ between nodes during a plugin upgrade.
     std::vector<std::string> validate(const State& state, const model::Job& job, const Places& places);
 
  private:
-    // Keyed by driver name. An empty schema, from an agent that reports none, accepts any config.
+    // The config schemas that nodes report, by driver name. An agent that reports no schema contributes an
+    // empty one, which accepts any config.
     using Schemas = std::map<std::string, std::set<std::string>>;
     std::shared_ptr<const Schemas> schemas(const State& state);
 

@@ -73,7 +73,8 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
     Changes ignored;
     if (auto status = apply_command(*copy, copy->index + 1, command, ignored); !status)
         return done(std::move(status).error());
-    // Periodic and parameterized jobs are planned as if launched, because Nomad's CLI needs the annotations.
+    // Periodic and parameterized jobs are scheduled here as if they had been launched, because Nomad's CLI
+    // expects plan annotations in the response.
     const auto eval = copy->eval(upsert.eval().id());
     auto decision = schedule({copy, eval, replica.runtime.unix_now(), std::hash<std::string>()(eval->id())});
     const Redactor redactor(resolver, *copy, request.write().auth_token());

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The JobVersions service: tags, and which versions are stable.
+// The JobVersions service: tags job versions and marks them as stable or unstable.
 #include "proto/cluster/job_versions.pb.h"
 #include "server-lite/endpoints/common.h"
 

@@ -149,7 +149,7 @@ void each_policy(const model::Job& job, Fn&& fn) {
         policy.set_modify_index(job.job_modify_index());
         fn(std::move(policy));
     };
-    if (!job.parent_id().empty()) return;  // only parent jobs are scaled
+    if (!job.parent_id().empty()) return;  // dispatched and periodic child jobs are not scaled
     for (const auto& group : job.task_groups()) {
         if (group.has_scaling()) visit(group.scaling(), group.name(), "");
         for (const auto& task : group.tasks())

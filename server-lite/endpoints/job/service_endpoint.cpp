@@ -144,7 +144,8 @@ Status choose(const std::string& text, std::vector<ServicePtr>& services) {
     return {};
 }
 
-// The most selective secondary index for a request, used both to read and to watch.
+// Chooses the most selective secondary index for a request. A blocking query both reads and watches that
+// index.
 struct ServiceIndex {
     explicit ServiceIndex(const cluster::ServiceInstancesRequest& r) {
         const auto ns = namespace_of(r.query());

@@ -9,7 +9,9 @@ namespace drover::server {
 // are limited to 64 MiB.
 inline constexpr size_t kClientAllocsBytes = 8 << 20;
 
-// Returns a serialized model::Allocation. `caller_node_id` is the authenticated node's ID, or empty.
+// Returns the allocation and its job as a serialized model::Allocation. The handover data, which describes
+// the allocation's chain of replacements, is included only if `caller_node_id` is the allocation's node. Pass
+// an empty ID if the caller is not a node.
 std::string client_alloc(const State& state, const AllocRecord& record, std::string_view caller_node_id);
 
 }  // namespace drover::server

@@ -44,8 +44,8 @@ void sanitize_registration(const State& state, model::Node& node) {
 Status check_introduction(const Replica& replica, TokenResolver& resolver, const State& state,
                           const model::Node& node, const cluster::NodeRegisterRequest& request) {
     if (replica.config.client_introduction().enforcement() == "none") return {};
-    // A node identity is accepted only from a node that was removed from the state. Otherwise a node could
-    // use an old identity to return to a pool that it was moved out of.
+    // An identity token is accepted only from a node that is no longer registered. Otherwise a registered
+    // node could use an old token to return to a pool that it was moved out of.
     const auto known = state.node(node.id());
     if (known && known->node_pool() == node.node_pool()) return {};
     if (!known && !request.identity().empty() &&

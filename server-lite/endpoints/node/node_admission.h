@@ -10,8 +10,9 @@ namespace drover::server {
 // Clears the fields that servers set, and the CSI plugins that no allocation on the node provides.
 void sanitize_registration(const State& state, model::Node& node);
 
-// Applies server.client_introduction to a new node, or to one that changes its pool. `node` is the request's
-// node with defaults filled in. The caller has checked the secret of a known node.
+// Enforces the `server.client_introduction` setting, which can require a signed token from a node that is new
+// or changes its pool. `node` is the request's node with defaults filled in. If the node is already
+// registered, the caller must have verified its secret.
 Status check_introduction(const Replica& replica, TokenResolver& resolver, const State& state,
                           const model::Node& node, const cluster::NodeRegisterRequest& request);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which nodes may register, and what a node's secret allows on the cluster port.
+// Tests which nodes may register, and which RPCs a node's secret authorizes.
 #include <gtest/gtest.h>
 
 #include "base/log.h"

@@ -9,7 +9,8 @@
 namespace drover::server {
 namespace {
 
-// A heartbeat may arrive this long after its agent has stopped. Longer than the RPC's deadline.
+// The longest time after an agent stops that one of its heartbeats can still arrive. It exceeds the deadline
+// of the heartbeat RPC.
 constexpr int64_t kHeartbeatInFlightNs = 5 * kSecond;
 
 std::string_view claim_attribute(const model::Node& node, const char* name) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Allows one agent at a time to act as a node (lib/model/node_instance.h). Pure.
+// Detects two agents that use the same node ID, and accepts only one of them at a time (see
+// lib/model/node_instance.h). These checks have no side effects.
 #pragma once
 #include <string>
 
@@ -15,9 +16,10 @@ class Node;
 
 namespace drover::server {
 
-// Checks a registration for a node ID that is already registered. A different agent instance at another
-// address either runs on a copy of the data directory, or is the same machine after a move. Fails with
-// AlreadyExists if the registered agent still sends heartbeats, and with Aborted while that is not yet known.
+// Checks a registration for a node ID that is already registered. If it comes from a different agent instance
+// at another address, either the data directory was copied or the machine has moved. To tell which, this
+// looks at the registered agent's heartbeats: it fails with AlreadyExists if they continue, and with Aborted
+// if it is too early to know.
 Status check_node_claim(const model::Node& registered, const cluster::NodeRegisterRequest& request,
                         const Heartbeats::Contact& contact);
 

@@ -9,7 +9,8 @@ namespace {
 
 constexpr size_t kEntriesScannedMax = 256;       // log entries scanned per request
 constexpr size_t kEventResponseBytes = 4 << 20;  // a response ends once it exceeds this size
-// After this many non-matching changes, an empty response advances the subscriber's index.
+// After scanning this many changes that match no subscribed topic or key, the server sends an empty response
+// to advance the subscriber's index.
 constexpr size_t kSkippedChangesMax = 100;
 
 // Nomad topics that subscribers may request, but for which drover emits no events.
@@ -114,8 +115,8 @@ class Subscription {
         return false;
     }
 
-    // Fails if the caller may not read a requested topic. "*" needs read access to jobs or nodes, and its
-    // events are filtered individually.
+    // Fails if the caller may not read a requested topic. The wildcard topic "*" requires read access to jobs
+    // or to nodes; each event is then authorized separately.
     Status permitted() const {
         const auto& rights = caller_->rights;
         const auto may = [&](std::string_view right) {
@@ -211,7 +212,8 @@ Result<uint64_t> list_events(const Replica& replica, TokenResolver& resolver,
         if (bytes > kEventResponseBytes) break;
     }
     if (!out.entries().empty() || scanned > kSkippedChangesMax) return from;
-    // There are no events yet. A new subscriber receives its start index; others keep blocking.
+    // There are no events yet. A new subscriber (min_index 0) gets an immediate response with the index to
+    // start from. For an existing subscriber, the query keeps blocking.
     return r.query().min_index() == 0 ? std::max(from, state.index)
                                       : std::max(r.query().min_index(), part.lost);
 }

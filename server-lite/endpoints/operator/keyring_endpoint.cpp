@@ -47,7 +47,7 @@ void register_keyring_endpoints(Endpoints& e, Keyring& keyring, const DutyRef<Ke
         });
     e.write<KeyringRotateRequest, KeyringRotateResponse>("Keyring.Rotate",
                                                          bind_handler(rotate, replica, current_keys));
-    // Only servers may call these two; rpc/grpc_listener.cpp enforces that.
+    // Only servers may call RootKeys.Store and RootKeys.Fetch; rpc/grpc_listener.cpp enforces that.
     e.answer<RootKeyBytes, RootKeyStored>("RootKeys.Store", [&keyring](auto r, auto done) {
         if (auto taken = keyring.import_key(*r); !taken) return done(std::move(taken).error());
         done(RootKeyStored());

@@ -24,7 +24,8 @@ std::string join_names(const NameList& names) {
     return join({names.begin(), names.end()}, ", ");
 }
 
-// `what` names the setting in the error, for example "task driver".
+// Fails if `used` is in `disabled`, or is missing from a non-empty `enabled`. `what` names the setting in the
+// error, for example "task driver".
 Status check_allowed(const model::Job& job, std::string_view what, const std::string& used,
                      const NameList& enabled, const NameList& disabled) {
     if ((enabled.empty() || contains_name(enabled, used)) && !contains_name(disabled, used)) return {};
@@ -44,7 +45,7 @@ Status check_pool(const model::Job& job, const model::NamespaceNodePoolConfigura
     const auto& pool = job.node_pool();
     const std::string first =
         pools.default_().empty() ? std::string(model::kNodePoolDefault) : pools.default_();
-    // The "all" pool includes the nodes of denied pools.
+    // If any pool is denied, deny the "all" pool too, because it includes that pool's nodes.
     const bool denied =
         matches_any_glob(pools.denied(), pool) || (pool == model::kNodePoolAll && !pools.denied().empty());
     if (pool == first || (!denied && (pools.allowed().empty() || matches_any_glob(pools.allowed(), pool))))
@@ -78,7 +79,7 @@ bool is_set(const model::Value& value) {
     }
 }
 
-// Rejects unsupported limits, which the schema declares as untyped values.
+// Fails if an unsupported quota limit is set. Such limits are recognized by their field type, model::Value.
 Status check_supported_limits(const google::protobuf::Message& limits, std::string_view where) {
     std::vector<const google::protobuf::FieldDescriptor*> fields;
     limits.GetReflection()->ListFields(limits, &fields);

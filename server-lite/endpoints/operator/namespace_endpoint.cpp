@@ -72,7 +72,8 @@ class NamespaceDeletion : public std::enable_shared_from_this<NamespaceDeletion>
     Reply<WriteMeta> done_;
     std::mutex mutex_;
     size_t pending_ = 0;
-    std::map<std::string, std::vector<std::string>> left_;  // kind of remaining object -> regions
+    // For each kind of object that is still in the namespace, the regions that have such objects.
+    std::map<std::string, std::vector<std::string>> left_;
 };
 
 // Calls fn(quota) for each quota that matches `prefix` and that the caller may read.

@@ -127,7 +127,8 @@ void register_operator_endpoints(Endpoints& e, const Membership& membership,
         ProgressResponse response;
         response.set_feature_level(model::kFeatureLevel);
         response.set_last_contact_ns(standing.last_contact_ns);
-        // An outdated server reports term 0, which makes autopilot treat it as unhealthy.
+        // A server whose state may be older than one it has already served reports term 0, so that autopilot
+        // treats it as unhealthy.
         response.set_last_term(standing.outdated ? 0 : standing.term);
         response.set_last_index(standing.last_index);
         if (!standing.failure.empty()) return done(Error(Code::Internal, standing.failure));

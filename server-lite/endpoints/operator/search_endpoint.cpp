@@ -25,8 +25,8 @@ class Contexts {
         return Contexts(requested.empty() ? "all" : requested, std::move(jobs), std::move(nodes),
                         std::move(variables));
     }
-    // Returns true if the context `name` should be searched. Without permission, it is skipped in a search of
-    // all contexts, and makes end() fail if it was requested by name.
+    // Returns true if the object type `name` should be searched. If `permitted` is false, the type is
+    // skipped; if the request named that type explicitly, end() also fails.
     bool in(std::string_view name, bool permitted = true) {
         if (requested_ != "all" && requested_ != name) return false;
         known_ = true;
@@ -87,7 +87,6 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
         s.jobs.each([&, &matches = found["jobs"]](std::string_view, const JobPtr& job) {
             return !jobs.includes(job->namespace_()) || add_id(job->id(), r.prefix(), matches);
         });
-    // Ids are lower-case hex; a prefix that cannot be one matches nothing.
     if (contexts.in("evals", jobs.permitted()))
         match<EvalPtr>(s.evals, r.prefix(), found["evals"],
                        [&](const EvalPtr& eval) { return jobs.includes(eval->namespace_()); });

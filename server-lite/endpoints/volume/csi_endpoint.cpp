@@ -42,7 +42,8 @@ Status list_csi_volumes(const CSIQuery& r, const State& s, const ListFilter& sco
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
     if (s.csi_volumes.size() == 0) return {};
     auto plugins = csi_plugins(s);
-    auto next = r.query().next_token();  // "<namespace>.<id>"; no namespace has a dot
+    // The page token is "<namespace>.<id>". Namespaces contain no dots, so the first dot is the separator.
+    auto next = r.query().next_token();
     if (const auto dot = next.find('.'); dot != next.npos) next[dot] = '\0';
     each_by_key(
         s.csi_volumes, "", next, r.query().reverse(), [&](std::string_view, const RowPtr<CsiVolumes>& row) {
@@ -64,7 +65,7 @@ Status list_csi_plugins(const CSIQuery& r, const State& s, const ListFilter&,
                         cluster::CSIPluginsResponse& out) {
     for (auto& [id, plugin] : csi_plugins(s)) {
         if (!id.starts_with(r.query().prefix())) continue;
-        plugin.clear_controllers();  // these details need plugin:read
+        plugin.clear_controllers();  // Omit the per-node details, because reading them requires plugin:read.
         plugin.clear_nodes();
         *out.add_plugins() = std::move(plugin);
     }

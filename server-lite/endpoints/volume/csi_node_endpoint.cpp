@@ -42,7 +42,8 @@ CSIClaimResponse waiting_response(std::string why) {
     return response;
 }
 
-// Returns the response for a granted claim, which tells the client to wait until the volume is attached.
+// Returns the response for a granted claim. It contains the volume if that is attached to the node, and
+// otherwise tells the client to wait.
 CSIClaimResponse granted_response(const model::CSIVolume& volume, const model::CSIClaim& claim) {
     const auto& attachment = *model::find_csi_attachment(volume, claim.node_id());
     if (attachment.state() != model::CSIAttachment::ATTACHED)
