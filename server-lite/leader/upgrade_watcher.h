@@ -19,7 +19,7 @@ class UpgradeWatcher final : public Duty {
         : Duty(term), membership_(membership), health_(health) {}
     void begin(const State& state) override;
 
-    // Returns the error for a request that needs `level`, which is not in use yet.
+    // Returns the error for a request that needs feature level `level`, which the cluster does not use yet.
     Error refusal(uint32_t level, const std::string& feature) const;
     // Removes a stopped server from the list of known servers in the state. Fails with NotFound if it is not
     // listed.

@@ -71,8 +71,8 @@ TEST_F(UpgradeWatcherTest, ARefusalNamesTheServersToUpgrade) {
 
 TEST_F(UpgradeWatcherTest, RestoringAnOldSnapshotKeepsTheLevel) {
     start();
-    // The old peer stops the leader from raising the feature level again, which would hide a restore that
-    // lowered it.
+    // Add a peer with an old version, so that the leader cannot raise the feature level. Otherwise the test
+    // would not notice if the restore lowered the level.
     log_->set_extra_peers({{"old-server", "", false}});
     ASSERT_TRUE(restore(state_at(model::kBaseFeatureLevel)));
     EXPECT_EQ(level(), model::kFeatureLevel);

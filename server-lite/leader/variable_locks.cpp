@@ -53,7 +53,7 @@ void VariableLocks::on_timer(const std::string& key, uint64_t generation) {
         std::lock_guard lock(mutex_);
         const auto found = timers_.find(key);
         if (found == timers_.end() || found->second.generation != generation)
-            return;  // renewed after this timer had fired
+            return;  // the lock was renewed after this timer fired
         if (found->second.awake != awake_.since()) return start(key, found->second);
         found->second.id = 0;  // reject renewals from now on, even before the expiry is committed
         lock_id = found->second.lock_id;

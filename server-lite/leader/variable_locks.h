@@ -20,10 +20,10 @@ class VariableLocks final : public Duty {
     bool renew(const std::string& key, const std::string& lock_id);
 
  private:
-    // `variable` is null if it was deleted
+    // Updates the lock timer of the variable at `key`. `variable` is null if the variable was deleted.
     void reconcile(const std::string& key, const cmd::StoredVariable* variable);
     struct Timer {
-        std::string lock_id;  // empty during the lock delay
+        std::string lock_id;  // empty while the timer measures the delay before an expired lock is free
         int64_t length = 0;
         uint64_t id = 0, generation = 0;
         // SuspendDetector::since() when the timer started. A different value later means that the server was

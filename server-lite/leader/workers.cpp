@@ -14,7 +14,8 @@ void share_time(cmd::Plan& plan, int64_t spent) {
         alloc.mutable_metrics()->set_allocation_time(spent / plan.placements_size());
 }
 
-// Records queue latency only for pending evaluations: a blocked one waited for capacity, not for a worker.
+// Records how long an evaluation took to process. Its time in the queue is recorded only if it was pending,
+// because a blocked evaluation waited for capacity rather than for a worker.
 void measure_delivery(ServerMetrics& metrics, const model::Evaluation& eval, Now taken, Now done) {
     metrics.observe(ServerMetrics::Timer::BrokerProcess, done.mono - taken.mono);
     if (eval.status() != model::kEvalStatusPending) return;

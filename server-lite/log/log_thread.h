@@ -23,8 +23,8 @@ class LogThread {
     explicit LogThread(Runtime& runtime) : runtime_(runtime), thread_(runtime.waiting_pool(1)) {}
     ~LogThread() { stop(); }
 
-    // Starts the loop: run the queued events, call `turn`, and wait for more events for at most the
-    // nanoseconds that it returned. Calls `end` once after stop().
+    // Starts the event loop. Each iteration runs the queued events, calls `turn`, and waits for more events.
+    // `turn` returns the longest time to wait, in ns. `end` is called once, after stop().
     void start(std::function<int64_t()> turn, std::function<void()> end);
     bool stop();  // false if already stopped
 
@@ -40,7 +40,8 @@ class LogThread {
 
     // Call the following methods only from this event loop, or before start().
 
-    // Fails all further requests with this error, and stops calling `turn`.
+    // Marks the log as failed. All later requests fail with `why`, and the event loop no longer calls the
+    // `turn` callback that was passed to start().
     void fail(Error why) { failure_ = std::move(why); }
     const std::optional<Error>& failure() const { return failure_; }
 

@@ -9,8 +9,9 @@
 
 namespace drover::server {
 
-// Parses [{"id": "...", "address": "host:port", "non_voter": false}], or ["host:port"] for servers in
-// `known`. Fails with InvalidArgument and names the bad entry.
+// Parses the contents of peers.json: [{"id": "...", "address": "host:port", "non_voter": false}]. The short
+// form ["host:port"] is accepted for servers listed in `known`. Fails with InvalidArgument and names the bad
+// entry.
 Result<raft::Members> read_peers(const std::string& text, const raft::Members& known);
 
 // If `dir` has a peers file, replaces the Raft membership with its contents and renames it to

@@ -69,7 +69,7 @@ std::string_view serf_status(const gossip::Member& member) {
 }
 
 struct RegionServers {
-    std::vector<std::string> alive;  // addresses of the cluster RPC
+    std::vector<std::string> alive;  // RPC addresses of the live servers
     std::vector<std::string> gone;   // names of servers that failed or left
 };
 

@@ -12,7 +12,7 @@
 namespace drover::server {
 namespace {
 
-constexpr size_t kCallersMax = 10'000;  // all counts are reset at this many addresses
+constexpr size_t kCallersMax = 10'000;  // the most addresses tracked; reaching it resets all counts
 constexpr int64_t kRecountNs = 100 * kMillisecond;
 constexpr uint64_t kTableBytesMax = 64u << 20;
 

@@ -21,8 +21,8 @@ class ConnectionLimiter {
 
  private:
     struct Count {
-        int64_t connections = 0;  // the kernel's last count, plus connections accepted since
-        int64_t counted_ns = 0;   // time of the kernel's last count
+        int64_t connections = 0;  // the last count from /proc/net/tcp, plus connections accepted since
+        int64_t counted_ns = 0;   // when the count was last read from /proc/net/tcp
     };
     Runtime& runtime_;
     const uint16_t port_;

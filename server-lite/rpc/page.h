@@ -23,7 +23,8 @@ class Page {
     static Result<Page> of(const cluster::QueryOptions& query, std::span<const Filter::View> views,
                            cluster::QueryMeta& meta);
 
-    // Counts the next item, and returns true if it matches the filter and fits on the page.
+    // Returns true if `item` matches the filter and fits on the page. For the first matching item that does
+    // not fit, stores `token()` as the next page's token.
     bool accepts(const Filter::Messages& item, const std::function<std::string()>& token);
     bool full() const { return full_ || !status(); }
     // Check this after the last item: if the filter exceeded its evaluation budget, the list is incomplete.

@@ -38,7 +38,8 @@ std::string region_of(const google::protobuf::Message& request) {
     return field ? request.GetReflection()->GetString(request, field) : "";
 }
 
-// Client agents' RPCs are idempotent, and are never forwarded to another region.
+// Whether the method is one that client agents call. Such RPCs are idempotent, and are never forwarded to
+// another region.
 bool is_client_rpc(const cluster::Policy& policy) {
     return policy.right() == "client";
 }
@@ -82,7 +83,7 @@ struct RpcRouter::PendingCall {
     std::string request_id;   // set for writes
     std::string region;       // the target region; empty if local
     bool blocks = false;      // true for a blocking query
-    bool any_server = false;  // a follower may serve it
+    bool any_server = false;  // true if a follower may serve this call
     std::string sent_to;      // address of the last server that it was forwarded to
     int64_t sent_at = 0;
     int64_t wait_until = 0, try_at = 0;
@@ -145,8 +146,9 @@ void RpcRouter::call(const google::protobuf::MethodDescriptor& method, std::shar
         request = ports::with_request_id(std::move(request), [&] { return replica_.runtime.new_uuid(); });
     auto rpc = std::make_shared<PendingCall>(method, std::move(request), hops, std::move(done));
     auto region = region_of(*rpc->request);
-    // Send requests for global objects to the authoritative region. If none is configured, the region named
-    // in the request applies, except that an already forwarded request is served in this region.
+    // Requests for objects that all regions share go to the authoritative region. If none is configured, a
+    // new request goes to the region that it names, and an already forwarded request is served in this
+    // region.
     const bool has_authority = hops > 0 || !replica_.config.authoritative_region().empty();
     if (has_authority && method.options().HasExtension(cluster::home) &&
         is_for_authoritative(method, *rpc->request, *replica_.store.snapshot()))
@@ -172,13 +174,14 @@ void RpcRouter::route(const CallPtr& rpc) {
             return rpc->done(make_error(Code::Unknown,
                                         "this server is in region \"{}\", but the request is for \"{}\"",
                                         replica_.region, rpc->region));
-        // Stick to one server until it fails, so that repeated reads do not go back in time.
+        // Always try the same remote server first, so that successive reads do not return older data. Retries
+        // go to a random server.
         const auto choice = rpc->sent_to.empty() ? choice_ : replica_.runtime.random();
         return forward(rpc, (*servers)[choice % servers->size()]);
     }
     const auto standing = replica_.log().standing();
-    // A server that is still catching up answers only status requests itself, because its old state could
-    // accept a deleted token.
+    // A server that is still catching up with the log serves status requests, which need no ACL token. It
+    // does not serve other reads, because its outdated state could accept a deleted token.
     const bool is_status = rpc->policy.answers() == cluster::ANY && rpc->policy.right() == "open";
     // With ACLs disabled there are no tokens to check, so answer authorization requests locally. The agent's
     // own HTTP routes need them even without a leader.
@@ -242,14 +245,14 @@ uint64_t RpcRouter::add_blocked(const CallPtr& rpc, std::shared_ptr<ports::Cance
     return last_blocked_;
 }
 
-// Returns false if check_blocked has interrupted the query.
+// Unregisters a blocking query. Returns false if check_blocked() has already interrupted it.
 bool RpcRouter::remove_blocked(uint64_t id) {
     const std::lock_guard lock(mutex_);
     return blocked_.erase(id) > 0;
 }
 
-// Interrupts blocking queries whose awaited change this server may never see, because it has lost leadership
-// or has been unhealthy for too long.
+// Interrupts blocking queries if this server has lost leadership or has been unhealthy for too long. Such a
+// server may never see the change that a query is waiting for.
 void RpcRouter::check_blocked() {
     const bool leads = replica_.log().standing().role == raft::Role::Leader;
     const bool healthy = replica_.health().has_value();
@@ -337,13 +340,17 @@ void RpcRouter::forward(const CallPtr& rpc, const std::string& address) {
 
 void RpcRouter::on_forward_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result) {
     if (result || rpc->is_cancelled()) return rpc->done(std::move(result));
-    const bool recalled = result.error().code() == Code::Cancelled;  // canceled by poll_pending()
+    // The caller did not cancel, so `Cancelled` means that poll_pending() aborted the attempt to retry it.
+    const bool recalled = result.error().code() == Code::Cancelled;
     if (result.error().code() != Code::Unavailable && !recalled) return rpc->done(std::move(result));
-    // A long-running call that has only now lost its server gets a new retry deadline.
+    // If the forwarded call ran for a long time before it failed, as a blocking query may, restart its retry
+    // deadline.
     const auto took = replica_.runtime.mono_now() - rpc->sent_at;
     if (took > kLeaderlessNs && (rpc->region.empty() || rpc->blocks)) rpc->wait_until = 0;
     const auto& text = result.error().message();
-    if (!rpc->region.empty())  // not Unavailable, since retrying on another local server would not help
+    // Report `Unknown` rather than `Unavailable`, because retrying on another server of this region would not
+    // help the caller.
+    if (!rpc->region.empty())
         return retry_later(
             rpc, make_error(Code::Unknown, "region \"{}\" does not answer: {}: {}", rpc->region, rpc->sent_to,
                             took > kRegionTimeoutNs ? "it takes too long" : text));
@@ -355,7 +362,7 @@ void RpcRouter::retry_later(const CallPtr& rpc, Error error) {
     const auto now = replica_.runtime.mono_now();
     if (rpc->wait_until == 0) rpc->wait_until = now + kLeaderlessNs;
     rpc->try_at = now + rpc->backoff.next();
-    // A forwarded call is retried by the server that first received it.
+    // Do not retry a call that was forwarded here; the server that first received it does that.
     if (rpc->hops > 0 || now >= rpc->wait_until) return rpc->done(std::move(error));
     {
         std::lock_guard lock(mutex_);
@@ -369,7 +376,7 @@ void RpcRouter::retry_later(const CallPtr& rpc, Error error) {
     rpc->done(std::move(error));
 }
 
-// Requires mutex_.
+// The caller must hold `mutex_`.
 void RpcRouter::schedule_poll() {
     if (std::exchange(poll_scheduled_, true)) return;
     replica_.timers.schedule(replica_.runtime.mono_now() + kPollNs, [this] { poll_pending(); });

@@ -255,7 +255,7 @@ TEST_F(RpcRouterTest, RetriesForwardedCallsAtTheNewLeader) {
     const auto jobs = answer.get_future().get();
     ASSERT_TRUE(jobs) << jobs.error().message();
     EXPECT_EQ(jobs->jobs_size(), 1);
-    router_->stop();  // must stop before `next` does
+    router_->stop();  // the router must stop before the server `next` does
 }
 
 TEST_F(RpcRouterTest, DeduplicatesWritesByRequestId) {

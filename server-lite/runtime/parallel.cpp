@@ -17,8 +17,8 @@ void run_in_parallel(WorkPool& pool, size_t count, const std::function<void(size
         size_t next = 0, done = 0;
     };
     const auto progress = std::make_shared<Progress>();
-    // A pool thread may run this after the function has returned. It then finds no work, and never touches
-    // `part`.
+    // A pool thread may start this lambda after run_in_parallel() has returned. All parts are done by that
+    // time, so the lambda never uses the dangling reference to `part`.
     const auto work = [progress, count, &part] {
         std::unique_lock lock(progress->mutex);
         while (progress->next < count) {

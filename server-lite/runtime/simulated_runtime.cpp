@@ -40,7 +40,7 @@ struct SimulatedRuntime::Waiter {
     const WorkPool* pool = nullptr;
     std::thread thread;
     Handoff resume_signal, back;
-    std::function<bool()> ready;  // null while it is running or after it has ended
+    std::function<bool()> ready;  // the condition that the thread waits for; null if it is not waiting
     bool ended = false;
 };
 

@@ -14,14 +14,14 @@ namespace drover::server {
 class SimulatedRuntime final : public Runtime {
  public:
     explicit SimulatedRuntime(uint64_t seed);
-    ~SimulatedRuntime() override;  // destroy its pools and timers first
+    ~SimulatedRuntime() override;  // the caller must first destroy this runtime's pools and timers
 
     void after(int64_t delay, std::function<void()> event);
     void run_for(int64_t time);
     // Runs all work that is due, without advancing the clock.
     void run_until_idle() { run_for(0); }
-    // Advances from event to event until `done` holds while idle; false after `limit` ns. `done` may itself
-    // run the simulation.
+    // Runs the simulation until `done` returns true, checking it whenever no work is due. Returns false if
+    // `limit` ns of simulated time pass first. `done` may itself run the simulation.
     bool run_until(const std::function<bool()>& done, int64_t limit);
     // Blocks until `ready` holds, and then returns even if more work is due. Called from a waiting_pool()
     // thread, it yields to other work. Called from outside the simulation, it runs the simulation, and aborts

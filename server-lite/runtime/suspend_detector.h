@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tracks since when this server has run without interruption. While its process is stopped or its host
-// suspended, it receives no heartbeats or updates, so deadlines restart when it resumes. A timer calls
-// since() every second; a much longer gap between calls indicates a suspension.
+// Detects that the server's process was stopped or its host suspended. The server receives no heartbeats or
+// updates during that time, so its deadlines restart when it resumes. A timer calls since() every second; a
+// much longer gap between calls indicates a suspension.
 #pragma once
 #include <cstdint>
 #include <mutex>
@@ -13,8 +13,8 @@ class Runtime;
 class SuspendDetector {
  public:
     explicit SuspendDetector(Runtime& runtime) : runtime_(runtime) {}
-    int64_t since();  // time of the start or last resume, in Unix ns
-    // `running` is a reading of Runtime::running_now().
+    int64_t since();  // returns when the server started or last resumed, in Unix ns
+    // The same, with the current values of Runtime::running_now() and unix_now() supplied by the caller.
     int64_t since(int64_t running, int64_t unix_time);
 
  private:

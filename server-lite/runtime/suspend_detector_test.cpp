@@ -40,7 +40,7 @@ TEST_F(CoreTest, ExtendsADrainAfterASuspension) {
     strategy.set_force_deadline(runtime_.unix_now() - kSecond);
     put(std::move(drain));
     core_->term()->drainer.look(node_.id());
-    put(register_job_command());  // waits for any earlier proposal
+    put(register_job_command());  // once this write is applied, so are all earlier proposals
     EXPECT_TRUE(core_->store.snapshot()->node(node_.id())->has_drain_strategy());
     EXPECT_FALSE(alloc()->alloc->desired_transition().migrate());
 }
@@ -60,7 +60,7 @@ TEST_F(CoreTest, ExtendsADeploymentAfterASuspension) {
     core_->term()->deployments.look("d");
     run_due_timers();
     core_->pool.stop();           // runs the queued work
-    put(register_job_command());  // waits for any earlier proposal
+    put(register_job_command());  // once this write is applied, so are all earlier proposals
     EXPECT_EQ(deployment_status(), "running");
 }
 

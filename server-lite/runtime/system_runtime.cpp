@@ -87,7 +87,8 @@ class TimerThread final : public TimerQueue {
 class SystemWorkPool final : public WorkPool {
  public:
     explicit SystemWorkPool(unsigned threads) : pool_({.threads_max = threads, .idle_ns = 0}) {
-        pool_.post([] {});  // starts the first thread, so that a thread limit fails at startup
+        // Start the first thread now, so that hitting the system's thread limit is detected at startup.
+        pool_.post([] {});
     }
 
     bool post(std::function<void()> work) override { return pool_.post(std::move(work)); }

@@ -16,9 +16,10 @@ class AllocNames {
     void take(const std::string& name);
     bool take_if_free(const std::string& name);
     void free(const std::string& name);
-    std::string next();  // wraps around to index 0 when all are taken
-    // Names canaries without reserving the names. It first reuses the names of the allocations that they will
-    // replace, so that each name is unique after promotion, then free indexes, then indexes beyond the count.
+    std::string next();  // returns the lowest free name; restarts at index 0 when all are taken
+    // Returns names for canaries, without reserving them. The names of the allocations in `replaced` are used
+    // first, so that each name is unique after promotion. Further canaries get free indexes, and finally
+    // indexes beyond the group's count.
     std::vector<std::string> for_canaries(size_t wanted, const AllocSet& existing,
                                           const std::vector<AllocPtr>& replaced) const;
 

@@ -12,14 +12,16 @@ bool is_unknown(const model::Allocation& alloc);
 // Returns when the allocation became unknown or lost, or `now` if it has not yet.
 int64_t disconnected_since(const model::Allocation& alloc, int64_t now);
 
-// Returns when the allocation counts as lost. Empty if it must never be replaced.
+// Returns the time at which a disconnected allocation counts as lost, or nullopt if its group sets
+// `disconnect.replace = false`.
 std::optional<int64_t> disconnect_deadline(const AllocRecord& record, int64_t now);
 // Whether the allocation is presumed to be still running on its unreachable node, rather than lost.
 bool survives_disconnect(const AllocRecord& record, const model::Node* node, int64_t now);
 // Whether missed heartbeats make the node "disconnected" rather than "down".
 bool awaits_reconnect(const State& state, const model::Node& node, int64_t now);
 
-// Returns the time by which the client has stopped a lost allocation, or 0 without stop_on_client_after.
+// Returns the time by which a disconnected client will have stopped the allocation on its own. Returns 0 if
+// the group does not set `stop_on_client_after`.
 int64_t stopped_by_client_at(const AllocRecord& record, int64_t now);
 
 // Chooses between a reconnected allocation and its replacement, by the `reconcile` setting of the original's

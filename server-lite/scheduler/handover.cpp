@@ -9,7 +9,7 @@
 namespace drover::server {
 namespace {
 
-constexpr int kChainLengthMax = 32;  // limits consecutive replacements that never started
+constexpr int kChainLengthMax = 32;  // the most links followed along a chain of replacement allocations
 constexpr int kPreviousLink = model::Allocation::kPreviousAllocationFieldNumber;
 constexpr int kNextLink = model::Allocation::kNextAllocationFieldNumber;
 

@@ -51,7 +51,7 @@ class HardwareSearch {
     }
 
  private:
-    static constexpr int kStepsMax = 2000;  // far more than real jobs and nodes need
+    static constexpr int kStepsMax = 2000;  // search limit; far more than real jobs and nodes need
     struct Choice {
         size_t option, group;
         double share, affinity;
@@ -98,7 +98,7 @@ class HardwareSearch {
         if (task == ask_.tasks.size()) return try_devices();
         const auto device_request = ask_.tasks[task].numa;
         if (device_request == HardwareRequest::Numa::None) return bind_numa(task + 1);
-        auto nodes = hardware_.numa_nodes;  // tried fullest first
+        auto nodes = hardware_.numa_nodes;  // try the NUMA node with the fewest free cores first
         std::ranges::stable_sort(nodes, {}, [this](const auto& node) {
             return std::ranges::count(cores_, node.id, &Hardware::Core::numa);
         });
@@ -167,7 +167,7 @@ class HardwareSearch {
         double out = 0.5 * (1 - static_cast<double>(left) / static_cast<double>(std::max<int64_t>(1, all)));
         if (group.whole_cards && free == all && left >= kDeviceParts) out -= 1;
         if (given.share > 0 && before_[given.indexes[0]] == kDeviceParts)
-            out -= 0.5;  // sharing starts on an unused device
+            out -= 0.5;  // penalize taking a share of a device that is still completely free
         if (is_last_resort(option, group)) out -= 5;
         // Penalize taking a larger device than needed, unless the job states a preference through affinities.
         // This penalty outweighs the bin-packing terms above.
@@ -242,7 +242,8 @@ std::optional<double> share_of(const HardwareRequest::Option& option, const mode
     if (option.memory_mb > 0 && sharing.memory_mb() > 0)
         std::tie(part, whole) = std::pair(option.memory_mb, has);
     else if (option.memory_mb > 0)
-        part = (option.memory_mb * replicas + has - 1) / has;  // enough replicas to cover the memory
+        // The device is shared in `replicas` equal parts. Take enough of them to cover the requested memory.
+        part = (option.memory_mb * replicas + has - 1) / has;
     return part == whole ? 0 : static_cast<double>(part) / static_cast<double>(whole);
 }
 

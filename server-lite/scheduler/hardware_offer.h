@@ -44,10 +44,13 @@ struct HardwareOffer {
     };
     std::vector<NumaBinding> bindings;  // one per task
     std::vector<Devices> devices;       // one per device request
-    size_t otherwise = 0;               // fallback steps taken, summed over all device requests
+    // How far the offer falls back, summed over all device requests: a first choice counts 0, its first
+    // `otherwise` block 1, and so on.
+    size_t otherwise = 0;
     size_t scattered = 0;               // number of tasks that prefer one NUMA node but do not get it
     double matched = 0;                 // total weight of the matching device affinities
-    double locality = 0;                // 0 to 1, averaged over the device requests
+    // How close together the devices are, from 0 to 1; averaged over requests.
+    double locality = 0;
     // The device bin-packing score, averaged over the device requests. It is up to 0.5 for filling the node's
     // devices, and negative for partly filling an unused machine or for taking a larger device than needed.
     double packing = 0;
@@ -67,8 +70,8 @@ inline constexpr char kNoNumaNode[] = "numa-cores";
 std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Hardware& hardware,
                                             const NodeUsage& usage, std::string* lacks = nullptr);
 
-// Returns the fraction of each device that the option takes, or 0 for whole devices. Empty if the group does
-// not match.
+// Returns the fraction of each device in `group` that the request `option` needs, or 0 if it needs whole
+// devices. Returns nullopt if the group's devices do not match the request.
 std::optional<double> share_of(const HardwareRequest::Option& option, const model::NodeDeviceResource& group,
                                int64_t memory_mb);
 

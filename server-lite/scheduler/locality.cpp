@@ -4,8 +4,9 @@
 namespace drover::server {
 namespace {
 
-// Groups `items` by `place`, and keeps the group of at least `count` items with the lowest cost(first item,
-// size). Returns false, without changes, if no group is large enough.
+// Groups `items` by `place(item)`, and removes all but the cheapest group that has at least `count` items.
+// `cost` is called with a group's first item and its size. Returns false, without changes, if no group is
+// large enough.
 template <class T, class Place, class Cost>
 bool narrow(std::vector<T>& items, size_t count, const Place& place, const Cost& cost) {
     std::optional<std::pair<decltype(cost(items[0], count)), int64_t>> best;
@@ -31,7 +32,7 @@ std::vector<uint32_t> choose_cores(const Hardware& hardware, std::vector<Hardwar
         if (static_cast<size_t>(std::ranges::count_if(free, wanted)) >= count)
             std::erase_if(free, std::not_fn(wanted));
     };
-    std::map<uint32_t, size_t> threads, free_threads;  // by physical core
+    std::map<uint32_t, size_t> threads, free_threads;  // Hardware thread counts, keyed by physical core.
     for (const auto& core : hardware.cores) ++threads[core.physical];
     for (const auto& core : free) ++free_threads[core.physical];
     const auto is_whole = [&](const Core& core) {

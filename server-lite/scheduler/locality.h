@@ -11,8 +11,9 @@ namespace drover::server {
 std::vector<uint32_t> choose_cores(const Hardware& hardware, std::vector<Hardware::Core> free, size_t count,
                                    int near);
 
-// Reduces `candidates` (at least `count` indexes into Hardware::devices) to `count`. Returns a locality
-// score: 1 for NVLink within a NUMA node, less for one PCI switch or one NUMA node, otherwise 0.
+// Picks `count` devices that are close together, and removes the others from `candidates`, which must hold at
+// least `count` indexes into Hardware::devices. Returns a locality score, from 1 for devices connected by
+// NVLink within one NUMA node down to 0 for devices that share no link, PCI switch or NUMA node.
 double choose_devices(const Hardware& hardware, const std::vector<int64_t>& free_parts,
                       std::vector<size_t>& candidates, size_t count);
 

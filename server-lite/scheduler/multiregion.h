@@ -19,8 +19,8 @@ std::string multiregion_digest(model::Job job);
 std::string multiregion_progress(const State& state, const std::string& ns, const std::string& job_id,
                                  const std::string& digest);
 
-// Returns the next deployment status for region `own`, or "" for no change. `statuses` has all regions in the
-// block's order, with "" for unknown.
+// Returns the next deployment status of the region at index `own`, or "" for no change. `statuses` holds each
+// region's current status ("" if unknown), in the order of the `multiregion` block.
 std::string_view multiregion_step(const model::MultiregionStrategy& strategy,
                                   const std::vector<std::string>& statuses, size_t own);
 

@@ -28,7 +28,8 @@ std::string kind_key(const model::Node& node) {
     return key;
 }
 
-// Stored nodes are immutable and the cache keeps them alive, so an equal pointer means an unchanged node.
+// Builds the cache for `state`, reusing the entries in `last` for unchanged nodes. Stored nodes are immutable
+// and the cache keeps them alive, so an equal pointer means an unchanged node.
 NodeCache updated_cache(const NodeCache& last, const State& state) {
     NodeCache out;
     out.of = state.nodes;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tests that an incrementally updated cache equals one that a fresh thread builds, under random node changes.
+// Changes nodes at random, and checks that an incrementally updated NodeCache equals one built from scratch.
 #include "server-lite/scheduler/node_cache.h"
 
 #include <gtest/gtest.h>

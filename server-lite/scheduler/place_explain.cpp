@@ -15,7 +15,8 @@ constexpr int kExaminedMax = 64;  // nodes examined per failure reason; more add
 // Nodes examined for port conflicts. The limit is lower because that check reads all of a node's allocations.
 constexpr int kPortsExaminedMax = 16;
 
-// A node's supply for one device option, taken from its best matching device group.
+// Counts a node's devices that match one `device` block or fallback. Only the node's best matching device
+// group is counted.
 struct DeviceCount {
     bool has_some = false;
     int64_t free = 0;
@@ -65,7 +66,8 @@ std::string device_what(const HardwareRequest::Option& option) {
     return "device " + option.request->name();
 }
 
-// Reports a device request only if none of its options fits.
+// Adds the device requests that the node cannot satisfy to `lacking`. A request is added only if its
+// fallbacks do not fit either.
 void explain_devices(const HardwareRequest& ask, const model::Node& node, const Hardware& hardware,
                      const NodeUsage& usage, Shortages& lacking) {
     const auto asked = [](const HardwareRequest::Option& option) {

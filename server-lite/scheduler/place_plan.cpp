@@ -118,7 +118,9 @@ AllocSet Placer::staying(const model::TaskGroup& group, const std::vector<AllocP
         restored(*record);
         out.emplace(record->alloc->id(), record);
     }
-    for (const auto& record : records)  // these keep running until their replacements are placed
+    // Allocations that cannot stay keep running until their replacements are placed, so count their resources
+    // as used again.
+    for (const auto& record : records)
         if (!out.contains(record->alloc->id())) restored(*record);
     return out;
 }

@@ -48,7 +48,8 @@ void Placer::rank_all(GroupView& v) {
     std::map<std::vector<int>, size_t> kinds;
     std::vector<int> values(v.spreads.size());
     const bool by_kind = v.feasibility.same_for_a_kind();
-    std::vector<std::optional<std::string>> reasons;  // infeasibility reason by NodeCache kind
+    // Caches why nodes are infeasible, with one entry per class of equivalent nodes (NodeCache::Kind).
+    std::vector<std::optional<std::string>> reasons;
     for (size_t at = 0; at < nodes_.size(); ++at) {
         const auto& node = *nodes_[at];
         const size_t judged = by_kind ? columns_[at].kind : 0;

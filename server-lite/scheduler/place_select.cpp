@@ -22,7 +22,8 @@ std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::Al
         if (lacks.empty()) return option;
         metric.mutable_quota_exhausted()->Assign(lacks.begin(), lacks.end());
     }
-    unpack_scores(metric);  // evaluations store scores unpacked
+    // Placement failed. The metrics go into the evaluation, which stores scores in their unpacked form.
+    unpack_scores(metric);
     if (metric.nodes_exhausted() > 0)
         for (const auto& task : request.group->tasks()) {
             auto& asked = (*metric.mutable_resources_exhausted())[task.name()];
@@ -150,7 +151,8 @@ std::optional<PlaceOption> Placer::evict(const PlaceRequest& request, const Colu
     return option;
 }
 
-// Picks the node with the lowest maximum victim priority, then the fewest victims, then the best score.
+// Selects a node on which to preempt allocations. Prefers the node whose most important victim has the lowest
+// priority, then the one with the fewest victims, then the best score.
 std::optional<PlaceOption> Placer::evict_somewhere(const PlaceRequest& request,
                                                    model::AllocationMetric& metric) {
     auto& r = *ranking_;

@@ -8,7 +8,9 @@
 namespace drover::server {
 namespace {
 
-constexpr double kParallelPenalty = 50;  // outweighs any size difference
+// The cost of preempting more of a group's allocations than `migrate.max_parallel`. It is meant to outweigh
+// size_distance().
+constexpr double kParallelPenalty = 50;
 
 double size_distance(const model::Comparable& missing, const model::Comparable& held) {
     double sum = 0;

@@ -15,23 +15,25 @@ inline constexpr int64_t kPreemptionDelta = 10;
 // Returns true if the scheduler configuration lets this job type preempt. By default, only system jobs do.
 bool may_preempt(const model::SchedulerConfiguration& config, std::string_view job_type);
 bool is_preemptible(const AllocRecord& record, const model::Job& by);
-// Returns the job's priority, or 0 if the allocation is already stopping.
+// Returns the allocation's priority as a preemption victim: its job's priority, or 0 if it is already
+// stopping.
 int64_t victim_priority(const AllocRecord& record);
 
 struct PreemptionInput {
     NodeUsage usage;                   // the node's usage, including all candidates
     std::vector<AllocPtr> candidates;  // the preemptible allocations
     model::Comparable missing;         // CPU, memory and disk shortfall; 0 or less means enough
-    // Returns how many allocations of that group the plan has already preempted.
+    // Returns how many allocations the plan has already preempted from the given allocation's task group.
     std::function<int64_t(const AllocRecord&)> preempted;
     std::function<bool(const NodeUsage&)> fits;
 };
 
-// Picks the lowest priorities first, then the sizes closest to the shortfall, and spares any victim that is
-// not needed. Empty if even evicting all candidates is not enough.
+// Chooses the allocations to preempt. Prefers the lowest priority, then the size closest to the missing
+// resources, and spares any victim that turns out unnecessary. Returns an empty list if even evicting all
+// candidates is not enough.
 std::vector<AllocPtr> choose_victims(PreemptionInput input);
 
-// Nomad's score for these victims, from 0 to 1.
+// Scores a preemption from 0 to 1, using Nomad's formula. Victims with lower priorities give a higher score.
 double preemption_score(const std::vector<AllocPtr>& victims);
 
 }  // namespace drover::server

@@ -34,7 +34,8 @@ void QuotaHeadroom::add(const model::AllocatedResources& resources, int times) {
     if (limit_) now_.add(QuotaUse(resources), times);
 }
 
-// Allocations that the plan preempts in other namespaces do not count.
+// Whether the allocation counts against this quota. Those in other namespaces, which the plan may preempt,
+// are left out.
 bool QuotaHeadroom::counts(const AllocRecord& record) const {
     return limit_ && takes_quota(record) && record.alloc->namespace_() == namespace_;
 }

@@ -42,7 +42,8 @@ void Shortages::instead(const std::string& what, const std::string& found, const
                         std::string_view closer) {
     auto& known = entry(what);
     known.shortage.set_nodes(known.shortage.nodes() + 1);
-    if (closer.empty() && !known.closer.empty()) return;  // a missing value is never the closest
+    // If only the closest value is being reported, skip a node that has no value to compare.
+    if (closer.empty() && !known.closer.empty()) return;
     if (!closer.empty()) {
         if (!known.closer.empty() && !check_constraint(closer, found, known.found.begin()->first)) return;
         known.found.clear();

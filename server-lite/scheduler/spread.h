@@ -33,11 +33,14 @@ class SpreadUse {
 
     const model::Spread* spread_;
     double weight_;
-    std::map<std::string, double> desired_;  // desired count by target value; "*" covers the rest
+    // The desired allocation count for each attribute value that has a target. The key "*" stands for all
+    // other values together.
+    std::map<std::string, double> desired_;
     std::unordered_map<std::string, int> numbers_;
     std::vector<Value> values_;
     bool summed_ = false;
-    // The minimum and maximum count among the values in use, and the total for values without a target.
+    // `least_` and `most_` are the lowest and highest allocation counts among the attribute values in use.
+    // `unnamed_` is the total count at values that have no spread target.
     double least_ = 0, most_ = 0, unnamed_ = 0;
 };
 

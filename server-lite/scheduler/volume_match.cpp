@@ -21,7 +21,8 @@ StaticClaims static_claims(const State& state, const model::Job& job, const mode
                            const model::VolumeRequest& request) {
     StaticClaims claims;
     if (!request.sticky() || model::runs_on_every_node(job.type())) return claims;
-    // The name of the allocation's volume block for this source, or null.
+    // Returns the name of the allocation's `volume` block that has the same source as `request`, or null if
+    // it has none.
     const auto block_of = [&](const AllocRecord& record) -> const std::string* {
         if (const auto* own = model::find_group(*record.job, group.name()))
             for (const auto& [block, other] : own->volumes())

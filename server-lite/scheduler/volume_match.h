@@ -47,7 +47,7 @@ class VolumeMatch {
         std::string source;
         RowPtr<Volumes> claimed;  // the volume that this allocation name has claimed, and must reuse
         StaticClaims static_claims;
-        std::string claimed_node = {};  // the node that a dynamic or static claim pins it to
+        std::string claimed_node = {};  // the node that a volume claim pins the allocation to, if any
     };
     std::string match_host(const Request& request, const model::Node& node, const NodeUsage& usage,
                            Assigned& out) const;

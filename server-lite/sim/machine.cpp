@@ -138,7 +138,8 @@ void Machine::register_node() {
                                          &Machine::register_node);
 }
 
-// Registers again after a failure, because the servers may have garbage-collected the node.
+// Sends a heartbeat. If it fails, the node registers again, because the servers may have garbage-collected
+// it.
 void Machine::heartbeat() {
     cluster::NodeUpdateStatusRequest request;
     request.set_node_id(node_.id());

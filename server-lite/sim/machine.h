@@ -39,7 +39,7 @@ class Machine {
         std::optional<int64_t> healthy_at;
         int64_t started_at = 0, finished_at = 0;
         uint64_t fetched = 0;     // the last AllocModifyIndex received
-        uint64_t unreported = 0;  // sequence number of the last unreported change, or 0
+        uint64_t unreported = 0;  // sequence number of the last change; 0 once the servers have it
     };
     using TaskPtr = std::shared_ptr<Task>;
     using Tasks = std::unordered_map<std::string_view, TaskPtr>;  // by ID
@@ -62,7 +62,8 @@ class Machine {
     // Skips `work` if the task has ended or was removed by then.
     template <class Work>
     void after(int64_t delay, const TaskPtr& task, Work work);
-    // Calls `again` some seconds after a failure.
+    // Sends an RPC to the servers and passes the response to `then`. If the RPC fails, calls the method
+    // `again` a few seconds later.
     template <class Response, class Request>
     void call(std::string_view method, Request request, std::function<void(Response)> then,
               void (Machine::*again)());

@@ -14,7 +14,7 @@
 
 namespace drover::server::sim {
 
-// As a ClusterPort, sends each call to a server that believes it is the leader.
+// The simulated servers of a region. call() sends each RPC to a server that believes it is the leader.
 class Servers final : public ports::ClusterPort {
  public:
     // Called for each log entry that a server applies, including replays after a restart.
@@ -30,7 +30,8 @@ class Servers final : public ports::ClusterPort {
     void kill(size_t which);
     Status revive(size_t which);
     void set_partitioned(size_t which, bool partitioned);  // isolates it from the other servers
-    // Hanging blocks log writes, and Full rejects them. Killing a server loses its blocked writes.
+    // The state of a simulated disk: `Hanging` blocks log writes, and `Full` rejects them. Killing a server
+    // loses its blocked writes.
     enum class Disk { Healthy, Hanging, Full };
     void set_disk(size_t which, Disk disk);
 

@@ -100,7 +100,7 @@ model::AllocDeploymentStatus PackedAlloc::deployment_status() const {
     return status;
 }
 
-// Concatenated protobuf messages parse as one message with the fields of both.
+// Appending `rest` works because two concatenated protobuf messages parse as one with the fields of both.
 std::string packed_alloc(const model::Allocation& alloc, std::string_view rest) {
     const size_t size = alloc.ByteSizeLong();
     std::string bytes(size + rest.size(), '\0');

@@ -53,8 +53,8 @@ class PackedAlloc {
     PackedAlloc& operator=(const PackedAlloc&) = delete;
     ~PackedAlloc() { delete parsed_.load(); }
 
-    // Returns the allocation without its metrics and, if AllocBrief::over, without any of the large parts.
-    // Parsed on first use and then cached. Thread-safe.
+    // Returns the allocation without its placement metrics. If AllocBrief::over is true, its resources and
+    // task states are omitted too. The result is parsed on first use and then cached. Thread-safe.
     const model::Allocation& operator*() const;
     const model::Allocation* operator->() const { return &**this; }
 

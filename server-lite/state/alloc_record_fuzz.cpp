@@ -22,7 +22,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
         (record.brief.id != parsed.id() || record.brief.modify_index != parsed.modify_index() ||
          group != parsed.task_group()))
         std::abort();
-    // A failed parse leaves a partial message, possibly with invalid UTF-8.
+    // Whatever exact_bytes() serializes must be parsable. This includes the partial message that a failed
+    // parse leaves behind, which may contain invalid UTF-8.
     if (const auto exact = model::exact_bytes(parsed); exact && !parsed.ParseFromString(*exact)) std::abort();
     return 0;
 }

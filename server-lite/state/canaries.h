@@ -10,7 +10,8 @@ namespace drover::server {
 
 // Whether the group has unpromoted canaries. Its old allocations keep running until the promotion.
 bool awaits_promotion(const model::DeploymentState& group);
-// Returns how many allocations must be healthy in the deployment's current phase.
+// Returns how many of the group's allocations must be healthy: the canary count before promotion, and
+// otherwise the desired total.
 int64_t wanted_healthy(const model::DeploymentState& group);
 // Counts the canaries that are healthy and still running. The deployment's own healthy count also includes
 // canaries that were lost after becoming healthy.

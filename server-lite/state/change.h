@@ -10,7 +10,8 @@ struct Change {
     uint64_t index = 0;  // log index
     TableId table{};
     std::shared_ptr<const void> before, after;  // the rows; null before an insert and after a delete
-    std::string_view cause;                     // the event type in the event stream; empty: no event
+    // The type of event to publish in the event stream, or empty for none.
+    std::string_view cause;
 
     // Return the old and the new row, or null if the change belongs to another table.
     template <class T>

@@ -10,12 +10,13 @@ inline uint32_t feature_level(const State& of) {
     return of.features ? of.features->level() : model::kBaseFeatureLevel;
 }
 
-// Returns the servers of an etcd cluster, including stopped ones. Empty with Raft and at the base level.
+// Returns the servers recorded in the state, including stopped ones. The list is empty if the cluster uses
+// Raft rather than etcd, or is still at the base feature level.
 inline const google::protobuf::RepeatedPtrField<cmd::KnownServer>& known_servers(const State& of) {
     return (of.features ? *of.features : cmd::FeatureLevel::default_instance()).servers();
 }
 
-// Fails if this version cannot hold a state of that level.
+// Fails if this drover version is too old for a state at feature level `level`.
 inline Status check_supported(uint32_t level) {
     if (level <= model::kFeatureLevel) return {};
     return make_error(

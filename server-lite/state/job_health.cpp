@@ -13,7 +13,8 @@ struct GroupCounts {
     int64_t running = 0, starting = 0, queued = 0, unknown = 0, failed = 0, complete = 0;
 };
 
-// Runs for every allocation of a listed job, so it parses only the failed ones.
+// Adds one allocation to `counts`. This runs for every allocation when jobs are listed, so it parses the
+// serialized allocation only if it has failed.
 void count_alloc(const State& state, const model::Job& job, const AllocRecord& record, GroupCounts& counts) {
     const auto status = record.brief.client_status;
     if (status == model::kAllocClientRunning) ++counts.running;
@@ -27,8 +28,8 @@ void count_alloc(const State& state, const model::Job& job, const AllocRecord& r
     if (job.type() != model::kJobTypeSystem || !is_gone(state, record.alloc->node_id())) ++counts.failed;
 }
 
-// Adds one task group's counts to `health`. Returns how many of the group's desired allocations are missing
-// from all of those counts.
+// Adds one task group's allocation counts to `health`. Returns how many desired allocations are unaccounted
+// for: not running, starting, complete, queued, unknown or failed.
 int64_t add_group_counts(const model::Job& job, const model::TaskGroup& group, const GroupCounts& counts,
                          model::JobHealth& health) {
     const int64_t present = counts.running + counts.starting + counts.complete;
@@ -64,7 +65,8 @@ const char* health_status(const State& state, const model::Job& job, const model
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
     if (deployment && model::deployment_active(deployment->status())) return "deploying";
     if ((missing > 0 || health.desired() == 0) && awaits_scheduling(state, job)) return "pending";
-    if (missing > 0) return impaired;  // for example after failed allocations were garbage collected
+    // Allocations can be missing because, for example, failed ones were garbage-collected.
+    if (missing > 0) return impaired;
     if (health.starting() > 0) return "starting";
     if (health.running() > 0) return "running";
     return model::runs_to_completion(job.type()) ? "complete" : "scaled down";

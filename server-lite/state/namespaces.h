@@ -23,7 +23,7 @@ struct QuotaUse {
 
     QuotaUse() = default;
     explicit QuotaUse(const model::AllocatedResources& of_one);
-    void add(const QuotaUse& other, int by = 1);  // -1: subtract
+    void add(const QuotaUse& other, int by = 1);  // pass by = -1 to subtract
 };
 
 // An allocation counts against its quota until it is marked to stop or ends. Its replacement can use that

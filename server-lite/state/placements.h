@@ -17,7 +17,7 @@ struct Placements {
 
     uint64_t since = 0;            // index of the node's previous change
     std::vector<std::string> ids;  // allocations that were placed, changed or removed
-    Ptr before;                    // the previous change, or null if it was dropped
+    Ptr before;                    // the previous change; null for the oldest change that is still kept
     int length = 1;
 
     static Ptr after(Ptr last, uint64_t since, std::vector<std::string> ids) {

@@ -73,8 +73,8 @@ class Rows : public Table<RowPtr<T>> {
         std::tuple_size_v<decltype(T::groups(std::declval<const typename T::Row&>()))>;
     using Keys = Table<std::monostate>;  // a set; one type for all tables, so that it is compiled once
 
-    using Members =
-        boost::unordered_flat_map<std::string, std::vector<uint32_t>>;  // row positions by index value
+    // Maps each value of a secondary index to the positions of the rows that have it.
+    using Members = boost::unordered_flat_map<std::string, std::vector<uint32_t>>;
 
     // Bulk-loads an empty table. Returns false, without changes, unless the rows are sorted by key. Works in
     // batches, because allocating buffers for all rows would cost more than the work itself.

@@ -6,7 +6,8 @@
 
 namespace drover::server {
 
-// These are bit positions in stored data, so only append new ones.
+// The components of a node's placement score. Their values are bit positions in stored data, so add new ones
+// only at the end.
 enum class ScorePart {
     Binpack,
     Devices,
@@ -21,7 +22,8 @@ enum class ScorePart {
     Preemption
 };
 
-// Adds a node's final score. Add its parts next, in ScorePart order.
+// Records a node's final score in `metric`. Then call add_score_part() for each component of that score, in
+// ScorePart order.
 void add_score(model::AllocationMetric& metric, const std::string& node_id, double score);
 void add_score_part(model::AllocationMetric& metric, ScorePart part, double value);
 // Expands the packed scores into score_meta_data, the form that the API uses. Allocations from older drover

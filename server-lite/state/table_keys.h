@@ -29,17 +29,19 @@ class TableKeys {
     size_t last_up_to(std::string_view key) const {
         return count(key, 1, [](int order) { return order <= 0; }) - 1;
     }
-    // Estimates the key's position from the prefixes alone. The node must not be empty.
+    // Estimates the position of `key` by comparing only the first eight bytes of each key. There must be at
+    // least one key.
     size_t near(std::string_view key) const {
         return static_cast<size_t>(
             std::lower_bound(heads_.begin(), heads_.begin() + size_ - 1, head_of(key)) - heads_.begin());
     }
     bool has_at(size_t at, std::string_view key) const { return at < size_ && (*this)[at] == key; }
 
-    // Makes the buffer unshared, with a capacity of at least `bytes`.
+    // Ensures that the key buffer is not shared with another copy, and has a capacity of at least `bytes`.
     void reserve(size_t bytes) {
         if (text_.use_count() == 1 && bytes <= capacity_) {
-            // orders our writes after other owners' reads
+            // Other threads may have read this buffer while it was shared. The fence orders their reads
+            // before this thread's writes.
             std::atomic_thread_fence(std::memory_order_acquire);
             return;
         }
@@ -50,7 +52,7 @@ class TableKeys {
     }
     void insert(size_t at, std::string_view key) {
         const size_t bytes = starts_[size_] + key.size();
-        // A node that outgrows its unshared buffer is being filled, so reserve space for more keys.
+        // If an unshared buffer is too small, more inserts are likely to follow, so reserve 50% extra.
         reserve(text_.use_count() == 1 && bytes > capacity_ ? bytes + bytes / 2 : bytes);
         char* const place = text_.get() + starts_[at];
         std::copy_backward(place, text_.get() + starts_[size_], text_.get() + bytes);
@@ -68,7 +70,7 @@ class TableKeys {
             starts_[at + 1] = starts_[at + 2] - bytes;
         }
     }
-    // Moves the keys from position `first` on to the empty `upper`.
+    // Moves the keys at position `first` and later into `upper`, which must be empty.
     void move_to(TableKeys& upper, size_t first) {
         upper.reserve(starts_[size_] - starts_[first]);
         for (size_t at = first; at < size_; ++at) upper.insert(upper.size(), (*this)[at]);
@@ -84,7 +86,8 @@ class TableKeys {
         return boost::endian::load_big_u64(reinterpret_cast<const unsigned char*>(bytes.data()));
     }
 
-    // Returns the first position, from `first` on, whose key k fails counts(k.compare(key)).
+    // Searches from position `first`, and returns the position of the first stored key that `counts` rejects.
+    // `counts` receives the result of comparing that stored key with `key`.
     template <class Counts>
     size_t count(std::string_view key, size_t first, const Counts& counts) const {
         const uint64_t head = head_of(key);

@@ -169,7 +169,7 @@ struct ServiceRegistrations : TableOf<model::ServiceRegistration, TableId::Servi
     }
 };
 
-// The items of a variable are encrypted (keyring/).
+// Variables. Their key-value items are stored encrypted; keyring/ has the encryption code.
 struct Variables : TableOf<cmd::StoredVariable, TableId::Variables> {
     static std::string key(const Row& of) { return pair_key(of.meta().namespace_(), of.meta().path()); }
     enum Group : size_t { ByRootKey };
@@ -210,7 +210,7 @@ struct AccessRoles : TableOf<model::ACLRole, TableId::AccessRoles> {
     static std::array<std::string, 1> groups(const Row& role) { return {role.name()}; }
 };
 
-// One row, once ACLs have been bootstrapped.
+// This table is empty until ACLs are bootstrapped, and has a single row afterwards.
 struct AccessBootstrap : TableOf<cmd::AccessBootstrap, TableId::AccessBootstrap> {
     static std::string key(const Row&) { return {}; }
 };
@@ -241,7 +241,7 @@ struct BindingRules : TableOf<model::ACLBindingRule, TableId::BindingRules, 25> 
     static std::array<std::string, 1> groups(const Row& rule) { return {rule.auth_method()}; }
 };
 
-// At most one per ACL token.
+// One-time tokens. Each ACL token has at most one.
 struct OneTimeTokens : TableOf<model::OneTimeToken, TableId::OneTimeTokens, 26> {
     static std::string key(const Row& token) { return token.accessor_id(); }
     enum Group : size_t { BySecret };
@@ -283,7 +283,7 @@ struct NodePools : TableOf<model::NodePool, TableId::NodePools, 31> {
     static std::string key(const Row& pool) { return pool.name(); }
 };
 
-// In TableId order.
+// All tables of the state, in the order of their TableId values.
 using Tables =
     std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
                ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,

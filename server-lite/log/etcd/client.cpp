@@ -88,7 +88,8 @@ Client::~Client() {
     stop();
 }
 
-// Rereads the certificates each time, since they may have been renewed.
+// Connects to an etcd endpoint. Reads the TLS certificate files on every call, since they may have been
+// renewed.
 Result<std::shared_ptr<Client::Connection>> Client::connect(const std::string& endpoint) const {
     DROVER_TRY(const auto parsed, parse_endpoint(endpoint));
     const auto& [address, secure] = parsed;

@@ -164,8 +164,8 @@ Status EtcdLog::register_server() {
     return {};
 }
 
-// Returns the error for two servers with the same ID. It takes the server that notices the duplicate out of
-// service; the other server continues.
+// Returns the error for two servers with the same ID. The error is fatal for this server, which noticed the
+// duplicate; the other server continues.
 Error EtcdLog::duplicate_id_error(const Registration& other) const {
     return make_error(
         Code::DataLoss,
@@ -176,7 +176,8 @@ Error EtcdLog::duplicate_id_error(const Registration& other) const {
 
 EtcdLog::Registration EtcdLog::held(const rpc::KeyValue& key) {
     etcdlog::Server server;
-    (void)server.ParseFromString(key.value());  // an unparsable value still occupies the key
+    // Ignore parse errors: the key counts as taken even if its value is unreadable.
+    (void)server.ParseFromString(key.value());
     return {{server.id(), server.address(), true}, server.run(), key.lease(), key.mod_revision()};
 }
 

@@ -32,8 +32,9 @@ struct EtcdLogOptions {
     int64_t connect_timeout_ns = 10 * kSecond;  // how long open() retries an unreachable etcd
     bool may_bootstrap = true;                  // false: open() fails if etcd has no cluster
 
-    // For migration from Raft: the server's ID, and the index and term that its state machine has reached.
-    // That state initializes an empty etcd; an etcd that holds another cluster is rejected.
+    // These are set when migrating from Raft to etcd. They give the server's ID, and the index and term that
+    // its state machine has reached. That state initializes an empty etcd; an etcd that holds another cluster
+    // is rejected.
     std::string id;
     uint64_t index = 0, term = 0;
 };
@@ -64,7 +65,7 @@ class EtcdLog final : public raft::Consensus {
         Done done;
     };
     static size_t weight(const Proposal& proposal) { return proposal.command.size() + sizeof proposal; }
-    // The contents of a server key, or of the leader key.
+    // The parsed value of an etcd key that registers a server or names the leader.
     struct Registration {
         raft::Peer peer;
         std::string run;
@@ -154,7 +155,7 @@ class EtcdLog final : public raft::Consensus {
     int64_t retry_at_ = 0;  // end of the backoff after a failure
     bool failure_logged_ = false;
 
-    uint64_t index_ = 0, term_ = 0;  // of the last applied entry
+    uint64_t index_ = 0, term_ = 0;  // the index and term of the last applied entry
     uint64_t record_ = 0;            // number of the last applied record
     int64_t record_revision_ = 0;
     size_t record_hash_ = 0;
@@ -164,12 +165,14 @@ class EtcdLog final : public raft::Consensus {
     int64_t snapshot_revision_ = 0;  // 0: nothing has been read yet
 
     int64_t read_revision_ = 0;       // the revision that catch_up() last read
-    std::atomic<uint64_t> watch_{0};  // the current watch's number, or 0; also read by watcher_
+    // The sequence number of the active etcd watch, or 0 if there is none. It is atomic because the
+    // `watcher_` thread also reads it.
+    std::atomic<uint64_t> watch_{0};
     uint64_t watches_ = 0;
     std::map<std::string, Registration> servers_;
     std::optional<Registration> leader_;
     int64_t leader_revision_ = 0;      // watch events for the leader key up to this revision are stale
-    int64_t registered_revision_ = 0;  // 0 while this server is not registered
+    int64_t registered_revision_ = 0;  // etcd revision of this server's key; 0 while it is not registered
     std::vector<Done> reads_;
 
     int64_t fence_ = 0;             // revision of the leader key while this server holds it, else 0
@@ -183,7 +186,8 @@ class EtcdLog final : public raft::Consensus {
     std::optional<Transfer> transfer_;
     bool snapshot_running_ = false;
     uint64_t snapshot_tried_ = 0;
-    // Set after etcd was full: when to next try a snapshot, which frees space by deleting log records.
+    // If etcd has run out of space, this is the time of the next snapshot attempt. A snapshot frees space
+    // because it deletes the log records that it covers.
     std::optional<int64_t> reclaim_at_;
 
     uint64_t stored_index_ = 0;  // the applied index on this server's disk

@@ -18,7 +18,7 @@ Result<uint64_t> transfer(EtcdLog& log, const std::string& to) {
     return done.get_future().get();
 }
 
-// Blocks the first pool, which is EtcdLog's watch thread, until release().
+// A runtime whose first work pool is blocked until release(). EtcdLog uses that pool to watch etcd.
 class StalledWatchRuntime final : public Runtime {
  public:
     int64_t unix_now() override { return system_runtime().unix_now(); }
@@ -91,15 +91,17 @@ TEST_F(EtcdLogTest, AWatchCancelledBeforeItStartsDoesNotBlockTheNext) {
     server.start("127.0.0.1:4647", terms);
     EXPECT_TRUE(eventually([&] { return terms.term != 0; }));
     EtcdEngine::etcd().control({"put", prefix + "/leader", "other"});
-    EXPECT_FALSE(propose(server, "fenced"));                                  // cancels the watch
-    EXPECT_TRUE(eventually([&] { return read_index(server).has_value(); }));  // queues the next watch
+    // The failed write makes the server cancel its etcd watch.
+    EXPECT_FALSE(propose(server, "fenced"));
+    // The read makes the server queue a new etcd watch.
+    EXPECT_TRUE(eventually([&] { return read_index(server).has_value(); }));
     runtime.release();
     EtcdEngine::etcd().control({"del", prefix + "/leader"});
     EXPECT_TRUE(eventually([&] { return terms.term != 0; }));
 }
 
 TEST_F(EtcdLogTest, AStoppedClientStartsNoWatch) {
-    const Writer writer(prefix);  // waits for etcd
+    const Writer writer(prefix);  // creating a writer waits until etcd is ready
     const auto client = Client::open(EtcdEngine::options(prefix).client);
     ASSERT_TRUE(client);
     (*client)->stop();

@@ -156,7 +156,8 @@ Status EtcdLog::restore(const etcdlog::Snapshot& snapshot, int64_t revision) {
     return {};
 }
 
-// Applies the remaining records as of `revision`, or of the latest revision if it is 0.
+// Reads and applies the log records that this server has not applied yet. Reads etcd as of `revision`; 0
+// selects the latest revision.
 Status EtcdLog::read_log(int64_t revision) {
     rpc::RangeRequest page;
     page.set_range_end(keys_.records_end());
@@ -275,7 +276,7 @@ Status EtcdLog::handle_event(const rpc::Event& event) {
         if (there) servers_[id] = held(key);
         publish();
         if (id != self_.id) return {};
-        // our key vanished, so the lease expired
+        // If this server's own key was deleted after it registered, its lease has expired.
         if (!there && key.mod_revision() > registered_revision_) lease_->drop();
         if (there && servers_[id].run != run_) return duplicate_id_error(servers_[id]);
     } else if (there && key.key() > keys_.record(record_)) {

@@ -10,7 +10,7 @@ namespace drover::server::etcd {
 
 namespace rpc = ::etcdserverpb;
 
-// etcd's default request limit is 1.5 MiB.
+// The most data stored in one etcd value. It stays below etcd's default request limit of 1.5 MiB.
 constexpr size_t kValueBytesMax = 1u << 20;
 
 struct Keys {

@@ -44,7 +44,7 @@ Status EtcdLog::campaign() {
         publish();
     }
     if (!leader_ || leader_->lease != lease_->id()) return {};
-    // No other server can append now, so this reads the complete log.
+    // This server now holds the leader key, so no other server can append and this reads the complete log.
     DROVER_CHECK(read_log(0));
     fence_ = leader_->revision;
     publish();
@@ -59,8 +59,8 @@ void EtcdLog::begin_term() {
 
 // Fails all pending proposals, and reports the end of leadership.
 void EtcdLog::end_term(const Error& why) {
-    // If the log has failed, let proposals through to LogThread, which rejects them with the failure's
-    // reason.
+    // Stop accepting proposals, unless the log has failed. In that case they should reach LogThread, which
+    // rejects them with the reason for the failure.
     if (!thread_.failure()) accepting_term_ = 0;
     auto left = std::exchange(writing_, {});
     writing_bytes_ = 0;
@@ -80,8 +80,8 @@ void EtcdLog::add(Proposal proposal) {
     writing_.push_back(std::move(proposal));
 }
 
-// Packs as many proposals as fit into one record. An oversized command starts a record and continues in the
-// next.
+// Packs as many queued proposals as fit into the next log record. A command that is too large for one record
+// is split across several.
 void EtcdLog::next_record() {
     if (writing_.empty()) return;
     etcdlog::Record record;
@@ -115,7 +115,8 @@ Status EtcdLog::write() {
     record.set_value(pending_->record);
     rpc::TxnRequest txn;
     *txn.add_compare() = unchanged(keys_.leader(), fence_);
-    *txn.add_compare() = unchanged(keys_.record(record_), record_revision_);  // detects a restored etcd
+    // This comparison fails if etcd was restored from a backup that lacks the previous record.
+    *txn.add_compare() = unchanged(keys_.record(record_), record_revision_);
     *txn.add_compare() = unchanged(record.key(), 0);
     put(txn, record.key(), record.value());
     get(*txn.add_failure(), record.key());
@@ -133,10 +134,11 @@ Status EtcdLog::write() {
         record.set_mod_revision(written->header().revision());
         return apply_record(record);
     }
-    // Either an earlier attempt succeeded and its response was lost, or another server leads.
+    // The transaction's conditions failed. Either an earlier attempt already stored this record and its
+    // response was lost, or another server is now the leader.
     const auto& there = written->responses(0).response_range();
     if (there.kvs_size() > 0) return apply_record(there.kvs(0));
-    end_watch();  // forces a full catch_up()
+    end_watch();  // without a watch, this server rereads etcd's current state in catch_up()
     end_term(leadership_lost());
     return {};
 }
@@ -169,11 +171,12 @@ void EtcdLog::fail_proposals(Error why) {
         if (done) done(std::move(error));
 }
 
-// Completes the proposals of the pending record, now that it is stored.
+// Reports the results of the proposals in `record` to their callers, once etcd has stored the record.
 void EtcdLog::answer(const etcdlog::Record& record, std::vector<Status> results) {
     written_ = record.unfinished() ? written_ + record.commands(0).size() : 0;
     pending_.reset();
-    if (refused_ && reclaim_at_) reclaim_at_ = runtime_.mono_now();  // compact before writes refill etcd
+    // etcd was full and now accepts writes again. Take a snapshot at once, to free space before etcd refills.
+    if (refused_ && reclaim_at_) reclaim_at_ = runtime_.mono_now();
     uncertain_ = refused_ = false;
     std::vector<Done> answered;
     for (size_t i = 0; i < results.size(); ++i, writing_.pop_front()) {
@@ -237,7 +240,7 @@ void EtcdLog::maybe_snapshot() {
             snapshot_running_ = false;
             if (!written && (reclaim_at_ || is_quota_error(written.error()))) {
                 reclaim_at_ = runtime_.mono_now() + kReclaimRetryNs;
-                if (is_quota_error(written.error())) return;  // fail_proposals() logs it once
+                if (is_quota_error(written.error())) return;  // fail_proposals() logs that etcd is full
             }
             if (!written && written.error().code() == Code::Cancelled) return;  // leadership was lost
             if (!written)
@@ -259,7 +262,8 @@ Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fen
                                         const std::function<Status(const raft::RecordSink&)>& writer) {
     const auto leads = unchanged(keys_.leader(), fence);
     if (auto written = write_pieces(*client_, keys_, leads, snapshot, writer); !written) {
-        rpc::TxnRequest discard;  // a full etcd still accepts deletes
+        // Delete the partly written snapshot. This works even if etcd is out of space.
+        rpc::TxnRequest discard;
         remove(discard, keys_.folder(snapshot.folder()), keys_.folder_end(snapshot.folder()));
         if (snapshot.pieces() > 0) (void)client_->call(discard);
         return std::move(written).error();
@@ -267,10 +271,10 @@ Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fen
     rpc::TxnRequest txn;
     *txn.add_compare() = leads;
     put(txn, keys_.snapshot(), snapshot.SerializeAsString());
-    remove(txn, keys_.record(0),
-           // The range above excludes the last record, which servers compare to check that the log is still
-           // theirs. Now delete the pieces of all other snapshots.
-           keys_.record(snapshot.record()));
+    // Delete the records that the snapshot covers, except the last. Servers compare that record with the one
+    // that they applied, to check that etcd still holds the same log.
+    remove(txn, keys_.record(0), keys_.record(snapshot.record()));
+    // Delete the pieces of all other snapshots.
     remove(txn, keys_.pieces(), keys_.folder(snapshot.folder()));
     remove(txn, keys_.folder_end(snapshot.folder()), keys_.pieces_end());
     DROVER_TRY(const auto done, client_->call(txn));
@@ -278,7 +282,8 @@ Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fen
     rpc::CompactionRequest compaction;
     compaction.set_revision(keep_from.value_or(done.header().revision()));
     const auto compacted = client_->call(compaction);
-    if (!compacted && compacted.error().code() != Code::OutOfRange)  // already compacted
+    // `OutOfRange` means that this revision is already compacted, which is harmless.
+    if (!compacted && compacted.error().code() != Code::OutOfRange)
         log::warn(kEtcdComponent, "failed to compact etcd's history",
                   {{"error", compacted.error().message()}});
     return done.header().revision();

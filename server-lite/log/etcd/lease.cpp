@@ -4,7 +4,8 @@
 namespace drover::server::etcd {
 namespace {
 
-// The failover time after a leader crashes. RPCs wait longer than this for a leader (rpc/rpc_router.cpp).
+// The lease's TTL, which is also the failover time after a leader crashes. It is shorter than the time that
+// an RPC waits for a leader (rpc/rpc_router.cpp).
 constexpr int64_t kLeaseSeconds = 3;
 constexpr int64_t kRenewNs = 600 * kMillisecond;
 
@@ -24,7 +25,8 @@ Status Lease::grant() {
     request.set_ttl(kLeaseSeconds);
     const int64_t sent_at = runtime_.running_now();
     DROVER_TRY(const auto granted, client_.call(request));
-    until_ = 0;  // a renewal of the previous lease may be in flight
+    // Invalidate the previous lease before changing the ID, because the renewal thread may still be using it.
+    until_ = 0;
     id_ = granted.id();
     until_ = sent_at + granted.ttl() * kSecond;
     contact_ = runtime_.mono_now();

@@ -9,7 +9,8 @@
 
 namespace drover::server::etcd {
 
-// Writes the pieces and counts them in `snapshot`. Fails with Cancelled once `guard` no longer holds.
+// Writes the output of `writer` to etcd in pieces, and records their number in `snapshot`. Each write is
+// conditional on `guard`; if that comparison fails, the result is `Cancelled`.
 Status write_pieces(Client& client, const Keys& keys, const rpc::Compare& guard, etcdlog::Snapshot& snapshot,
                     const std::function<Status(const raft::RecordSink&)>& writer);
 

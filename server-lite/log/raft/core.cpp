@@ -41,7 +41,8 @@ void RaftCore::tick() {
 
 void RaftCore::step(Message message) {
     const auto* request = std::get_if<RequestVote>(&message.body);
-    // A removed or partitioned server must not disrupt servers that have a leader (4.2.3).
+    // Reject vote requests while there is a live leader, so that a removed or partitioned server cannot
+    // disrupt the cluster (dissertation 4.2.3).
     if (request && !request->transfer && has_live_leader(message.from))
         return send(message.from, VoteReply{request->pre, false});
     if (message.term < term_) return reject_stale(message);
@@ -126,8 +127,8 @@ void RaftCore::become_follower(uint64_t term, const ServerId& leader) {
     reads_.clear();
 }
 
-// A server whose removal is not committed yet may still campaign, since it may be the only electable one
-// (4.2.2).
+// Whether this server may start an election. A voter still may while its removal is uncommitted, because it
+// can be the only electable server (dissertation 4.2.2).
 bool RaftCore::may_campaign() const {
     return is_voter(log_.members(), options_.id) ||
            (log_.members_index() > commit_ &&
@@ -169,7 +170,7 @@ void RaftCore::count_votes() {
         become_leader();
 }
 
-// Learners vote too, since they may have been promoted without knowing it yet.
+// Handles a vote request. A non-voter also votes, because it may have been promoted without knowing it yet.
 void RaftCore::on(const ServerId& from, const RequestVote& request) {
     const bool up_to_date =
         std::pair(request.last_term, request.last_index) >= std::pair(log_.last_term(), log_.last_index());

@@ -80,7 +80,8 @@ struct Ready {
     std::optional<SnapshotMeta> install;  // the received snapshot replaces the state and the log
     // Write this before `entries`, so that no stored entry has a later term than the stored term.
     std::optional<HardState> state;
-    std::vector<LogEntry> entries;  // replace the stored log from their first index on
+    // Entries to write. They replace all stored entries at or after the index of the first one.
+    std::vector<LogEntry> entries;
     // Part of an incoming snapshot. Verify the whole snapshot after writing its last chunk.
     std::optional<InstallSnapshot> chunk;
 
@@ -127,8 +128,9 @@ class RaftCore {
     // Returns the metadata for a snapshot at the applied `index`. Empty if a newer snapshot exists, possibly
     // one from the leader that is about to be installed.
     std::optional<SnapshotMeta> snapshot_at(uint64_t index) const;
-    // Compacts the log once the snapshot is durable. This restarts any transfer of the old snapshot, so
-    // postpone it while sends_snapshot(), unless the log grows too large.
+    // Drops log entries that `snapshot` covers; the snapshot must already be durable. Compaction restarts any
+    // snapshot transfer to a follower, so the caller should postpone it while sends_snapshot() is true,
+    // unless the log grows too large.
     void compact(SnapshotMeta snapshot);
     bool sends_snapshot() const;
 
@@ -164,11 +166,11 @@ class RaftCore {
         };
         State state = State::Replicate;
         uint64_t match = 0;        // highest index known to be replicated
-        uint64_t reply_order = 0;  // arrival order of the reply that set `match`
+        uint64_t reply_order = 0;  // orders followers with equal `match` by which replied first
         uint64_t next = 0;         // the next entry to send
         uint64_t commit = 0;       // the last commit index sent
-        uint64_t round = 0;        // the newest read round that it acknowledged
-        bool active = true;        // it responded since the last quorum check
+        uint64_t round = 0;        // the latest leadership check for reads that the follower acknowledged
+        bool active = true;        // the follower has responded since the last quorum check
         bool due = true;           // a heartbeat is due
         std::deque<InFlight> in_flight;
         size_t in_flight_bytes = 0;
@@ -190,7 +192,7 @@ class RaftCore {
     };
     enum class Vote { Pre, Real, Transfer };
 
-    // core.cpp
+    // Defined in core.cpp.
     void send(const ServerId& to, decltype(Message::body) body);
     void become_follower(uint64_t term, const ServerId& leader);
     void campaign(Vote vote);
@@ -202,11 +204,11 @@ class RaftCore {
     void on(const ServerId& from, const RequestVote& request);
     void on(const ServerId& from, const VoteReply& reply);
     void on(const ServerId& from, const TimeoutNow& request);
-    // follow.cpp
+    // Defined in follow.cpp.
     void on(const ServerId& from, AppendEntries& request);
     void on(const ServerId& from, InstallSnapshot& request);
     void finish_install();
-    // lead.cpp
+    // Defined in lead.cpp.
     void on(const ServerId& from, const AppendReply& reply);
     void on(const ServerId& from, const SnapshotReply& reply);
     void lead_tick();
@@ -221,7 +223,7 @@ class RaftCore {
     bool has_deferred(const Follower& follower) const;
     bool can_send_entries(const Follower& follower) const;
     bool can_defer(const Follower& follower) const;
-    // recover.cpp
+    // Defined in recover.cpp.
     void track_own_recovery(const AppendEntries& request);
     void track_peer_recovery(const Message& message);
     void end_recovery();
@@ -236,7 +238,7 @@ class RaftCore {
     uint64_t delivered_ = 0;  // last committed index returned in a Ready
     HardState saved_, writing_;
     bool busy_ = false;      // between ready() and advance()
-    uint64_t recovery_ = 0;  // the recovery nonce, or 0 if not recovering
+    uint64_t recovery_ = 0;  // identifies the current recovery from a storage rollback; 0 if there is none
     // The (term, index) that the state machine must reach before outdated() returns false.
     std::pair<uint64_t, uint64_t> read_floor_;
 

@@ -25,7 +25,8 @@ void RaftCore::on(const ServerId& from, AppendEntries& request) {
     leader_ = from;
     elapsed_ = 0;
     track_own_recovery(request);
-    // Committed entries are the same everywhere, so a delayed message about them needs no check.
+    // If the message starts within the committed entries, just acknowledge those. They are identical on all
+    // servers, so they need no consistency check.
     if (request.prev_index < commit_) return send(from, AppendReply{true, commit_, 0, 0, request.round});
     if (log_.term_at(request.prev_index) != request.prev_term) {
         uint64_t hint = std::min(request.prev_index, log_.last_index());
@@ -40,7 +41,8 @@ void RaftCore::on(const ServerId& from, AppendEntries& request) {
         if (entry.index <= log_.last_index()) log_.truncate(entry.index - 1);
         log_.append(std::move(entry));
     }
-    // Entries after `last` may be uncommitted leftovers from an earlier leader.
+    // Commit no further than `last`, the end of this request. Later entries in this log may be uncommitted
+    // leftovers from an earlier leader.
     commit_ = std::max(commit_, std::min(request.commit, last));
     send(from, AppendReply{true, last, 0, 0, request.round});
 }

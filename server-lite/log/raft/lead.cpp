@@ -28,7 +28,8 @@ void RaftCore::become_leader() {
     elapsed_ = heartbeat_ = 0;
     round_ = 0;
     sync_followers();
-    // Entries of earlier terms commit through this no-op, never by counting their replicas (3.6.2).
+    // Append a no-op entry. A leader may commit entries of earlier terms only by committing one of its own
+    // term (dissertation 3.6.2).
     term_start_ = append({0, 0, LogEntry::Kind::Noop, nullptr, {}});
 }
 
@@ -104,10 +105,12 @@ Status RaftCore::transfer(ServerId to) {
     return {};
 }
 
+// A read waits at least for this leader's first entry (`term_start_`). Until that entry commits, `commit_`
+// may not include everything that earlier leaders committed.
 void RaftCore::read(uint64_t ticket) {
     if (role_ != Role::Leader)
         failed_reads_.push_back({ticket, std::nullopt});
-    else  // term_start_ covers commits of earlier terms that this leader does not know of yet
+    else
         reads_.push_back({ticket, std::max(commit_, term_start_), round_ + 1});
 }
 
@@ -139,8 +142,9 @@ void RaftCore::check_quorum() {
     }
 }
 
-// Returns the highest match index or read round (`value`) that a majority of voters has reached; `own` is the
-// leader's. Voters that are recovering from a storage rollback count only if all voters have reached it.
+// Returns the highest value that a majority of voters has reached. `value` selects the follower field (match
+// index or read round), and `own` is the leader's value. A voter that is recovering from a storage rollback
+// counts only toward a value that all voters have reached.
 uint64_t RaftCore::quorum_value(uint64_t own, uint64_t Follower::*value) const {
     std::vector<uint64_t> values;
     uint64_t unanimous = UINT64_MAX;
@@ -203,8 +207,9 @@ bool RaftCore::can_send_entries(const Follower& follower) const {
            follower.in_flight_bytes < options_.in_flight_bytes_max;
 }
 
-// Whether sending entries to this follower can wait, because faster voters already form a majority. Every few
-// entries, all followers are sent the same entry at once, which shows again who is fastest.
+// Whether sending entries to this follower can wait, because faster voters already form a majority. The wait
+// is limited to `kDeferredMax` entries. All followers then get the newest entry together, and their replies
+// show which are now the fastest.
 bool RaftCore::can_defer(const Follower& follower) const {
     if (follower.due || !transfer_to_.empty() || log_.last_index() + 1 - follower.next >= kDeferredMax)
         return false;

@@ -18,7 +18,7 @@ class Log {
     uint64_t first_index() const { return base_index_ + 1; }
     uint64_t last_index() const { return base_index_ + entries_.size(); }
     uint64_t last_term() const { return entries_.empty() ? base_term_ : entries_.back().term; }
-    // Empty if the entry was compacted or does not exist yet.
+    // Returns the term of the entry at `index`, or nullopt if the entry was compacted or does not exist yet.
     std::optional<uint64_t> term_at(uint64_t index) const;
     size_t bytes() const { return bytes_; }  // total size of the entries
     const LogEntry& at(uint64_t index) const { return entries_[index - base_index_ - 1]; }

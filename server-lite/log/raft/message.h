@@ -18,7 +18,7 @@ using Members = std::vector<Peer>;  // sorted by ID; non-voters are learners
 struct LogEntry {
     enum class Kind : uint8_t {
         Command = 0,
-        Noop = 1,     // a leader's first entry, which commits those of earlier terms
+        Noop = 1,     // a new leader's first entry; committing it also commits entries of earlier terms
         Members = 2,  // a configuration change
     };
     uint64_t index = 0;
@@ -39,8 +39,10 @@ struct SnapshotMeta {
 struct RequestVote {
     uint64_t last_index = 0;
     uint64_t last_term = 0;
-    bool pre = false;       // a pre-vote, which changes no term or vote (9.6)
-    bool transfer = false;  // a leadership transfer: vote even though the leader is alive (4.2.3)
+    bool pre = false;       // a pre-vote, which changes no term or vote (dissertation 9.6)
+    // Set during a leadership transfer. The receiver votes even though it has a live leader (dissertation
+    // 4.2.3).
+    bool transfer = false;
     // Echoed in the reply. A candidate whose storage was rolled back uses it to ignore replies to its earlier
     // requests.
     uint64_t nonce = 0;
@@ -55,10 +57,12 @@ struct AppendEntries {
     uint64_t prev_index = 0;
     uint64_t prev_term = 0;
     uint64_t commit = 0;
-    uint64_t round = 0;  // echoed in the reply, to confirm leadership for reads (6.4)
+    uint64_t round = 0;  // echoed in the reply, to confirm leadership for reads (dissertation 6.4)
     std::vector<LogEntry> entries;
     uint64_t match = 0;      // the last entry that the follower has acknowledged to this leader
-    uint64_t recovered = 0;  // tells the follower that its recovery (recover.cpp) with this nonce is complete
+    // If this equals the follower's recovery nonce, its recovery from a storage rollback is complete
+    // (recover.cpp).
+    uint64_t recovered = 0;
 };
 struct AppendReply {
     bool ok = false;
@@ -78,7 +82,7 @@ struct SnapshotReply {
     uint64_t index = 0;   // the snapshot's index
     uint64_t offset = 0;  // the next offset wanted, so that an interrupted transfer resumes
 };
-struct TimeoutNow {};  // makes the target of a leadership transfer start an election (3.10)
+struct TimeoutNow {};  // Makes the target of a leadership transfer start an election (dissertation 3.10).
 
 struct Message {
     ServerId from;
@@ -87,7 +91,9 @@ struct Message {
     std::variant<RequestVote, VoteReply, AppendEntries, AppendReply, InstallSnapshot, SnapshotReply,
                  TimeoutNow>
         body;
-    uint64_t recovery = 0;  // a nonce while the sender is recovering (recover.cpp), else 0
+    // While the sender is recovering from a storage rollback (recover.cpp), this is the nonce that identifies
+    // the recovery. Otherwise it is 0.
+    uint64_t recovery = 0;
 };
 
 }  // namespace drover::server::raft

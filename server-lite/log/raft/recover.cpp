@@ -22,7 +22,7 @@ void RaftCore::track_own_recovery(const AppendEntries& request) {
         if (request.recovered == recovery_) end_recovery();
         return;
     }
-    // Start a recovery if this log lacks entries that the leader has seen it acknowledge. This catches
+    // Start a recovery if this server once acknowledged entries that its log no longer has. This catches
     // rollbacks that the storage cannot detect itself, such as a restored disk image.
     const bool conflicts = request.prev_index > commit_ && request.prev_index <= request.match &&
                            log_.term_at(request.prev_index) != request.prev_term;
@@ -57,9 +57,9 @@ bool RaftCore::trusted(const ServerId& id) const {
     return commit_ >= found->second.barrier && found->second.match >= found->second.barrier;
 }
 
-// Returns false during an uncommitted membership change that reduces the voters to fewer than three. A
-// deposed leader may have proposed that change, and the removed voter may be the only server that still has
-// some committed entry.
+// Whether a unanimous decision is valid even if some voters are recovering from a storage rollback. It is not
+// valid while an uncommitted membership change reduces the voters to fewer than three. A deposed leader may
+// have proposed that change, and the removed voter may hold the only copy of a committed entry.
 bool RaftCore::unanimity_suffices() const {
     if (log_.members_index() <= commit_) return true;
     const auto voters = [](const Members& members) {
@@ -72,13 +72,13 @@ bool RaftCore::unanimity_suffices() const {
 bool RaftCore::outdated(uint64_t applied) const {
     const auto term = log_.term_at(applied);
     if (recovering() || !term) return true;
-    // A server that lost its storage rejoins under a new ID. It is outdated until it has applied the entry
-    // that adds this ID, which is newer than any state that it served under the old ID.
+    // A server that lost its storage rejoins under a new ID, and is outdated until it applies the entry that
+    // adds this ID. That entry is newer than any state that the server had under its old ID.
     const auto& members = log_.members_at(applied);
     const auto is_self = [&](const Peer& member) { return member.id == options_.id; };
     if (std::none_of(members.begin(), members.end(), is_self)) return true;
-    // Compare terms first: the entry at read_floor_ may never commit, and in that case any applied entry of a
-    // later term is new enough.
+    // `read_floor_` is the (term, index) that must be applied. That entry may never commit, so any applied
+    // entry of a later term also counts as new enough.
     return std::pair(*term, applied) < read_floor_;
 }
 

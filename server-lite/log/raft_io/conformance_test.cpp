@@ -134,7 +134,8 @@ Result<Launched> launch_writer(const std::string& dir, int ack_fd) {
     return launch(child);
 }
 
-// Raises `highest` to the next acknowledged number. Returns false if the writer has ended or hangs.
+// Reads from `fd` the next command number that the writer process has acknowledged, and raises `highest` to
+// it. Returns false if the writer has exited or hangs.
 bool read_writer_ack(int fd, uint64_t& highest) {
     constexpr std::chrono::duration<int, std::milli> kDeadline = test_support::kEventuallyDeadline;
     pollfd readable{fd, POLLIN, 0};
@@ -353,7 +354,7 @@ TYPED_TEST(LocalDiskConformance, RecoversFromAFullDisk) {
     this->close();
     const auto& path = this->dir.path;
     if (::mount("tmpfs", path.c_str(), "tmpfs", 0, "size=400k") != 0) GTEST_SKIP() << "no mounts here";
-    this->terms.last = 0;  // a new log starts its terms again
+    this->terms.last = 0;  // a new log numbers its terms from the start
     this->open();
     EXPECT_TRUE(write_file(path + "/ballast", std::string(150'000, 'b')));
     Result<uint64_t> result = uint64_t{0};

@@ -34,7 +34,8 @@ TEST(LogFiles, NobodyElseMayReadItsFiles) {
     auto log = open(dir.path, 2, machine);
     ASSERT_TRUE(log) << log.error().message();
     for (int i = 1; i <= 5; ++i) ASSERT_TRUE(propose(**log, std::to_string(i)));
-    log->reset();  // waits for a snapshot in progress, whose file would be renamed
+    // Closing the log waits for any running snapshot, so no file is renamed during the checks below.
+    log->reset();
     const auto names = list_dir(dir.path);
     ASSERT_TRUE(names);
     for (const auto& name : *names) {
@@ -70,7 +71,8 @@ std::string open_error(const std::string& dir) {
     return log ? "" : log.error().message();
 }
 
-// Fills a log, with a snapshot when the threshold is small, and closes it.
+// Writes `entries` entries to the log in `dir` and closes it. The log takes a snapshot every `threshold`
+// entries.
 void fill(const std::string& dir, int entries, uint64_t threshold) {
     RecordingFsm machine;
     auto log = open(dir, threshold, machine);
@@ -115,7 +117,8 @@ TEST(LogFiles, NoticesAMissingOrDamagedSnapshot) {
 TEST(LogFiles, ACopyOfALoneServerLeadsUnlessItExpectsPeers) {
     const LogDir original, copy;
     fill(original.path, 5, 8192);
-    // File timestamps are coarse, so an immediate copy may have the original's birth time.
+    // A copy is recognized by its different creation time. File timestamps are coarse, so repeat the copy
+    // until it is recognized.
     ASSERT_TRUE(eventually([&] {
         for (const char* name : {"/raft.db", "/raft.watermark"})
             EXPECT_TRUE(write_file_durable(copy.path + name, *read_file(original.path + name)));
@@ -162,7 +165,8 @@ TEST(LogFiles, RetriesAFailedSnapshotAtTheNextThreshold) {
     };
     write(15);
     EXPECT_EQ(machine.captures, 1);
-    // No snapshot starts while the background thread is still writing the first.
+    // The second snapshot cannot start until the first is written in the background, so keep appending
+    // entries until it starts.
     for (int i = 0; i < 1000 && machine.captures < 2; ++i) write(1);
     EXPECT_EQ(machine.captures, 2);
     ASSERT_TRUE(eventually([&] { return (*log)->standing().snapshot_index > 0; }));

@@ -9,7 +9,7 @@ namespace drover::server::raft {
 namespace {
 
 constexpr int64_t kSilentNs = 2'000'000'000;  // a server that is silent this long may use a new address
-// largest plausible term jump: one per second for 136 years
+// The largest term increase accepted from a peer. It allows for one election per second for 136 years.
 constexpr uint64_t kTermJumpMax = 1ull << 32;
 constexpr int64_t kFirstReportNs = 5'000'000'000;  // time without a leader before the first warning
 constexpr int64_t kReportEveryNs = 30'000'000'000;
@@ -53,8 +53,8 @@ bool RaftLog::silent(const ServerId& id) const {
            runtime_.mono_now() >= found->second.last_seen + kSilentNs;
 }
 
-// Tries the addresses that gossip reports for servers that do not respond. Does nothing while there is a
-// leader, which records new addresses in the log instead.
+// Switches unresponsive peers to the addresses that gossip reports for them. Does nothing while there is a
+// leader, because the leader records new addresses in the log.
 void RaftLog::suggest_addresses(const std::vector<Peer>& servers) {
     thread_.post(
         [this, servers] {

@@ -94,7 +94,7 @@ Status RaftLog::bootstrap_log(Members members) {
     return open_core({*first.state, {}, first.entries, true});
 }
 
-// A leader without peers needs no ticks.
+// Whether this server is the leader and the only member. In that case it needs no Raft ticks.
 bool RaftLog::leads_alone() const {
     return leading_ != 0 && core_->log().members().size() == 1;
 }
@@ -151,8 +151,8 @@ int64_t RaftLog::turn() {
     const int64_t now = runtime_.mono_now();
     work(flush_at_ != 0 && now >= flush_at_);
     const bool waits = !thread_.failure() && !todo_ && core_->needs_flush();
-    // Postpone sending deferred messages while new entries keep coming. Every follower still gets a message
-    // at least every eighth entry.
+    // While new entries keep arriving, postpone the flush of messages that the Raft core has held back for
+    // batching. Every follower still gets a message at least every eighth entry.
     const bool more = std::exchange(last_seen_, core_->log().last_index()) != core_->log().last_index();
     flush_at_ = !waits ? 0 : flush_at_ == 0 || more ? now + kFlushDelayNs : flush_at_;
     return waits ? std::max<int64_t>(flush_at_ - now, 0) : LogThread::kNoDeadline;
@@ -209,8 +209,8 @@ void RaftLog::sync_watermark_later() {
     });
 }
 
-// Returns false on failure. If the disk is full, pending requests fail and the next event retries the same
-// write.
+// Writes the pending Raft state and entries to disk, and returns false on failure. If the disk is full,
+// pending requests fail and the next event retries the same write.
 bool RaftLog::write() {
     Status status;
     if (options_.before_write && (todo_->state || !todo_->entries.empty())) status = options_.before_write();
@@ -248,7 +248,8 @@ void RaftLog::fail(const Error& error) {
 }
 
 void RaftLog::receive(const std::string& address, Message message) {
-    if (thread_.failure() || message.to != self_.id) return;  // meant for this address's previous owner
+    // A message for another server ID was meant for a server that used to have this address.
+    if (thread_.failure() || message.to != self_.id) return;
     if (auto accepted = check_sender(address, message); !accepted) {
         if (refused_.size() >= kSendersMax) refused_.clear();
         if (refused_.insert(address + accepted.error().message()).second)
@@ -302,7 +303,7 @@ Status RaftLog::apply() {
     for (const auto& read : todo_->reads) {
         if (auto found = reads_.extract(read.ticket); found && read.index)
             ready_reads_.emplace(*read.index, std::move(found.mapped()));
-        else if (found)  // otherwise a full disk has already failed the read
+        else if (found)  // a read is not found if it has already failed because the disk was full
             found.mapped()(Error(Code::Unavailable, "this server cannot confirm its leadership"));
     }
     answer_reads();
@@ -343,7 +344,7 @@ void RaftLog::update_leadership() {
         if (leads)
             done(make_error(Code::Unavailable, "{} did not take over; this server remains the leader", to));
         else if (core_->leader().empty())
-            transfer_ = {to, std::move(done)};  // the election is not over
+            transfer_ = {to, std::move(done)};  // keep waiting until a new leader is elected
         else if (to.empty() || core_->leader() == to)
             done(applied_);
         else

@@ -85,7 +85,7 @@ class RaftLog final : public Consensus {
     void propose_members(Members members, Done done);
     void wait_for(Result<uint64_t> index, Done done);
     void publish();
-    // raft_snapshots.cpp
+    // Defined in raft_snapshots.cpp.
     size_t log_bytes_max() const;
     bool snapshot_due() const;
     void maybe_snapshot();
@@ -93,7 +93,7 @@ class RaftLog final : public Consensus {
     bool fill_chunk(InstallSnapshot& chunk);
     void verify_snapshot();
     bool accept_incoming_snapshot();
-    // raft_addresses.cpp
+    // Defined in raft_addresses.cpp.
     Status check_sender(const std::string& address, const Message& message);
     bool silent(const ServerId& id) const;
     void report_unreachable();
@@ -128,8 +128,10 @@ class RaftLog final : public Consensus {
     int64_t contact_ = 0;                  // time of the last message from the leader
     std::map<uint64_t, Waiting> waiting_;  // by the entry's index
     uint64_t tickets_ = 0;
-    std::map<uint64_t, Done> reads_;             // by ticket
-    std::multimap<uint64_t, Done> ready_reads_;  // by the index that must be applied
+    // Pending reads, by the ticket number passed to RaftCore::read().
+    std::map<uint64_t, Done> reads_;
+    // Reads that wait for the state machine to catch up, keyed by the log index that it must reach.
+    std::multimap<uint64_t, Done> ready_reads_;
     std::optional<std::pair<ServerId, Done>> transfer_;
     bool recovering_ = false;                   // the recovery state that was last logged
     int64_t report_at_ = 0;                     // when to log unreachable voters

@@ -185,7 +185,8 @@ TEST_F(ThreeServers, ReplaceADamagedSnapshotAndPromoteOnlyAServerThatReplicates)
         return result_of([&](auto done) { first.log->set_peer(peer, std::move(done)); });
     };
     second.stop();
-    ASSERT_TRUE(eventually([&] { return set_peer().has_value(); }));  // adds it without a vote
+    // The first call adds the server as a non-voter.
+    ASSERT_TRUE(eventually([&] { return set_peer().has_value(); }));
     const auto promoted = set_peer();
     ASSERT_FALSE(promoted);
     ASSERT_EQ(promoted.error().code(), Code::Unavailable);
@@ -233,7 +234,7 @@ TEST_F(ThreeServers, SurviveBrokenConnections) {
         EXPECT_EQ(node.commands(), nodes[0].commands());
     }
     auto commands = nodes[0].commands();
-    // A write whose response was lost has been retried.
+    // Drop duplicates: a write is applied twice if it was retried after its response was lost.
     commands.erase(std::unique(commands.begin(), commands.end()), commands.end());
     EXPECT_EQ(commands.size(), 31u);
 }

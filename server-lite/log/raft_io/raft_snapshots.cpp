@@ -8,8 +8,10 @@
 namespace drover::server::raft {
 namespace {
 
-constexpr size_t kLogBytesMax = 128u << 20;      // in-memory size that forces a snapshot at any entry count
-constexpr uint64_t kSmallStateBytes = 8u << 20;  // snapshots up to this size are cheap
+// A snapshot is forced once the in-memory log exceeds both this size and half the last snapshot's size.
+constexpr size_t kLogBytesMax = 128u << 20;
+// After a snapshot larger than this, the next one waits until the new commands amount to half its size.
+constexpr uint64_t kSmallStateBytes = 8u << 20;
 constexpr int64_t kSnapshotRetryNs = 2'000'000'000;  // delay after a damaged or failed snapshot
 
 }  // namespace
@@ -45,7 +47,7 @@ void RaftLog::maybe_snapshot() {
         thread_.post([this, snapshot, written] {
             snapshot_running_ = false;
             if (thread_.failure()) return;
-            // A newer snapshot may have arrived from the leader.
+            // Discard this snapshot if a newer one has arrived from the leader in the meantime.
             if (*written && snapshot.index < core_->snapshot_index()) return;
             if (*written) {
                 core_->compact(snapshot);
@@ -60,7 +62,8 @@ void RaftLog::maybe_snapshot() {
     });
 }
 
-// Without a disk there is no snapshot to send to followers, so only a single server may drop old entries.
+// Compacts a log that has no disk storage. No snapshot is written that could be sent to a lagging follower,
+// so this is done only in a single-server cluster.
 void RaftLog::compact_in_memory() {
     const auto snapshot = core_->snapshot_at(applied_);
     if (!snapshot || !leads_alone()) return;
@@ -68,7 +71,8 @@ void RaftLog::compact_in_memory() {
     snapshot_tried_ = applied_;
 }
 
-// Returns false if the chunk must not be sent.
+// Reads a chunk of the snapshot file for sending to a follower. Returns false if the file is damaged or
+// unreadable; the chunk must not be sent in that case.
 bool RaftLog::fill_chunk(InstallSnapshot& chunk) {
     if (snapshot_damaged_) return false;
     const auto filled = store_->fill(chunk);

@@ -12,12 +12,14 @@
 namespace drover::server::raft {
 namespace {
 
-// Format 1 is from the first release: a single server's entries, with a checksum over the command only.
+// The current database format. Format 1, from the first release, held only a single server's entries, and its
+// checksums covered only the command.
 constexpr int64_t kRaftFormat = 2;
 constexpr size_t kChunkBytes = 1u << 20;
 constexpr uint64_t kCommitEvery = 256;  // entries between two writes of the commit index
 
-// A stored kind of 0 marks an entry from format 1.
+// Returns the database value for an entry's kind. Values start at 1, because 0 marks an entry that the first
+// release wrote (format 1).
 uint64_t stored_kind(LogEntry::Kind kind) {
     return static_cast<uint64_t>(kind) + 1;
 }
@@ -85,7 +87,8 @@ Status RaftStore::exec(const std::string& sql) {
 
 Status RaftStore::open_db() {
     const auto file = path("raft.db");
-    // Check before opening, because SQLite deletes the WAL of an empty database.
+    // Fail if the database is empty although other files show that it was in use. This must be checked before
+    // opening it, because SQLite deletes the WAL of an empty database.
     if (file_bytes("raft.db") == 0) DROVER_CHECK(check_unused({"snapshot", kWatermarkName, "raft.db-wal"}));
     DROVER_CHECK(make_private_file(file));
     DROVER_TRY(db_, Sqlite::open(file).context("open the log"));
@@ -121,7 +124,8 @@ Status RaftStore::prepare() {
     return {};
 }
 
-// Upgrades format 1. A new database is created as an empty format 1 first.
+// Upgrades the database schema from format 1 to the current format. For a new database, it first creates the
+// empty format 1 tables.
 Status RaftStore::upgrade_format() {
     DROVER_CHECK(exec(fmt::format(
         "BEGIN; CREATE TABLE IF NOT EXISTS meta(key TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID; "
@@ -245,7 +249,7 @@ Status RaftStore::write(const Ready& todo, bool outdated) {
     DROVER_CHECK(lower_watermark(todo));
     if (todo.install || todo.state || !todo.entries.empty()) {
         if (auto status = write_log(todo); !status) {
-            (void)db_->exec("ROLLBACK");  // fails if no transaction is open
+            (void)db_->exec("ROLLBACK");  // the result is ignored, since there may be no open transaction
             return status;
         }
         if (todo.install) last_index_ = 0;
@@ -344,8 +348,9 @@ Status RaftStore::write_snapshot(const SnapshotMeta& snapshot,
     return write_snapshot_file(path("snapshot.own"), snapshot.index, snapshot.term, writer);
 }
 
-// Stores the snapshot's members before renaming its file, so that a crash in between has no effect. Always
-// keeps one log entry; otherwise a server that lost its snapshot file would look like a new server.
+// Makes the file from write_snapshot() the current snapshot. Its member list is stored before the file is
+// renamed, so that a crash in between has no effect. One log entry is always kept; otherwise a server that
+// lost its snapshot file would look like a new server.
 Status RaftStore::adopt_snapshot(const SnapshotMeta& snapshot, uint64_t first_index) {
     DROVER_CHECK(put_members(snapshot));
     DROVER_CHECK(replace_file(dir_, path("snapshot.own"), path("snapshot")));

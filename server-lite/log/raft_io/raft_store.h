@@ -28,9 +28,9 @@ class RaftStore {
     const ServerId& id() const { return id_; }
     Stored take_stored() { return std::move(stored_); }  // what open() loaded; call once
 
-    // The data is durable on return. After ResourceExhausted nothing was written, and the call may be
-    // repeated; after any other error the disk's contents are unknown. `outdated` is RaftCore::outdated()
-    // once `todo` is applied.
+    // Durably writes the changes in `todo`. After `ResourceExhausted` nothing was written, and the call may
+    // be repeated; after any other error the disk's contents are unknown. Pass as `outdated` the value that
+    // RaftCore::outdated() will have once the committed entries in `todo` are applied.
     Status write(const Ready& todo, bool outdated = true);
     void sync_watermark() const { watermark_.sync(); }  // thread-safe
     // Verifies the received snapshot after its last chunk. Fails with DataLoss if it is damaged.
@@ -43,7 +43,8 @@ class RaftStore {
     Status write_snapshot(const SnapshotMeta& snapshot,
                           const std::function<Status(const RecordSink&)>& writer) const;
     Status adopt_snapshot(const SnapshotMeta& snapshot, uint64_t first_index);
-    // Overrides the stored membership before the log starts (peers.json). `stored` comes from take_stored().
+    // Replaces the stored Raft membership, for quorum recovery with peers.json. Call it before the log
+    // starts, and pass the result of take_stored() as `stored`.
     Status replace_members(const Members& members, Stored stored);
     // Sets `data` and `last` of an outgoing chunk from the snapshot file.
     Status fill(InstallSnapshot& chunk) const;
@@ -71,7 +72,7 @@ class RaftStore {
     template <class T>
     Result<T> annotate(std::string_view action, Result<T> result) const;
     std::string path(std::string_view name) const;
-    // store_watermark.cpp
+    // Defined in store_watermark.cpp.
     uint64_t file_bytes(std::string_view name) const;
     Status check_unused(std::initializer_list<std::string_view> evidence) const;
     Status load_watermark();

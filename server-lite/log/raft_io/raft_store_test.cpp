@@ -178,7 +178,7 @@ TEST_F(RaftStores, FinishAnInterruptedSnapshotInstallation) {
         todo.install = SnapshotMeta{90, 7, {{"b", "10.0.0.2:4647", true}}};
         ASSERT_TRUE((*store)->write(todo));
     }
-    // Simulate a crash before the rename.
+    // Simulate a crash just before the received snapshot is renamed to its final name.
     ASSERT_EQ(::rename((dir.path + "/snapshot").c_str(), incoming.c_str()), 0);
     damage("INSERT INTO meta VALUES('installing', 90)");
     auto store = RaftStore::open(dir.path, kId);

@@ -5,12 +5,13 @@
 
 namespace drover::server::raft {
 
-// Keeps every entry's index and term, so that the remaining servers can still elect the most complete log.
-// Safe to repeat after a crash at any point.
+// Overwrites the member list in the snapshot and in all configuration entries. Every entry keeps its index
+// and term, so that the remaining servers still elect the one with the most complete log. The call is safe to
+// repeat after a crash at any point.
 Status RaftStore::replace_members(const Members& members, Stored stored) {
     Ready same;
     same.state = stored.state;
-    same.state->recovering = false;  // the operator accepts this log as it is
+    same.state->recovering = false;  // by supplying peers.json, the operator accepts this log as it is
     DROVER_CHECK(write(same));       // also upgrades format 1, which has no members table
     stored.snapshot.members = members;
     DROVER_CHECK(put_members(stored.snapshot));

@@ -32,8 +32,8 @@ Status RaftStore::load_watermark() {
              .last_index = entries.empty() ? stored_.snapshot.index : entries.back().index,
              .last_term = entries.empty() ? stored_.snapshot.term : entries.back().term};
     if (!found) return {};
-    // Skip the check if the log has a later term than the watermark: a newer leader may have legitimately
-    // truncated the log.
+    // Check that the log reaches the position recorded in the watermark file. Skip this if the log has a
+    // later term, because a newer leader may have legitimately truncated it.
     if (state.term <= found->term) {
         const uint64_t expected = std::max(found->last_index, found->applied);
         const bool differs = std::any_of(entries.begin(), entries.end(), [&](const LogEntry& entry) {

@@ -15,7 +15,8 @@
 namespace drover::server::raft {
 namespace {
 
-constexpr uint64_t kClosedCleanly = 0;  // stored in place of the boot ID
+// A clean shutdown writes this value to the watermark file in place of the host's boot ID.
+constexpr uint64_t kClosedCleanly = 0;
 constexpr uint64_t kUnknownBoot = 1;
 constexpr uint64_t kWatermarkBytesMax = 1u << 20;
 
@@ -54,7 +55,7 @@ WatermarkFile::~WatermarkFile() {
 Result<std::optional<Watermark>> WatermarkFile::read() const {
     if (!path_exists(path_)) return std::optional<Watermark>();
     DROVER_TRY(const auto text, read_file(path_, kWatermarkBytesMax));
-    if (text.empty()) return std::optional<Watermark>();  // a crash before its first write
+    if (text.empty()) return std::optional<Watermark>();  // the server crashed before writing the file
     Watermark mark;
     uint64_t identity = 0, boot = 0;
     std::istringstream fields(text);

@@ -13,7 +13,8 @@ class Envelope;
 namespace drover::server::raft {
 
 void to_wire(const Message& message, raftwire::Envelope& out);
-// Empty if the envelope has no body or comes from a newer release.
+// Decodes a Raft message. Returns nullopt if the envelope has no body, or one that only a newer release
+// knows.
 std::optional<Message> from_wire(raftwire::Envelope& envelope);
 
 std::string encode_members(const Members& members);

@@ -18,13 +18,13 @@ static_assert(kTagBytesMax + 2 * kNameBytesMax < kDatagramBytes);
 static_assert(kMembersMax * (kTagBytesMax + 2 * kNameBytesMax) < kFullStateBytesMax);
 
 struct Profile {
-    int64_t probe_interval_ns;  // between probes, each of one member
-    int64_t probe_timeout_ns;   // until an unanswered probe is repeated through other members
+    int64_t probe_interval_ns;  // time between probes; each probe checks one member
+    int64_t probe_timeout_ns;   // how long to wait for an ack before probing through other members
     int64_t gossip_interval_ns;
     int gossip_targets;
-    int64_t exchange_interval_ns;  // between full state exchanges with one member
+    int64_t exchange_interval_ns;  // time between full state exchanges with another member
     int suspicion_factor;
-    int64_t reconnect_interval_ns = 30 * kSecond;  // between attempts to reach a failed member
+    int64_t reconnect_interval_ns = 30 * kSecond;  // time between attempts to reach a failed member
     int64_t failed_kept_ns = 72 * kHour;
     int64_t left_kept_ns = 24 * kHour;
 };

@@ -89,7 +89,7 @@ Status Pool::step(int64_t now, const Address& from, const Packet& packet) {
         case Packet::kRefusal:
             return make_error(Code::FailedPrecondition, "{}", packet.refusal().substr(0, kRefusalBytesMax));
         default:
-            break;  // from another version, or handled by gossip_io/
+            break;  // ignore packet types that are unknown to this version or handled in gossip_io/
     }
     return {};
 }
@@ -211,7 +211,8 @@ void Pool::merge(int64_t now, const Member& update, bool from_full_state, const 
     if (rank(update) > rank(known)) put(now, update);
 }
 
-// Refutes a suspicion of this server, or stale data from before its restart.
+// Handles a membership update about this server itself. Refutes the update if it says that this server is not
+// alive, or has stale data from before a restart.
 void Pool::merge_self(const Member& update) {
     const Member& own = self();
     if (own.state() == LEFT) return;

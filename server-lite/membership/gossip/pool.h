@@ -85,7 +85,7 @@ class Pool {
     const std::string& id() const { return id_; }
     const Member& self() const { return rows_.at(name_).member; }
     const Member* find(const std::string& name) const;  // includes pruned members; null if unknown
-    // sorted by name; includes this server, but no pruned ones
+    // Returns the members sorted by name, including this server but excluding pruned members.
     std::vector<Member> members() const;
 
  private:

@@ -183,7 +183,7 @@ void Pool::run_relays(int64_t now) {
         Packet nack = packet();
         nack.set_nack(relay.number);
         ready_.out.push_back({Channel::Datagram, relay.from, std::move(nack)});
-        relay.nacked = true;  // a late ack can still be forwarded
+        relay.nacked = true;  // keep the relay for one more interval, to forward a late ack
         relay.nack_at = now + profile_.probe_interval_ns;
         ++it;
     }
@@ -250,7 +250,7 @@ void Pool::reap_members(int64_t now) {
 
 void Pool::gossip(int64_t now) {
     next_gossip_ = now + profile_.gossip_interval_ns;
-    // Include recently failed members, which may be alive and can refute.
+    // Also gossip to members recently declared failed, so that they can refute it if they are alive.
     const auto targets = pick(static_cast<size_t>(profile_.gossip_targets), [&](const Row& row) {
         return is_up(row.member) ||
                (row.member.state() == FAILED && now - row.since < profile_.reconnect_interval_ns);
@@ -269,7 +269,7 @@ void Pool::exchange(int64_t now) {
             ready_.out.push_back({Channel::Stream, address_of(row->member), full_state(now)});
     };
     if (now >= next_exchange_) {
-        // Exchange less often in large pools.
+        // The larger the gossip pool, the longer the interval between full state exchanges.
         const double rounds = std::max(0.0, std::ceil(std::log2(static_cast<double>(rows_.size()) / 32)));
         next_exchange_ = now + profile_.exchange_interval_ns * (1 + static_cast<int64_t>(rounds));
         if (self().state() != LEFT) with([](const Row& row) { return is_up(row.member); });
@@ -285,7 +285,8 @@ void Pool::send(int64_t now, Channel channel, const Member& to, Packet packet) {
     ready_.out.push_back({channel, address_of(to), std::move(packet)});
 }
 
-// Adds the least-sent updates to the packet. Any update that the receiver may need to refute goes first.
+// Fills the packet with queued membership updates, starting with those sent least often. If the recipient is
+// not listed as alive, its own entry goes first, so that it can refute that.
 void Pool::piggyback(int64_t now, const std::string& recipient, Packet& packet) {
     size_t bytes = packet.ByteSizeLong();
     auto add = [&](const Row& row) {

@@ -145,7 +145,8 @@ class Simulation {
         plan_tick(n);
     }
 
-    // Runs `what` after the server's lag or pause, unless the server dies first.
+    // Runs `what` on server `n`, with a delay if that server is lagging or paused. Drops it if the server
+    // dies first.
     void handle(size_t n, std::function<void()> what) {
         Server& server = servers[n];
         const Pool* life = server.pool.get();

@@ -40,7 +40,7 @@ TEST(GossipSimulation, ALargePoolConverges) {
     EXPECT_LE(world.datagrams, 2u * 150 * 10 * 5 / 4);
 }
 
-// The limits allow for a probe, the suspicion timeout and dissemination.
+// The expected detection times allow for one probe, the suspicion timeout and spreading the news by gossip.
 TEST(GossipSimulation, DetectsAFailureInTime) {
     for (const uint64_t seed : seeds(10)) {
         Simulation world(seed);

@@ -216,7 +216,8 @@ void Gossip::Impl::handle_event(const Pool& pool, const Event& event) {
                 "another server has the name {}, or it has moved and its old address has not failed yet",
                 member.name()),
             address);
-    if (&pool == wan.get() && in_region(member)) {  // the LAN pool reports this member, and sooner
+    // Do not log WAN events about servers of this region: the LAN pool reports the same events sooner.
+    if (&pool == wan.get() && in_region(member)) {
         const Member* here = lan->find(member.name());
         if (event.change == Change::Failed && here && (here->state() == LEFT || here->state() == PRUNED))
             static_cast<void>(

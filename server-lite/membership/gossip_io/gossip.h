@@ -38,12 +38,15 @@ class Gossip final : public ports::MembersPort {
     static Result<std::unique_ptr<Gossip>> start(Options options);
     ~Gossip() override;  // looks like a crash to peers, unless leave() was called
 
-    // Returns all members, including this server, sorted by name. The LAN pool's view wins for this region.
+    // Returns all members, including this server, sorted by name. Servers of this region are in both gossip
+    // pools; their state is taken from the LAN pool.
     std::vector<Member> members() const;
     uint16_t port() const;
     void leave();  // announces the leave, and waits up to a few seconds for it to spread
 
-    // AlreadyExists if a server of this region refuses because it belongs to a different cluster.
+    // Joins the servers at `addresses`, and returns how many joins succeeded. If all fail, the error is
+    // `AlreadyExists` when a server of this region belongs to a different cluster, and otherwise
+    // `Unavailable`.
     Result<int> join(const std::vector<std::string>& addresses) override;
     Status force_leave(const std::string& name, bool prune) override;
     Result<ports::GossipKeys> keyring(const std::string& action, const std::string& key) override;

@@ -36,7 +36,8 @@ void Gossip::Impl::join_peer(Pool& pool, const Address& peer,
                  });
 }
 
-// Periodically joins a server of this region that only the WAN pool knows. One join merges the two LAN pools.
+// Periodically looks for a server of this region that is in the WAN pool but not in this server's LAN pool,
+// and joins it. A single join merges the two servers' LAN pools.
 void Gossip::Impl::join_lan() {
     for (Pool* pool : {lan.get(), wan.get()}) pool->set_tags(o.tags());
     for (const Member& member : wan->members()) {
@@ -147,7 +148,8 @@ void Gossip::Impl::broadcast_keyring_request(const std::string& action, const st
     request.set_sender(wan->self().name());
     request.mutable_keyring()->set_action(action);
     request.mutable_keyring()->set_key(key);
-    const auto bytes = encode(request, keys_);  // encode before the local keys change
+    // Encrypt the request now, because applying it locally may change this server's keys.
+    const auto bytes = encode(request, keys_);
     std::vector<Member> up;
     for (auto& member : wan->members())
         if (is_up(member)) up.push_back(std::move(member));

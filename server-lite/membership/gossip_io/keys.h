@@ -14,13 +14,15 @@ namespace drover::server::gossip {
 
 class Keys {
  public:
-    // `encrypt` is empty, or the base64 of 16, 24 or 32 bytes. With an empty `file`, nothing is stored.
+    // Loads the keys from `file`. If that does not exist, uses the configured key `encrypt`, which must be
+    // the base64 of 16, 24 or 32 bytes, or empty for no encryption. If `file` is "", keys are kept only in
+    // memory.
     static Result<Keys> open(std::string file, const std::string& encrypt);
 
     bool any() const { return !keys_.empty(); }
     std::vector<std::string> list() const;  // in base64, primary key first
-    // Performs "install", "use" or "remove". The change is stored before it takes effect. "list" does
-    // nothing.
+    // Applies a keyring action to `key`: "install", "use" or "remove". The change is stored before it takes
+    // effect. The action "list" is accepted and changes nothing.
     Status apply(const std::string& action, const std::string& key);
 
     Result<std::string> encrypt(std::string_view plain, std::string_view aad) const;

@@ -22,8 +22,8 @@ class Stream : public std::enable_shared_from_this<Stream> {
 
     static void call(boost::asio::io_context& io, const boost::asio::ip::tcp::endpoint& peer,
                      std::string request, Done done);
-    // Calls `answer` with the request or the read error, and sends what it returns. The stream stays alive
-    // until then.
+    // Reads one request, passes it (or the read error) to `answer`, and sends the result as the response. The
+    // stream keeps itself alive until it has finished.
     void serve(std::function<std::string(Result<std::string>)> answer);
 
  private:
