@@ -8,8 +8,8 @@
 namespace drover::server {
 namespace {
 
-// Returns true if the state holds anything beyond the rows that agents write automatically. Only the
-// automatic tables are listed, so a newly added table counts as user data.
+// Returns true if the state holds anything beyond the rows that agents write automatically. The function
+// lists the tables to ignore, so a table that is added later counts as user data by default.
 bool has_user_data(State state) {
     const auto edited = [](const auto& row) { return row.modify_index() != row.create_index(); };
     if (edited(state.config()) || edited(state.autopilot()) ||

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Downloads and builds what end-to-end tests need: Go programs and the guests' kernel. Tests have no network."""
+"""Downloads and builds what the end-to-end tests need, because they run without network access: Go programs and a
+kernel for virtual machines."""
 import os
 import sys
 
@@ -11,7 +12,7 @@ import driver_guest  # noqa: E402
 import guest  # noqa: E402
 from require import BUILD  # noqa: E402
 
-GO_PROGRAMS = {  # name in BUILD/go: package below tests/
+GO_PROGRAMS = {  # Maps each program's file name in BUILD/go to its package directory under tests/.
     "check-history": "cluster/history",
     "consul-client": "discovery/client",
     "csi-dirs": "csi/plugin",

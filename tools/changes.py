@@ -43,7 +43,8 @@ def new_lines(since: str) -> Lines:
 
 
 def in_new_lines(output: str, new: Lines) -> Iterator[str]:
-    """Yields a tool's findings in new lines, with paths relative to the checkout."""
+    """Yields the findings in a linter's `output` that concern the lines in `new`, with paths relative to the
+    checkout."""
     for line in output.splitlines():
         found = FINDING.match(line)
         if not found:

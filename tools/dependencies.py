@@ -29,7 +29,8 @@ def read_rows(root: Path) -> Rows:
 
 
 def expand(module: str, word: str, rows: Rows) -> set[str]:
-    """Returns the modules that one word in the row of `module` allows."""
+    """Expands `word`, an item in the row of `module` in cmake/modules.txt, into the modules that it permits as
+    dependencies."""
     top = module.split("/")[0]
     if word == "..":
         return {name for outer in rows[top] if not outer.startswith(".") for name in expand(top, outer, rows)}

@@ -21,7 +21,7 @@ from typing import NamedTuple, Optional
 
 from changes import BASE, ROOT, Lines, in_new_lines, new_lines, run
 
-# To clang-tidy, the sources of a unity group are headers.
+# A unity build #includes its source files, so clang-tidy reports findings in them only with --header-filter.
 CLANG_TIDY = ("clang-tidy-16", "--quiet", "--header-filter=.*")
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "drover" / "clang-tidy"
 CACHE_DAYS = 30

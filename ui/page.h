@@ -8,7 +8,7 @@
 
 namespace drover::ui {
 
-// Empty in a build without the web UI.
+// Returns the web UI's embedded files, or an empty span in a build without the web UI.
 std::span<const api::PageFile> page_files();
 
 }  // namespace drover::ui

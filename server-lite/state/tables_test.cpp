@@ -24,7 +24,8 @@ bool same(const AllocRecord& a, const AllocRecord& b) {
     return same(a.alloc.whole(), b.alloc.whole()) && same(*a.job, *b.job) && a.handed_over == b.handed_over;
 }
 
-// Checks that each secondary index matches the table, including values that no longer have rows.
+// Checks that each secondary index matches the table. `seen` collects the indexed values across calls, to
+// check that a value whose rows were all removed has no entries left.
 template <class T>
 void check_groups(const Rows<T>& rows, std::set<std::pair<size_t, std::string>>& seen) {
     std::map<std::pair<size_t, std::string>, std::vector<std::string>> expected;
@@ -44,7 +45,7 @@ void check_groups(const Rows<T>& rows, std::set<std::pair<size_t, std::string>>&
 
 class TablesTest : public ::testing::Test {
  protected:
-    TablesTest() {  // copies the rows of a new state
+    TablesTest() {  // seeds `copies_` with the rows that a newly created State already has
         each_table([&]<class T>(T) {
             state_.of<T>().each([&](std::string_view key, const RowPtr<T>& row) {
                 copies_[static_cast<size_t>(T::kId)][std::string(key)] = row;
@@ -341,7 +342,7 @@ class TablesTest : public ::testing::Test {
         change.add_removed_tokens(name("accessor", 5));
         change.add_removed_policies(name("policy", 5));
         change.add_removed_roles(name("role", 5));
-        change.set_bootstrap(pick(10) == 0);  // succeeds only once
+        change.set_bootstrap(pick(10) == 0);  // only the first ACL bootstrap succeeds
         apply(std::move(command));
     }
 

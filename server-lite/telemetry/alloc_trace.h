@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Builds an OTLP/JSON trace of an allocation, from the request to its start. All timestamps are read from the
-// state afterwards, so no trace context is propagated. Pure.
+// Builds an OTLP/JSON trace of an allocation, from the scheduling request until the allocation starts. The
+// trace is reconstructed from timestamps in the state, so components need not propagate a trace context. The
+// functions have no side effects.
 #pragma once
 #include <span>
 #include <string>
@@ -9,10 +10,10 @@
 
 namespace drover::server {
 
-// What led to an allocation. Times are Unix ns.
+// When and why an allocation was requested. Times are in nanoseconds since the Unix epoch.
 struct Origin {
     int64_t requested = 0;  // when the first evaluation was created or became due
-    int64_t blocked = 0;    // when it blocked for lack of capacity, or 0
+    int64_t blocked = 0;    // when an evaluation blocked for lack of capacity; 0 if none did
     std::string trigger;
 };
 

@@ -14,7 +14,7 @@ namespace {
 
 constexpr size_t kTimerSamplesMax = 1024;
 
-// In the order of their enums.
+// Metric names, in the order of the corresponding enum values in ServerMetrics.
 constexpr std::array kTimerNames = {"nomad.broker.wait_time",
                                     "nomad.broker.process_time",
                                     "nomad.broker.response_time",

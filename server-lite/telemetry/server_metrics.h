@@ -62,7 +62,8 @@ class ServerMetrics {
         std::vector<Sample> newest;  // ring buffer
     };
     struct Histogram {
-        std::array<uint64_t, kBoundsSeconds.size() + 1> within{};  // per bucket, not cumulative
+        // the number of samples in each bucket; not cumulative
+        std::array<uint64_t, kBoundsSeconds.size() + 1> within{};
         double sum_seconds = 0;
     };
     void write_summary(size_t index, cluster::MetricsResponse& out) const;
@@ -73,7 +74,7 @@ class ServerMetrics {
     std::array<Summary, static_cast<size_t>(Timer::End)> summaries_;
     std::array<Histogram, static_cast<size_t>(Latency::End)> histograms_;
     std::array<std::atomic<uint64_t>, static_cast<size_t>(Count::End)> counts_{};
-    std::atomic<int64_t> last_backup_{0};  // 0: no backups are scheduled
+    std::atomic<int64_t> last_backup_{0};  // Unix time in ns, or 0 if no backups are scheduled
 };
 
 }  // namespace drover::server

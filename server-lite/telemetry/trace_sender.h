@@ -35,7 +35,8 @@ class TraceSender {
     const http::Client client_;
     http::Canceller canceller_;
     const std::unique_ptr<WorkPool> pool_;
-    bool failing_ = false;  // used only by drain()
+    // Whether the last export failed, so that consecutive failures are logged once. Only drain() accesses it.
+    bool failing_ = false;
     std::mutex mutex_;
     std::deque<AllocTrace> queue_;
     bool draining_ = false;

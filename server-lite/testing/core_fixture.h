@@ -76,7 +76,7 @@ class CoreTest : public ::testing::Test {
     AllocPtr alloc() const { return core_->store.snapshot()->alloc(alloc_id_); }
     bool lost() const { return alloc()->alloc->client_status() == model::kAllocClientLost; }
 
-    // None of these commands creates an evaluation.
+    // The functions below build log commands. None of those commands creates an evaluation.
     cmd::Command register_job_command() const {
         cmd::Command command;
         *command.mutable_job_upsert()->mutable_job() = job_;

@@ -111,7 +111,9 @@ struct EtcdEngine {
     static Result<std::unique_ptr<raft::Consensus>> open(const std::string& dir, uint64_t threshold,
                                                          raft::StateMachine& machine) {
         auto wanted = options(prefix = dir);
-        wanted.snapshot_threshold = threshold < 8192 ? threshold : 1'000'000;  // large snapshots are slow
+        // A threshold of 8192 or more in effect disables snapshots, because large ones would slow the test
+        // down.
+        wanted.snapshot_threshold = threshold < 8192 ? threshold : 1'000'000;
         DROVER_TRY(auto log, EtcdLog::open(std::move(wanted), system_runtime(), machine));
         return std::unique_ptr<raft::Consensus>(std::move(log));
     }
@@ -138,7 +140,7 @@ struct EtcdEngine {
     static inline std::string prefix;  // key prefix of the last opened log
 };
 
-// A server that records the commands it applies. `terms` and `machine` outlive `log`.
+// A server that records the commands it applies. `terms` and `machine` must outlive `log`, which uses them.
 struct Writer {
     explicit Writer(const std::string& prefix, EtcdLogOptions options = EtcdEngine::options(""),
                     std::vector<std::string> before = {}) {
@@ -168,7 +170,7 @@ struct Writer {
     raft::RecordingFsm machine;
     raft::TermObserver terms;
     std::unique_ptr<EtcdLog> log;
-    std::string error;  // why `log` is null
+    std::string error;  // the error message if the log could not be opened
     static inline std::atomic<int> port{1};
 };
 

@@ -20,7 +20,7 @@ class FaultyLog final : public Consensus, private Leadership {
     explicit FaultyLog(std::unique_ptr<Consensus> log) : log_(std::move(log)) {}
     ~FaultyLog() override { log_->stop(); }
 
-    // lose() and regain() return after the Leadership callback has run.
+    // Simulates a loss of leadership. Like regain(), it returns only after the Leadership callback has run.
     void lose() {
         {
             std::lock_guard lock(mutex_);
@@ -36,7 +36,8 @@ class FaultyLog final : public Consensus, private Leadership {
             }
             for (auto& proposal : cut) proposal.done(Error(Code::Cancelled, "leadership was lost"));
             leadership_->end();
-            // A prefix of a deposed leader's entries may still commit.
+            // Commit the first half of the cancelled proposals anyway, as a new leader may do with its
+            // predecessor's entries.
             for (size_t i = 0; i < cut.size() / 2; ++i)
                 log_->propose(std::move(cut[i].command), 0, [](const Result<uint64_t>&) {});
         });

@@ -95,7 +95,7 @@ inline void fill_node(model::Node& n, const std::string& name, Args& args) {
     n.mutable_attributes()->erase("vault.version");
     if (args.contains("vault")) (*n.mutable_attributes())["vault.version"] = args["vault"];
     if (args.contains("pool")) n.set_node_pool(args["pool"]);
-    if (args.contains("csi")) {  // "healthy", or anything else
+    if (args.contains("csi")) {  // any value other than "healthy" makes the CSI plugin unhealthy
         auto& plugin = (*n.mutable_csi_node_plugins())["disks"];
         plugin.set_healthy(args["csi"] == "healthy");
         plugin.mutable_node_info()->set_max_volumes(number(args, "volumes", 0));
@@ -120,7 +120,7 @@ inline void fill_task(model::Task& t, Args& args) {
         device.set_count(static_cast<uint64_t>(number(args, "gpus", 1)));
         if (args.contains("model")) device.set_name("acme/gpu/" + args["model"]);
         device.set_memory(args["gpu_memory"]);
-        if (args.contains("otherwise")) {  // model and count, such as "x1:2"
+        if (args.contains("otherwise")) {  // a fallback GPU model and count, such as "x1:2"
             const auto parts = split(args["otherwise"], ':');
             device.add_otherwise()->set_name("acme/gpu/" + parts[0]);
             device.mutable_otherwise(0)->set_count(parse_uint(parts[1]).value_or(1));

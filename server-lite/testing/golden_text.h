@@ -29,7 +29,7 @@ inline std::string placement_failure_text(const std::string& group, const model:
     return line + fmt::format(", {} more", metric.coalesced_failures());
 }
 
-// Returns one line per shortage.
+// Formats the resource shortages that prevented a placement, one per line.
 inline std::string shortages_text(const model::AllocationMetric& metric) {
     std::string out;
     for (const auto& s : metric.shortages()) {

@@ -20,7 +20,8 @@ namespace drover::server::raft {
 
 using test_support::eventually;
 
-// values[N] is the command of entry N + 1, so a lost or duplicated entry is visible.
+// A state machine that records the commands it applies. values[N] is the command of log entry N + 1, so tests
+// can detect a lost or duplicated entry.
 class RecordingFsm final : public StateMachine {
  public:
     std::vector<Status> apply(std::span<const Entry> entries) override {
@@ -71,7 +72,7 @@ class RecordingFsm final : public StateMachine {
     int captures = 0, captures_failing = 0;
 };
 
-// Tracks the term in which the server leads, or 0.
+// Tracks the term in which the server is the leader. The tracked term is 0 while it is not the leader.
 class TermObserver final : public Leadership {
  public:
     void begin(uint64_t begun) override {

@@ -16,7 +16,7 @@ READS = {"consistent": "get", "default": "old", "stale": "old"}
 
 
 class History:
-    """The history file, and the variable currently under test: `name`/`number`."""
+    """Records client operations in a file, and tracks which variable the clients use. Its path is `name`/`number`."""
 
     def __init__(self, path: str, name: str) -> None:
         self.path, self.name = path, name

@@ -31,7 +31,7 @@ from servers import Server, agree, wait_voters  # noqa: E402
 SERVERS = 5
 WRITERS = 4
 DISK_MB = 64  # per server
-ENOUGH = 20  # acknowledged writes that count as progress
+ENOUGH = 20  # this many acknowledged writes show that the cluster is making progress
 # Frequent snapshots and a short log force a lagging server to install a snapshot.
 LOG = "raft_snapshot_threshold = 100\nraft_trailing_logs = 20"
 Fault = Callable[[Server], contextlib.AbstractContextManager[None]]
@@ -74,7 +74,8 @@ class Faults(unittest.TestCase):
     hosts: set[Host]  # the servers' hosts
     servers: list[Server]
     task: tuple[int, int]  # pid and start time
-    kept: dict[str, int] = {}  # index by variable path, at the end of the previous test
+    # Each variable's modify index at the end of the previous test, by path. A lower index later means a lost write.
+    kept: dict[str, int] = {}
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -95,7 +96,8 @@ class Faults(unittest.TestCase):
                 server.start(ready=False)
             wait_voters(cls.servers, SERVERS)
             cls.node.program = cls.node_program
-            cls.node.start(ready=False)  # another release may have fewer drivers built
+            # Skip the readiness check, because a client of another release may have been built with fewer drivers.
+            cls.node.start(ready=False)
             wait_for("a job is taken", lambda: cls.node.run_job(job("steady", [task()])))
             cls.node.wait_running("steady", 1)
             pid = cls.node.wait_processes("sleep 3600", 1)[0]
@@ -108,13 +110,14 @@ class Faults(unittest.TestCase):
 
     @contextlib.contextmanager
     def clients(self) -> Iterator[tuple[Server, list[Server]]]:
-        """Yields the leader and the followers under client load, then checks recovery and the history."""
+        """Runs concurrent clients during the `with` block, and yields the leader and the followers. Afterwards, checks
+        that the cluster has recovered and that the clients' recorded operations are consistent."""
         leader = agree(self.servers)
         name = f"{next(self.numbers)}-{self._testMethodName}"
         self.history = History(f"{self.folder}/{name}", name)
         places = [(server.ip, server.http) for server in self.servers]
         clients = [Client(self.history, places, self.rng.random(), writes=0.5) for _ in range(WRITERS)]
-        # Writers leave a partitioned server, so each server also gets a dedicated reader.
+        # The writing clients move away from a partitioned server, so each server also gets a reader that stays with it.
         self.readers = [Client(self.history, [place], self.rng.random(), writes=0) for place in places]
         with Load(clients + self.readers):
             self.wait_writes()
@@ -181,13 +184,14 @@ class Faults(unittest.TestCase):
                 # Large writes use up the space that the log has already allocated.
                 others[0].put("/v1/var/large", {"Path": "large", "Items": {"of": "x" * 60_000}}, timeout=5)
                 return leader.leader() not in ("", leader.rpc_address)
-            # Create the variable first: the clients may fill the log before any large write succeeds.
+            # Create the variable before the disk fills up, because it is read below and every later write to it may
+            # fail.
             wait_for("a write", lambda: leader.put("/v1/var/large", {"Items": {"of": "x"}}))
             wait_for("it is applied", lambda: leader.get("/v1/var/large?stale"))
             with disk_full(leader):
                 wait_for("another one leads", another_leads)
                 agree(self.servers, but=leader.rpc_address)
-                for how in ("consistent", "stale"):  # it still serves reads
+                for how in ("consistent", "stale"):  # the server with the full disk still serves reads
                     self.assertEqual(leader.get(f"/v1/var/large?{how}")["Path"], "large")
                 self.wait_writes()
 
@@ -238,13 +242,16 @@ class Faults(unittest.TestCase):
         with self.clients() as (leader, (other, *_)):
             with self.node.host.drop_from({leader.host, other.host}):
                 self.node.run_job(job("once", [task(command="/bin/true", args=[])], kind="batch"))
-                # The client closes a silent connection after 40 s.
+                # The long timeout allows for the 40 s that the client waits before it gives up on each unresponsive
+                # server.
                 self.node.wait_status("once", "complete", seconds=150)
             self.node.delete("/v1/job/once?purge=true")
 
     def test_overlapping_faults(self) -> None:
         with self.clients():
-            for _ in range(3):  # three faulty servers can block progress until one recovers
+            # Three faulty servers out of five can leave no quorum, so writes are not required to succeed during the
+            # faults.
+            for _ in range(3):
                 with contextlib.ExitStack() as faults:
                     for server in self.rng.sample(self.servers, 3):
                         fault = self.rng.choice((killed, stopped, disk_full, self.drop_inbound, self.drop_outbound))

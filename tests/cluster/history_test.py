@@ -19,7 +19,7 @@ def put(value: str, begin: int, end: int = 0) -> dict[str, Any]:
 
 
 def cas(expect: str, value: str, begin: int, end: int = 0, seen: str = "") -> dict[str, Any]:
-    """A non-empty `seen` means that the check-and-set failed and returned that value."""
+    """Builds a check-and-set operation. A non-empty `seen` means that it failed and returned that value."""
     return dict(Kind="cas", Expect=expect, Value=value, Begin=begin, End=end, Done=end > 0 and not seen, Seen=seen,
                 Index=int(seen or value) if end else 0)
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Servers close their connections during a partition, so that none waits for TCP's backoff after it."""
+"""Tests that servers close their connections to unreachable peers during a partition, so that recovery afterwards does
+not wait for TCP's retransmission backoff."""
 import os
 import subprocess
 import sys

@@ -48,7 +48,7 @@ class Repair(unittest.TestCase):
         self.cluster.leader().cli("operator", "autopilot", "set-config", "-server-stabilization-time=100ms")
 
     def voter_ids(self) -> dict[str, str]:
-        """Maps IDs to addresses."""
+        """Returns the address of each Raft voter, by server ID."""
         peers = self.cluster.leader().get("/v1/operator/raft/configuration")["Servers"]
         return {peer["ID"]: peer["Address"] for peer in peers if peer["Voter"]}
 
@@ -119,7 +119,7 @@ class Repair(unittest.TestCase):
         self.start()
         survivor = self.cluster.followers()[0]
         self.write(1)
-        survivor.stop()  # checkpoints the WAL, so that the damage hits only the writes below
+        survivor.stop()  # A clean stop checkpoints the WAL, so corrupting the WAL later affects only the writes below.
         survivor.launch()
         for index in range(20):
             self.cluster.leader().put(f"/v1/var/late/{index}", {"Items": {"key": "value"}})

@@ -33,5 +33,6 @@ class Disks(Scenario):
         gate.touch()
         self.wait_equal(lambda: self.running("db", "JobVersion"), [2])
         path = f"/v1/client/fs/cat/{self.wait_alloc('db')}?path=alloc/data/versions"
-        # On a slow machine, kill_timeout can pass first and let version 1 run.
+        # Ignore a line from job version 1. On a slow machine, version 0 can exceed its kill_timeout and be killed,
+        # which lets version 1 run briefly.
         self.wait_equal(lambda: self.agent.get(path).replace(b"1\n", b""), b"0\n2\n")

@@ -50,6 +50,6 @@ class Requests(Scenario):
         result = self.agent.put("/v1/volume/host/create?namespace=query",
                                 {"Volume": {"Name": "data", "Namespace": "object", "PluginID": "mkdir"}})
         self.assert_has(result["Volume"], Namespace="object")
-        # In released versions of drover, writing a variable to another namespace's URL copies it there.
+        # Nomad takes a variable's namespace from the body. drover takes it from the URL, as its released versions do.
         result = self.agent.put("/v1/var/app?namespace=query", {"Namespace": "object", "Items": {"key": "value"}})
         self.assert_has(result, Namespace=differs(nomad="object", drover="query"))

@@ -35,7 +35,7 @@ SLEEP = "exec sleep 3600"
 
 
 def differs(*, nomad: T, drover: T) -> T:
-    """Returns the expected value for the program under test, where the two differ on purpose."""
+    """Marks an intended difference between Nomad and drover, and returns the value for the one under test."""
     return nomad if TARGET == "nomad" else drover
 
 
@@ -82,7 +82,7 @@ def _remove_nomad_cgroups(keep: set[str]) -> None:
     """Removes the cgroups that Nomad leaves behind, since it ignores cgroup_parent."""
     def removed() -> bool:
         for path in sorted(_nomad_cgroups() - keep, reverse=True):
-            os.rmdir(path)  # busy until its last process has exited
+            os.rmdir(path)  # fails with EBUSY until the cgroup's last process has exited
         return True
     wait_for("the removal of Nomad's cgroups", removed)
 

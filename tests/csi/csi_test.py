@@ -21,7 +21,7 @@ from require import require
 ONCE: dict[str, Any] = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"},
                         "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
 MANY = "multi-node-multi-writer"
-INVALID, ABORTED, INTERNAL = 3, 10, 13  # gRPC's codes
+INVALID, ABORTED, INTERNAL = 3, 10, 13  # gRPC status codes
 
 
 class WithStorage(unittest.TestCase):
@@ -177,7 +177,8 @@ class OneNode(WithStorage):
     def test_a_plugin_that_fails(self) -> None:
         agent, storage = self.agent, self.storage
         storage.fail("Probe", INTERNAL)
-        agent.run_job(storage.plugin("node", HealthTimeout=8 * 10**9))  # the plugin must be listening by then
+        # The timeout gives the plugin time to start listening, so that the event reports the Probe error.
+        agent.run_job(storage.plugin("node", HealthTimeout=8 * 10**9))
         self.wait_event("dirs-node", 'is not healthy after 8s (health_timeout): plugin "dirs": Probe: the disks are')
         agent.delete("/v1/job/dirs-node")
         storage.fail("Probe", None)
@@ -229,7 +230,8 @@ class OneNode(WithStorage):
                 name = f"run-{runs}"
                 agent.kill9()
                 agent.start(env={"DROVER_FAILPOINT": f"{place}:{step}"})
-                with contextlib.suppress(OSError, http.client.HTTPException):  # the failpoint can precede the response
+                # The agent may crash at its failpoint before it responds.
+                with contextlib.suppress(OSError, http.client.HTTPException):
                     agent.run_job(user(name, "db", f"echo {runs} >> /data/file", kind="batch"))
                 self.assertFalse(self.survives(lambda: False))
                 agent.start()
@@ -359,7 +361,8 @@ class OtherSetups(WithStorage):
   }}
 }}""")
         os.mkdir(agent.data_dir)
-        for how in (["--bind", agent.data_dir], ["--make-shared"]):  # systemd makes all mounts shared
+        # Make the data directory a shared mount, as it would be on a host with systemd.
+        for how in (["--bind", agent.data_dir], ["--make-shared"]):
             subprocess.run(["mount", *how, agent.data_dir], check=True)
         agent.start()
         plugin = self.storage.plugin()

@@ -198,7 +198,7 @@ backend web
                 with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=30) as answer:
                     try:
                         ports.add(int(answer.read().split(b'"')[1]))
-                    except http.client.IncompleteRead:  # the instance was stopped after its headers
+                    except http.client.IncompleteRead:  # the instance was stopped in mid-response
                         return set()
             return ports
         wait_for("every instance", lambda: reached() == self.healthy("first", "blue", "new"))

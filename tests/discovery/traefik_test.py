@@ -9,7 +9,7 @@ from drover import Agent, job, task, wait_for  # noqa: E402
 from external_server import ExternalServer  # noqa: E402
 from ports import free_ports  # noqa: E402
 
-# Responds with its allocation ID.
+# An HTTP server that responds with the ID of the allocation in which it runs.
 SERVER = """
 import http.server, json, os
 class Handler(http.server.BaseHTTPRequestHandler):

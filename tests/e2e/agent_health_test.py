@@ -23,12 +23,12 @@ AUTOPILOT = "/v1/operator/autopilot"
 
 @contextlib.contextmanager
 def write_load(server: Server) -> Iterator[None]:
-    """Up to 100 writes a second, one at a time."""
+    """Writes a variable in the background during the `with` block, at most 100 times a second."""
     stop = threading.Event()
 
     def write() -> None:
         while not stop.wait(0.01):
-            with contextlib.suppress(ApiError):  # an election on a busy machine
+            with contextlib.suppress(ApiError):  # a busy machine may cause an election, which fails the write
                 server.put("/v1/var/load", {"Items": {"value": os.urandom(4).hex()}})
     with concurrent.futures.ThreadPoolExecutor() as pool:
         writer = pool.submit(write)
@@ -78,7 +78,8 @@ class AgentHealth(unittest.TestCase):
             leader.cli("operator", "autopilot", "set-config", "-max-trailing-logs=5", "-last-contact-threshold=1m",
                        "-server-stabilization-time=2s")
             with write_load(leader):
-                # Let three seconds pass: a newly elected leader promotes servers without checking their health.
+                # Wait about three seconds (300 writes) before adding a server, because a newly elected leader would
+                # promote it without checking its health.
                 wait_for("300 writes", lambda: leader.get("/v1/var/load")["ModifyIndex"] > 300)
                 new.expect(2, [leader])
                 new.start(ready=False)

@@ -129,7 +129,7 @@ class Audit(unittest.TestCase):
         known = [one["ID"] for one in agent.get("/v1/jobs")]
         self.assertIn("first", known)
         self.assertNotIn(name, known)
-        self.events()  # fails on a partial line
+        self.events()  # parses the audit log, which fails if a line is incomplete
         self.assertIn("No space left on device", agent.log())
         self.assertIn("the audit trail is written again", agent.log())
 

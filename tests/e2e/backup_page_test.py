@@ -134,7 +134,7 @@ class BackupPage(unittest.TestCase):
         cluster.wait_rendered()
         cluster.assert_intact()
 
-        # Now the key is lost for good.
+        # Remove the snapshot's root key again. This time it is not put back, so a restore requires -force.
         self.assertEqual(replace_root_key(cluster), key)
         self.assert_refused(f"root keys are missing: {key}", follower, "restore", self.file)
         cluster.assert_intact()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks docs/operating/backup.md and recovery.md: snapshots restore, and the surviving servers recover. Tasks
-run through all of it."""
+"""Tests snapshot restore and recovery from server loss, as described in docs/operating/backup.md and recovery.md. Tasks
+must keep running throughout."""
 import contextlib
 import json
 import os

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Which servers create a cluster, which join one, and which give up their own on `server join`."""
+"""Tests when a server bootstraps a cluster, joins one, or abandons its own cluster on `server join`."""
 import contextlib
 import os
 import sys
@@ -91,7 +91,8 @@ class BootstrapExpect(unittest.TestCase):
         configure(lone, f'encrypt = "{KEY}"')
         lone.start()
         key = first.cli("operator", "gossip", "keyring", "generate").stdout.strip()
-        for agent in (first, lone):  # the key in use is no longer the configured one
+        # Rotate the gossip key, so that the key in use differs from the one in the configuration file.
+        for agent in (first, lone):
             for arguments in (("install", key), ("use", key), ("remove", KEY)):
                 agent.cli("operator", "gossip", "keyring", *arguments)
         self.assertEqual(lone.cli("server", "join", gossip(first)).stdout, "Joined 1 servers successfully\n")

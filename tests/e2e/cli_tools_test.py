@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`fmt`, `top`, the man pages as groff reads them, and completion by the Tab key in bash, zsh and fish."""
+"""Tests `drover fmt`, `drover top`, rendering of the man pages by groff, and tab completion in bash, zsh and fish."""
 import fcntl
 import gzip
 import os
@@ -150,7 +150,8 @@ class Cluster(InFolder):
         screen = Terminal(self, [DROVER, "top", "-interval", "100ms", "-address", self.agent.address], self.agent.env,
                           self.dir)
         drawn = screen.until(r"(?s)(Tasks: 11,.*?)((?:\x1b\[1A\x1b\[2K)+)Tasks")
-        self.assertEqual((drawn[1].count("\n"), drawn[2].count("[1A")), (11, 11))  # fills the screen, redraws all rows
+        # `top` must fill the terminal with 11 lines, and erase all 11 before it draws the next frame.
+        self.assertEqual((drawn[1].count("\n"), drawn[2].count("[1A")), (11, 11))
 
         spinner = job("spinner", [task(command="/bin/sh", args=["-c", "while :; do :; done"])])
         self.agent.run_job(dict(spinner, Namespace="other"))
@@ -168,7 +169,8 @@ class Cluster(InFolder):
         (self.dir / "my.nomad.hcl").touch()
         env = dict(self.agent.env, NOMAD_ADDR=self.agent.address, PATH=f"{self.dir}:{os.environ['PATH']}",
                    TMPDIR=str(self.dir))
-        (self.dir / ".local/share/fish/generated_completions").mkdir(parents=True)  # else fish reads all man pages
+        # Without this directory, fish would parse all man pages to generate completions.
+        (self.dir / ".local/share/fish/generated_completions").mkdir(parents=True)
         terminal = Terminal(self, argv, {k: v for k, v in env.items() if not k.startswith("XDG_")}, self.dir)
         os.write(terminal.fd, f"{setup}; drover ready\n".encode())
         terminal.until("GOT<ready>")

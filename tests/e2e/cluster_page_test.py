@@ -8,7 +8,7 @@ import unittest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from checkout import SOURCE, Checkout  # noqa: E402
 
-# The task's shell forks every second, and its children have the same command line until they exec.
+# Finds the task's shell. --oldest excludes its children, which have the same command line between fork and exec.
 TASK = "pgrep --oldest -f 'hello [$]i'"
 
 

@@ -28,7 +28,8 @@ def cluster() -> Iterator[tuple[list[Server], Agent]]:
 def leaked_keys(server: Server) -> list[str]:
     """Returns the files outside the keystore that contain a root key."""
     keystore = f"{server.data_dir}/server/keystore"
-    # Wait for the key files' final names: a follower renames a new key's file some time after it can use the key.
+    # Wait until both key files have their final names, ending in .json. A follower can use a new key before it has
+    # renamed the key's file.
     wait_for("two settled keys", lambda: [name.endswith(".json") for name in os.listdir(keystore)] == [True, True])
     keys = []
     for name in os.listdir(keystore):
@@ -74,7 +75,8 @@ class Cluster(unittest.TestCase):
             self.assertEqual(process_start(pid), began)
             rows = [line.split() for line in follower.cli("server", "members").stdout.splitlines()[1:]]
             self.assertEqual({row[0] for row in rows if row[4] == "true"}, {f"{second.name}.global"})
-            # A majority had the root key before it was used, and the other servers fetch it.
+            # The new leader can decrypt the variable: a root key is stored on a majority of servers before its first
+            # use, and a server that lacks it fetches it.
             wait_for("the leader has the key", lambda: follower.get("/v1/var/secret/one")["Items"] == {"key": "value"})
             follower.cli("operator", "root", "keyring", "rotate")
             follower.cli("var", "put", "secret/two", "key=other")

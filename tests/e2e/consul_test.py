@@ -77,7 +77,7 @@ consul {{
 
     def test_service_lifecycle(self) -> None:
         agent, consul = self.agent, self.consul
-        # Returns when the deployment ends, which requires passing Consul checks.
+        # `job run` returns when the deployment ends, which requires the Consul checks to pass.
         agent.cli("job", "run", agent.job_file(consul_job(check_restart=True)))
         self.wait_statuses("web", "passing")
         self.wait_statuses("web-script", "warning")
@@ -128,7 +128,7 @@ consul {{
         agent.wait_status("old", "complete")
         wait_for("the outage is logged", lambda: "Consul does not answer" in agent.log())
         [check] = consul.checks("web-script")
-        consul.put(f"/v1/agent/check/fail/{check['CheckID']}")  # as the expiry of its TTL would
+        consul.put(f"/v1/agent/check/fail/{check['CheckID']}")  # simulates the expiry of the check's TTL
         self.wait_statuses("web-script", "critical")
         self.assertEqual(len(consul.named("old")), 1)
         self.proxy.start()
@@ -165,7 +165,8 @@ consul {{
         agent.cli("job", "run", "-detach", agent.job_file(READER))
         wait_for("the task waits", lambda: "Missing: kv.block(app/color)" in str(agent.allocs("reader")))
         consul.put_key("app/color", "blue")
-        # `ls` does not block on missing keys, so the task may have started without them and then restarted.
+        # The template function `ls` does not wait for missing keys, so the task may have run once without them. Check
+        # only its latest output.
         wait_for("the key", lambda: task_output().endswith("key=blue or=usual color \n"))
         consul.put_key("app/color", "red")
         consul.put_key("app/size", "7")

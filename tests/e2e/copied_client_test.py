@@ -43,7 +43,7 @@ class CopiedClient(unittest.TestCase):
 
     def test_a_copy_on_another_machine_is_refused(self) -> None:
         new_boot(self.copy)
-        # Another machine has none of the original's files, sockets or cgroups.
+        # Simulate another machine by hiding the original client's files, sockets and cgroups from the copy.
         cgroups = [path for path in self.original.cgroups() if path.endswith(self.original.cgroup)]
         hide = "".join(f"mount -t tmpfs tmpfs {path}; " for path in (self.original.dir, "/run", *cgroups))
         self.copy.host = SimpleNamespace(enter=["unshare", "--mount", "sh", "-ec", hide + 'exec "$@"', "sh"])
@@ -64,7 +64,7 @@ class CopiedClient(unittest.TestCase):
         self.original.wait_processes(TASK, 1)
 
     def test_a_copy_on_the_same_machine_does_not_start(self) -> None:
-        new_boot(self.copy)  # a reboot since the copy was made changes nothing
+        new_boot(self.copy)  # the copy must be detected even if the machine has rebooted since it was made
         self.copy.start(ready=False)
         self.assertEqual(wait_for("the copy exits", self.copy.process.poll), 1)
         self.assertIn(f"is a copy of {self.original.data_dir}/client", self.copy.log())

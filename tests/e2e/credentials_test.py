@@ -132,7 +132,7 @@ class Credentials(unittest.TestCase):
             (server.dir / "config.json").write_text(json.dumps(config))
             server.spawn(["agent", "-config-file=config.json"], lambda: server.get("/v1/agent/self"))
         with contextlib.suppress(OSError):
-            os.rmdir("/tmp/consul-test")  # see Consul.start
+            os.rmdir("/tmp/consul-test")  # Consul creates this empty directory regardless of TMPDIR
         wait_for("the key is written", lambda: servers[0].put("/v1/kv/a", b"b"))
         wait_for("the key is replicated", lambda: servers[0].get("/v1/kv/a?stale"))
         servers[1].stop()

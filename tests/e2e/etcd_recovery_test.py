@@ -21,7 +21,7 @@ def write(server: Server, value: str) -> object:
 
 
 def read(server: Server) -> str:
-    """Returns the first value that this server serves from its own state."""
+    """Returns the variable's value from the server's local state, as soon as a stale read succeeds."""
     return str(wait_for("the variable is readable", lambda: server.get("/v1/var/v?stale"))["Items"]["value"])
 
 
@@ -73,7 +73,8 @@ class EtcdRecovery(unittest.TestCase):
         with self.assertRaisesRegex(ApiError, "space exceeded"):
             for _ in range(600):
                 write(server, LARGE)
-                self.etcd.control("defrag")  # etcd checks the size of its file, which otherwise lags
+                # etcd compares its quota with the size of its database file. Defragmenting brings that size up to date.
+                self.etcd.control("defrag")
         revision = json.loads(self.etcd.control("get", "x", "-w", "json"))["header"]["revision"]
         self.etcd.control("compact", "--physical", str(revision))
         self.etcd.control("defrag")

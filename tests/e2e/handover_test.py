@@ -61,7 +61,7 @@ class Handover(unittest.TestCase):
         return alloc
 
     def wait_event(self, alloc: Any, text: str) -> None:
-        """Waits for an event that must come before the task's start."""
+        """Waits for a task event that contains `text`, and fails if the task starts without such an event."""
         def events() -> str:
             states = self.server.get(f"/v1/allocation/{alloc['ID']}").get("TaskStates") or {}
             found = "; ".join(event["DisplayMessage"] for state in states.values() for event in state["Events"])
@@ -109,7 +109,7 @@ class Handover(unittest.TestCase):
         self.wait_journal("start 0")
         self.submit(1, "a", EphemeralDisk=MIGRATING)
         last = self.submit(2, "b", EphemeralDisk=MIGRATING)
-        # Once node a runs a later job, it also knows that version 1 must not start.
+        # Run another job on node a as a barrier. Once it runs, the node has also learned that version 1 must not start.
         on_a = [{"LTarget": "${node.unique.name}", "Operand": "=", "RTarget": "a"}]
         self.server.run_job(job("later", [task()], Constraints=on_a))
         self.server.wait_running("later", 1)

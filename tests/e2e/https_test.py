@@ -120,7 +120,8 @@ class Https(unittest.TestCase):
             monitor = self.follow("monitor", "-log-level=DEBUG", *of)
 
             def has_output() -> bool:
-                """Makes both agents log a request. The monitor shows only lines logged after it connected."""
+                """Makes both agents log a request, and returns whether the monitor has printed anything. Every poll
+                sends a new request, because the monitor shows only lines logged after it connected."""
                 self.drover("alloc", "fs", self.alloc)
                 return bool(select.select([monitor.stdout], [], [], 0)[0])
             wait_for("a line of the log", has_output)
@@ -131,7 +132,8 @@ class Https(unittest.TestCase):
         url = f"{self.server.address}/v1/jobs"
         mine = ["--cacert", ca, "--cert", cert, "--key", key]
         twice = self.curl(*mine, url, url, "-w", "%{num_connects}")
-        self.assertEqual([text[-1] for text in twice.stdout.split("[{")[1:]], ["1", "0"], twice)  # one connection
+        # The second request must reuse the first one's connection.
+        self.assertEqual([text[-1] for text in twice.stdout.split("[{")[1:]], ["1", "0"], twice)
         for version in ("--tlsv1.2", "--tlsv1.3"):
             self.assertIn('"ID":"count"', self.curl(*mine, version, "--tls-max", version[-3:], url).stdout)
         self.assertNotEqual(self.curl(*mine, "--tls-max", "1.1", url).returncode, 0)

@@ -31,7 +31,7 @@ optional_extra_claims {
 }
 """
 
-PKCS1_SHA256 = bytes.fromhex("3031300d060960864801650304020105000420")  # RFC 8017, 9.2
+PKCS1_SHA256 = bytes.fromhex("3031300d060960864801650304020105000420")  # the DigestInfo prefix (RFC 8017, 9.2)
 
 
 def unpack(text: str) -> bytes:

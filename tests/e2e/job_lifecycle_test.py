@@ -211,7 +211,7 @@ class Lifecycle(OnOneAgent):
         for count in (1, 2, 3):
             agent.cli("job", "periodic", "force", "-detach", "nightly")
             wait_for("the run's end", lambda: len(runs()) == count)
-            time.sleep(1)  # child job IDs have a resolution of one second
+            time.sleep(1)  # Child job IDs contain the launch time in seconds, so launches must be a second apart.
         last = runs()[1:]
         wait_for("the first is gone", lambda: agent.cli("system", "gc") and runs() == last)
         self.assertEqual(len(agent.allocs(last[0])), 1)
@@ -276,7 +276,7 @@ class FullNode(OnOneAgent):
 
 class Simulation(unittest.TestCase):
     def test_reports_placements_and_shortages(self) -> None:
-        agent_cli = Agent()  # never started
+        agent_cli = Agent()  # only runs CLI commands; the agent is never started
         self.addCleanup(agent_cli.destroy)
         jobs = os.path.join(agent_cli.dir, "jobs")
         os.mkdir(jobs)

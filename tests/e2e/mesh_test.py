@@ -166,7 +166,8 @@ consul {{
                        "${NOMAD_UPSTREAM_ADDR_the_db}")
         alloc = self.run_job(job(upstream, main, ports="${NOMAD_PORT_connect_proxy_api}"))
         statuses = {check["Name"]: check["Status"] for check in consul.checks("api-sidecar-proxy")}
-        self.assertEqual(statuses["Connect Sidecar Listening"], "passing")  # the deployment has waited for it
+        # No wait is needed here, because the deployment has already waited for this check to pass.
+        self.assertEqual(statuses["Connect Sidecar Listening"], "passing")
         wait_for("the alias check passes", lambda: consul.statuses("api-sidecar-proxy") == ["passing", "passing"])
         [port] = alloc["AllocatedResources"]["Shared"]["Ports"]
         sidecar, service = self.told("api-sidecar-proxy"), self.told("api")
@@ -240,7 +241,8 @@ time.sleep(3600)""")
         agent.start()
         [alloc] = agent.wait_running("api", 1)
         self.assertEqual(self.logs(alloc, "main", "81"), "80 taken\n81 left alone\n")
-        self.logs(alloc, "connect-proxy-api", "HTTP/2 SETTINGS")  # from the gRPC port that Consul reports
+        # The proxy task logs this line once it has reached the gRPC port that Consul advertises.
+        self.logs(alloc, "connect-proxy-api", "HTTP/2 SETTINGS")
         proxy = self.told("api-sidecar-proxy")["Proxy"]
         self.assertEqual((proxy["Mode"], proxy["TransparentProxy"]["OutboundListenerPort"]), ("transparent", 15001))
         self.assertEqual([task["Restarts"] for task in agent.allocs("api")[0]["TaskStates"].values()], [0, 0])

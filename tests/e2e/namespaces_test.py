@@ -94,7 +94,7 @@ class Overviews(unittest.TestCase):
         self.agent.run_job({**job("nightly", [task()], kind="batch"), "Namespace": "team", "NodePool": "gpu",
                             "ParameterizedJob": {}})
         self.agent.run_job(job("idle", [task()]))
-        # Jobs are listed by ModifyIndex, which a status change raises.
+        # Wait for the job's status to settle: a later change would raise its ModifyIndex and so reorder the job list.
         wait_for("the deployment of idle", lambda: self.agent.get("/v1/job/idle")["Status"] == "running")
         self.agent.run_job({**job("web", [task()], count=2, Update={"MaxParallel": 1}), "NodePool": "gpu"})
         self.agent.wait_running("web", 2)

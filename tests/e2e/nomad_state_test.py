@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""drover refuses to start on the state of a real Nomad, changes nothing, and Nomad starts there again."""
+"""Tests that drover refuses to start on a real Nomad's data directory, and leaves it unchanged and usable by Nomad."""
 import contextlib
 import os
 import sys

@@ -313,7 +313,8 @@ class Responses(unittest.TestCase):
 
     def test_agent(self) -> None:
         with self.covering("Agent") as client:
-            client.on_heartbeat = lambda: self.agent.put("/v1/agent/reload")  # writes to the monitored log
+            # A reload writes to the agent's log, which gives the otherwise idle /v1/agent/monitor stream data to send.
+            client.on_heartbeat = lambda: self.agent.put("/v1/agent/reload")
             self.get("/v1/agent/", "self", "health", "members", "servers", "keyring/list", "monitor")
             self.get("/v1/metrics", "", "?format=prometheus")
             self.ids["action"] = "install"

@@ -25,7 +25,7 @@ def open_get(server: Server, path: str) -> Any:
 
 
 def fetch(server: Server, path: str) -> tuple[int, dict[str, str], str]:
-    """Status, headers by their names in lower case, and body."""
+    """Sends a GET, and returns the status, the headers (with lower-case names) and the body."""
     with open_get(server, path) as response:
         return response.status, {name.lower(): value for name, value in response.headers.items()}, \
             response.read().decode()
@@ -61,7 +61,8 @@ class Reads(unittest.TestCase):
             self.assertLess(int(head["x-nomad-lastcontact"]), 5000)
             self.assertEqual(names(fetch(other, "/v1/jobs?consistent")[2]), ["one"])
 
-            # These queries must survive a failover. Wait for the job summary first, or its update would end them.
+            # The blocking queries below must survive a failover. Wait for the job summary to settle first, because an
+            # update to it would make them return early.
             wait_for("it is queued", lambda: all(
                 group["Queued"] for group in asked.get("/v1/job/one/summary?stale")["Summary"].values()))
             queries = [blocking_query("/v1/jobs"), blocking_query("/v1/jobs?stale")]

@@ -115,7 +115,8 @@ class RemoteAccess(unittest.TestCase):
 
     @classmethod
     def serving(cls, name: str) -> str:
-        def listening() -> str:  # looks up the allocation each time: a port conflict may have replaced it
+        # Looks up the allocation on every poll, because it may have been rescheduled after a port conflict.
+        def listening() -> str:
             alloc = cls.running(name)
             return alloc if Path(cls.node.alloc_dir(alloc), "alloc/data/port").read_text() else ""
         return str(wait_for(f"{name} listens", listening, every=0.1))

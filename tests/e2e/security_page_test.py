@@ -35,7 +35,7 @@ class SecurityPage(unittest.TestCase):
         *commands, stranger = "".join(re.findall(r"```sh\n(.*?)```", page, re.DOTALL)).splitlines()
         self.assertLessEqual(len(commands) + 1, 10)
         for name, text in (("secure.hcl", secure), ("people.policy", people),
-                           # A client's cgroups and plugins would outlive the test.
+                           # Disable the client, whose cgroups and plugins would outlive the test.
                            ("quiet.hcl", "client { enabled = false }\n")):
             self.checkout.write(name, text, 0o600)
         self.checkout.write("bin/systemctl", SYSTEMCTL, 0o755)

@@ -16,7 +16,7 @@ from servers import Server, agree, wait_voters  # noqa: E402
 
 
 def use_etcd(etcd: Etcd, server: Server) -> None:
-    """Edits the configuration file. The change applies at the next start."""
+    """Configures the server to store its log in etcd, from its next start on."""
     with open(server.config) as file:
         text = file.read()
     with open(server.config, "w") as file:
@@ -78,7 +78,9 @@ class InEtcd(unittest.TestCase):
                 use_etcd(etcd, server)
                 server.start(ready=False)
             wait_voters(servers, 3)
-            for member in range(3):  # covers etcd's leader and the members that the servers are connected to
+            # Kill each etcd member in turn, which includes etcd's leader and every member that a server is connected
+            # to.
+            for member in range(3):
                 etcd.kill9(member)
                 name = f"without-{member}"
                 wait_for("a write is done", lambda: agree(servers).run_job(job(name, [task()])))
@@ -152,7 +154,8 @@ class InEtcd(unittest.TestCase):
             self.assertEqual(new[0].get("/v1/job/early")["Status"], "running")
             self.assertEqual(process_start(pid), began)
 
-            # Switching back to Raft must fail, since the local log is outdated.
+            # Switching the server back to the Raft engine must fail, since its local Raft log lacks the writes made in
+            # etcd.
             with open(old.config) as file:
                 text = file.read()
             with open(old.config, "w") as file:

@@ -28,7 +28,7 @@ class Services(unittest.TestCase):
         return self.agent.wait_processes(r"http\.server --bind", 1)[0]
 
     def test_service_lifecycle(self) -> None:
-        # Returns when the deployment ends, which requires passing checks.
+        # `job run` returns when the deployment ends, which requires the checks to pass.
         self.agent.cli("job", "run", self.agent.job_file(web_job("nomad", check_restart=True)))
         one = self.wait_status("passing")
         self.assertEqual((one["Tags"], one["Provider"]), (["in=dc1"], "nomad"))

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""drover beside a real Nomad on one host: one bridge and one set of ports. Needs the launcher's sandbox."""
+"""Tests that drover and a real Nomad on the same host can share the network bridge and the host's ports. Must run in
+the sandbox of tests/launcher."""
 import os
 import socket
 import subprocess

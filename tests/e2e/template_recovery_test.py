@@ -95,7 +95,8 @@ class TemplateRecovery(unittest.TestCase):
 
     def test_a_crash_right_after_the_write_loses_nothing(self) -> None:
         app = RunningJob(self.client, recorder("t", template(VALUE, ChangeMode="signal", ChangeSignal="SIGHUP")))
-        for final in ("one", "two"):  # the first time, the data reverts while the agent is down
+        # The agent crashes after rendering "two". In the first round, the value reverts to "one" while it is down.
+        for final in ("one", "two"):
             self.client.kill9()
             self.put("two")
             self.client.start(ready=False, env={"DROVER_FAILPOINT": "template_written"})

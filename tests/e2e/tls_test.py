@@ -148,7 +148,8 @@ class Tls(unittest.TestCase):
             client.run_job(job("one", [task()]))
             client.wait_running("one", 1)
             with open(f"/proc/{client.wait_processes('sleep 3600', 1)[0]}/environ") as environment:
-                self.assertNotIn("GRPC_SSL_CIPHER_SUITES", environment.read())  # the agent sets it for gRPC
+                # The agent sets this variable for its own gRPC library. Tasks must not inherit it.
+                self.assertNotIn("GRPC_SSL_CIPHER_SUITES", environment.read())
             server.stop()
             configure(server, folder, "server", 'rpc = true\n  tls_min_version = "tls10"')
             server.start(ready=False)

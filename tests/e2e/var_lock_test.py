@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`var lock` while the server is down: the holder and a standby."""
+"""Tests how `var lock` behaves during a server outage, both when it holds the lock and when it waits for it."""
 import os
 import subprocess
 import sys

@@ -71,7 +71,8 @@ class Variables(unittest.TestCase):
         self.assertEqual(self.password(), SECRET)
         self.assertEqual(os.listdir(f"{agent.data_dir}/server/keystore"), [f"{next(iter(self.keys()))}.json"])
 
-        # Searches the data and the log. The variable's path is a positive control for the search.
+        # grep must not find the secret in the agent's data or log (exit code 1). It must find the variable's path (exit
+        # code 0), which shows that the search works.
         for text, found in ((SECRET, 1), ("nomad/jobs/web", 0)):
             self.assertEqual(subprocess.run(["grep", "-rqaF", text, agent.dir], check=False).returncode, found, text)
 

@@ -118,7 +118,8 @@ vault {{
         before = state.read_bytes()
         wait_for("the agent has stored a longer lease",
                  lambda: state.read_bytes() != before and vault.lookup(token)["ttl"] > 10)
-        vault.update_role(token_period="1h")  # after the next renewal, only revocation ends the token
+        # From its next renewal on, the token cannot expire during the test, so it disappears only if it is revoked.
+        vault.update_role(token_period="1h")
         vault.stop()
         agent.kill9()
         agent.start()

@@ -31,7 +31,8 @@ WHO = (*POLICIES, "everything")
 REFUSED = (403, "Permission denied")
 MISSING = "8e0f2a4c-0000-4000-8000-000000000001"
 
-# Expected list contents for each token in WHO, for the namespaces "default" and "*". None means 403.
+# The expected results of list requests. Each constant has one tuple for the namespace "default" and one for "*", with
+# an item for each token in WHO: None is a 403, "none" an empty list, and "some" a non-empty one.
 STRICT = ((None, None, "some", "some"), (None, "none", "some", "some"))
 SOFT = ((None, None, "some", "some"), ("none", "none", "some", "some"))
 OPEN = (("none", "none", "some", "some"),) * 2

@@ -166,7 +166,7 @@ class Browsers(WithAgent):
 
 class Audit(WithAgent):
     def logged(self, endpoint: str) -> list[str]:
-        """Returns the namespace of each complete line about the endpoint."""
+        """Returns the namespace of each audit log entry for `endpoint`. Ignores an unfinished last line."""
         lines = Path(self.agent.data_dir, "audit/audit.log").read_text().split("\n")[:-1]
         requests = (json.loads(line)["payload"]["request"] for line in lines)
         return [one["namespace"]["id"] for one in requests if one["endpoint"] == endpoint]
@@ -251,7 +251,8 @@ class Volumes(WithAgent):
         volume("red", "snapshot delete", secret, "dirs", "snap-red")
         self.assertEqual(storage.names("snapshots"), ["snap-blue"])
 
-        # The plugin finds an existing volume by the name that it was created with.
+        # Even after blue renames its volume, red must not be able to create one with the original name, because the CSI
+        # plugin would return blue's volume for it.
         volume("blue", "register", "-", file=volume_file("blue", 'name = "renamed"'))
         volume("red", "create", "-", file=volume_file("blue"), error=foreign)
 

@@ -39,7 +39,7 @@ def filtered(path: str, term: str, count: int = 1) -> str:
 class Budgets(unittest.TestCase):
     def setUp(self) -> None:
         self.agent = Agent('client {\n artifact {\n decompression_size_limit = "50MB"\n }\n'
-                           'template {\n function_denylist = ["plugin"]\n }\n}\n')  # allows executeTemplate
+                           'template {\n function_denylist = ["plugin"]\n }\n}\n')  # does not deny executeTemplate
         self.addCleanup(self.agent.destroy)
         self.agent.start()
         cap_memory(self.agent)

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What the drivers keep from tasks: capabilities, the agent's files, runtime files, and host files behind links.
+"""Tests that drivers deny tasks access to Linux capabilities, the agent's files, runtime files, and host files behind
+symbolic links.
 
 Every "host" file is in the test's own directory. Wrappers around runc and qemu replace a path with a link after the
-driver has checked it, as another task of the allocation could.
-"""
+driver has checked it, as another task of the allocation could."""
 import json
 import os
 import shutil
@@ -91,7 +91,7 @@ class Privileges(DriverCase):
         alloc = self.submit(shell("exec sleep 3600"), status="running")
         for process in ("1", "self"):
             sets = self.execute(alloc, "grep", "-E", "Cap(Prm|Eff|Amb)", f"/proc/{process}/status")
-            self.assertEqual(sets.split()[1::2], ["0000000000000400"] * 3)  # net_bind_service
+            self.assertEqual(sets.split()[1::2], ["0000000000000400"] * 3)  # 0x400 is CAP_NET_BIND_SERVICE
         self.assertIn("Read-only", self.execute(alloc, "/bin/sh", "-c", "touch /alloc/logs/x 2>&1; true"))
 
     def test_the_agents_files_are_hidden_from_root_tasks(self) -> None:
@@ -165,7 +165,8 @@ exec {require_program(program)} "$@"
 
     def test_docker_mounts_the_sources_that_it_checked(self) -> None:
         require(not missing(), missing())
-        daemon = Dockerd(gpus=True)  # gpus=True adds a second runtime, which the wrapper replaces
+        # gpus=True configures a second runtime, "traced", whose binary is replaced by the wrapper below.
+        daemon = Dockerd(gpus=True)
         self.addCleanup(daemon.destroy)
         shutil.copy(self.wrapper("runc", self.put("host/file").parent, "alloc/a", "alloc/b", "alloc/logs"),
                     os.path.join(daemon.toolkit, "traced-runc"))
@@ -179,7 +180,7 @@ exec {require_program(program)} "$@"
 
     def test_qemu_boots_the_image_that_it_checked(self) -> None:
         for name in ("own", "host"):
-            # Prints the name on the serial port, then halts.
+            # An x86 boot sector that prints `name` on the serial port and halts.
             code = b"\xba\xf8\x03" + b"".join(b"\xb0%c\xee" % c for c in f"{name} end\n".encode()) + b"\xfa\xf4"
             (self.dir / name).write_bytes(code.ljust(510, b"\0") + b"\x55\xaa")
         emulator = self.wrapper("qemu-system-x86_64", self.dir / "host", "alloc/disk")

@@ -17,7 +17,8 @@ CONFIG = 'acl { enabled = true }\nlog_level = "debug"\n'
 SHARED = "{{ with nomadVar `shared/db` }}{{ .v }}{{ end }}"
 SECRET = [{"Name": "s", "Provider": "nomad", "Path": "shared/db"}]
 DENIED = "permission denied for variable shared/db@default"
-PASSWORD = 'Zq1Z"x/Zq2Z \\Zq3Z'  # each part is recognizable in any encoding
+# The special characters may be escaped in a leak, but the "Zq" markers between them stay recognizable.
+PASSWORD = 'Zq1Z"x/Zq2Z \\Zq3Z'
 
 
 class Secrets(unittest.TestCase):
@@ -140,7 +141,8 @@ class Secrets(unittest.TestCase):
         app.file("t", "mark").write_text("mark2")
         self.client.start(ready=False)
         wait_for("the check has run", app.file("t", "mark2.ran").exists)
-        # The server is needed to authorize the next request. The `once` template is not read again.
+        # Restart the server only because it must authorize the next request. The client does not fetch the secret
+        # again, since the template has `once` set.
         self.server.start(ready=False)
         assert_output("mark2")
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Protective settings of the agent are enforced or refused (docs/operating/agent.md#protective-settings)."""
+"""Tests that the agent never silently ignores a setting that restricts access or protects data. See
+docs/operating/agent.md#protective-settings."""
 import gzip
 import os
 import signal
@@ -22,8 +23,8 @@ NOT_ENFORCED = r"ERROR.*a protective setting is not enforced.*"
 
 class Refused(unittest.TestCase):
     def check_refused(self, agent: LayeredAgent, good: str, bad: str, message: str) -> None:
-        """Checks that the configuration `bad` is rejected by validation, by a first start and by a reload, but not by
-        the start of an agent that already has state."""
+        """Checks that the configuration `bad` is rejected by `config validate`, at an agent's first start and on
+        reload. An agent that already has state must still start with it."""
         agent.write(bad)
         validated = agent.cli("config", "validate", agent.dir, ok=False)
         self.assertEqual(validated.returncode, 1, validated.stdout)

@@ -15,7 +15,7 @@ from files_with import files_with  # noqa: E402
 from layered_agent import LayeredAgent  # noqa: E402
 from vault import Vault  # noqa: E402
 
-PLAIN, ENCRYPTED = {1}, {2}  # formats of key files
+PLAIN, ENCRYPTED = {1}, {2}  # the sets of key file format numbers expected in a keystore
 
 
 def keystore(server: LayeredAgent) -> Path:
@@ -82,7 +82,8 @@ class Keystore(unittest.TestCase):
         server.restart()
         wait_for("the token is renewed", lambda: self.vault.lookup(self.token).get("last_renewal"))
         self.vault.seal()
-        self.assertIn("Vault is sealed", server.refused_start())  # although there is no key yet
+        # A sealed Vault prevents the start even though the server has no root key to decrypt yet.
+        self.assertIn("Vault is sealed", server.refused_start())
         self.vault.unseal()
         server.restart()
 

@@ -89,7 +89,8 @@ class SharedNode:
         self.agent = agent = SecureAgent()
         stack.push(agent)
         agent.secure(stack.enter_context(certificates()), "server")
-        # As with /etc/drover.d, the agent's files lie below a directory that exec and java tasks see.
+        # Make the agent's directory part of what exec and java tasks can see, as /etc/drover.d is in a real
+        # installation.
         os.chmod(agent.dir, 0o755)
         visible = [path for path in ("/bin", "/etc", "/lib", "/lib64", "/usr") if os.path.exists(path)]
         chroot = "".join(f'"{path}" = "{path}"\n' for path in visible)

@@ -68,7 +68,7 @@ grep CapEff /proc/self/status
         return [line.removeprefix(key).strip() for line in self.output[driver].splitlines() if line.startswith(key)]
 
     def assert_refused(self, job_id: str, task: dict[str, Any], reason: str) -> None:
-        """Red's job is rejected, or its task fails without starting."""
+        """Runs the task as team red, and checks that the job is rejected or that the task fails without starting."""
         red = self.node.red
         try:
             alloc_id = red.run(job_id, task)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A test's own cgroup in every mounted hierarchy. Inside the sandbox, these are the roots of /sys/fs/cgroup."""
+"""Gives a test its own cgroup in every mounted hierarchy. Inside the test's sandbox, these cgroups appear as the root
+cgroups under /sys/fs/cgroup."""
 import os
 from pathlib import Path
 from typing import NamedTuple
@@ -7,7 +8,8 @@ from typing import NamedTuple
 import linux
 
 ROOT = Path("/sys/fs/cgroup")
-LEAF = "test"  # cgroup v2 allows no processes in a group that delegates controllers
+# The child cgroup in which the test runs, since cgroup v2 allows no processes in a group that delegates controllers.
+LEAF = "test"
 
 
 class Hierarchy(NamedTuple):
@@ -16,7 +18,8 @@ class Hierarchy(NamedTuple):
 
 
 def _parent(mount: linux.Mount) -> Path:
-    """Returns the launcher's own v1 group, so that its limits apply to the test, or the v2 root."""
+    """Returns the cgroup under which to create the test's cgroup. On cgroup v1 that is the launcher's own cgroup, so
+    that its limits apply to the test. On v2 it is the root."""
     for line in Path("/proc/self/cgroup").read_text().splitlines():
         _, controllers, path = line.split(":", 2)
         if mount.type == "cgroup" and set(controllers.split(",")) <= set(mount.options):
@@ -39,7 +42,8 @@ class Cgroups:
         mounts = {mount.point: mount for mount in linux.mounts()
                   if mount.type in ("cgroup", "cgroup2") and mount.point.is_relative_to(ROOT)}
         self.hierarchies = [Hierarchy(mount, _parent(mount) / name) for mount in mounts.values()]
-        self.aliases = {path: path.readlink() for path in ROOT.iterdir() if path.is_symlink()}  # cpu -> cpu,cpuacct
+        # The symbolic links to hierarchies, such as cpu -> cpu,cpuacct.
+        self.aliases = {path: path.readlink() for path in ROOT.iterdir() if path.is_symlink()}
 
     def create(self) -> None:
         for mount, group in self.hierarchies:

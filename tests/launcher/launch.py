@@ -24,7 +24,8 @@ import sandbox
 from cgroups import Cgroups
 from results import SKIP_EXIT_CODE, Result
 
-EXIT_GRACE_SECONDS = 10  # for processes that the test has signalled but not waited for
+# How long to wait after a test for the exit of processes that it has signalled but not waited for.
+EXIT_GRACE_SECONDS = 10
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
@@ -73,7 +74,7 @@ def run_init(command: list[str], timeout: int, scratch: Path, cgroups: Cgroups, 
         sandbox.enter(scratch, cgroups)
         code = supervise(command, timeout)
         Cgroups(".").thaw()  # "." names the test's cgroups from inside the sandbox
-    except BaseException:  # must not unwind into the parent's cleanup
+    except BaseException:  # the forked child must not run the parent's cleanup code
         traceback.print_exc()
     os._exit(code)
 
@@ -133,7 +134,8 @@ def main() -> int:
     directory = os.environ.pop("DROVER_TEST_RESULTS", None)
     result = Result(args.name, exit_code=1)
     if directory:
-        result.save(Path(directory))  # this failed result remains if the launcher is killed
+        # Save a failed result in advance, so that the test counts as failed if the launcher is killed.
+        result.save(Path(directory))
 
     start = time.monotonic()
     try:

@@ -11,8 +11,8 @@ import linux
 
 TEMPORARY_FILES = ("/tmp/*", "/var/tmp/*", "/dev/shm/*", "/run/drover*/*")
 NOT_LEAKS = (
-    r"file /tmp/hsperfdata_",  # the JVM keeps one per user
-    # A driver that is killed during its self-test removes this group on its next start.
+    r"file /tmp/hsperfdata_",  # the JVM keeps one such directory per user
+    # A driver that is killed during its self-test leaves this cgroup behind, and removes it on its next start.
     r"cgroup /sys/fs/cgroup/[^/]+/trial-",
 )
 
@@ -20,7 +20,7 @@ NOT_LEAKS = (
 def processes() -> set[str]:
     found = set()
     for directory in Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError):  # it has exited
+        with contextlib.suppress(OSError):  # the process may have exited since the listing
             # A zombie has no command line.
             if command := (directory / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace"):
                 found.add(f"process {directory.name}: {command.strip()[:200]!r}")

@@ -7,7 +7,7 @@ from pathlib import Path
 
 SKIP_EXIT_CODE = 77
 
-# The only skips that CI accepts, as patterns for "ENTRY CASE".
+# The only skips that CI accepts, as regular expressions over the test's name, a space, and the case's name.
 EXPECTED_SKIPS = (
     r"gpus ThisMachine\b",  # needs a real GPU
     # These cases need cgroup v2. They also run in the cgroup v2 virtual machine, where skipping them is a failure.
@@ -17,7 +17,7 @@ EXPECTED_SKIPS = (
     r"cgroup2_guest \S*V1",
 )
 
-# GoogleTest's format; tests/support/require.py writes it too.
+# These patterns match GoogleTest's output. tests/support/require.py reports skipped Python tests in that format too.
 _SKIPPED = re.compile(r"\[  SKIPPED \] ([A-Za-z_][\w/.]*)(: .*)?")
 _FAILED = re.compile(r"\[  FAILED  \] ([A-Za-z_][\w/.]*)|(?:FAIL|ERROR): \w+ \(__main__\.([\w.]+)\)")
 _FAILURE_START = re.compile(r".*: Failure$|(FAIL|ERROR): \w+ \(|launcher: |==\d+==ERROR: ")

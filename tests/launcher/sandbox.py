@@ -16,7 +16,9 @@ address add {ADDRESS}/24 dev eth0
 link set eth0 up
 route add default via 198.51.100.1
 """
-ON_DISK = {"/tmp": 0o1777, "/var/tmp": 0o1777, "/var/lib/cni": 0o755}  # fsync and overlayfs need a real file system
+# The sandbox's private directories and their modes. Those in ON_DISK are not on tmpfs, because fsync and overlayfs need
+# a real file system.
+ON_DISK = {"/tmp": 0o1777, "/var/tmp": 0o1777, "/var/lib/cni": 0o755}
 IN_MEMORY = {"/run": 0o755, "/dev/shm": 0o1777}
 
 
@@ -52,7 +54,7 @@ def _replace_resolver() -> None:
     """Points DNS at a closed port, so that lookups fail at once instead of timing out."""
     source, target = Path("/run/resolv.conf"), Path("/etc/resolv.conf").resolve()
     source.write_text(f"nameserver {ADDRESS}\n")
-    if not target.exists():  # a link into /run
+    if not target.exists():  # /etc/resolv.conf is a dangling link into the sandbox's empty /run
         target.parent.mkdir(parents=True, exist_ok=True)
         target.touch()
     linux.mount(source, target, flags=linux.MS_BIND)

@@ -35,7 +35,8 @@ def base_system(suite: str) -> Path:
         announce(f"bootstrapping {suite}")
         with tempfile.TemporaryDirectory(dir=CACHE) as staging:
             root = Path(staging, "root")
-            # debootstrap mounts /proc and /sys in the root. The namespace hides them from the cleanup.
+            # debootstrap mounts /proc and /sys under `root`. A private mount namespace keeps the removal of the staging
+            # directory from descending into those mounts.
             run("unshare", "--mount", "--propagation", "private", require_program("debootstrap"),
                 "--variant=minbase", suite, root, debian_mirror())
             root.rename(base)
@@ -44,7 +45,8 @@ def base_system(suite: str) -> Path:
 
 def install(package: Path, root: Path) -> None:
     for name in ("etc/hosts", "etc/resolv.conf"):
-        (root / name).unlink(missing_ok=True)  # a symbolic link would resolve on the host
+        # Remove the file first: if it is a symbolic link, the copy would follow it into the host's file system.
+        (root / name).unlink(missing_ok=True)
         shutil.copy(Path("/", name), root / name)
     shutil.copy(package, root / "drover.deb")
     apt = (str(HERE / "enter-root"), str(root), "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "--quiet")

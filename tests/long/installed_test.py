@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""installed_test.py ROOT: the agent installed in a root file system runs jobs. Started by distributions.py."""
+"""installed_test.py ROOT: checks that the drover package installed in the root file system ROOT can run jobs.
+distributions.py starts this test."""
 import sys
 import unittest
 import uuid
@@ -15,7 +16,8 @@ class Installed(unittest.TestCase):
     root: Path
 
     def run_job(self, driver: str) -> None:
-        marker = str(uuid.uuid4())  # shows that the task sees this root, not the host's
+        # A task that can read this marker sees the test's root file system rather than the host's.
+        marker = str(uuid.uuid4())
         (self.root / "etc/test-marker").write_text(marker)
         (self.root / "etc/test-marker").chmod(0o644)
         agent = Agent(host=SimpleNamespace(address="127.0.0.1", enter=[HERE / "enter-root", self.root]))

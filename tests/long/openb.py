@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-WHOLE_GPU = 1000  # in the trace's unit, gpu_milli
+WHOLE_GPU = 1000  # the trace measures GPU shares in thousandths (gpu_milli)
 MAX_GPUS = 64
 
 
@@ -25,8 +25,8 @@ class Task(NamedTuple):
     cpu_milli: int
     memory_mib: int
     gpus: int
-    gpu_milli: int  # of each GPU
-    models: tuple[str, ...]  # empty: any
+    gpu_milli: int  # the share requested of each GPU, in thousandths
+    models: tuple[str, ...]  # the acceptable GPU models; empty accepts any
 
 
 class Row(NamedTuple):

@@ -14,20 +14,21 @@ from steps import SOURCE, announce, launch, run
 CACHE = SOURCE / "build/releases"
 FAULTS_TEST = str(SOURCE / "tests/cluster/faults_test.py")
 TARGETS = ("drover", "drover-driver-exec", "drover-driver-raw_exec", "drover-logd", "drover-shim")
-SCENARIOS: dict[str, tuple[list[str], list[str]]] = {  # name: the arguments before and after the released binary
+# Each scenario's command, as the arguments that go before and after the path of the released binary.
+SCENARIOS: dict[str, tuple[list[str], list[str]]] = {
     "upgrade": ([str(SOURCE / "tests/long/upgrade_test.py")], []),
     "linearizable": ([FAULTS_TEST, "--servers"], ["test_each_is_restarted_in_turn"]),
     "client": ([FAULTS_TEST, "--node"], ["test_a_node_hears_from_some_servers_only", "test_the_leader_is_killed",
                                          "test_all_are_killed_at_once", "test_each_is_restarted_in_turn"]),
 }
 RELEASES = {
-    "b758592": ["client"],  # has no server replication, so no rolling upgrade
+    "b758592": ["client"],  # this release has no server replication, so it cannot do a rolling upgrade
     "e55347d7": ["upgrade", "linearizable", "client"],
 }
 
 
 def build(commit: str) -> Path:
-    """Returns the commit's drover binary. An interrupted build resumes."""
+    """Builds the commit, resuming any interrupted build, and returns the path of its drover binary."""
     announce(f"building {commit}")
     tree = CACHE / commit
     if not tree.exists():

@@ -33,7 +33,8 @@ class Reader(unittest.TestCase):
 
 class Verifier(unittest.TestCase):
     def check(self, task: Task, placed: str, blocked: str = "") -> None:
-        """Verifies jobs a and b, with each placed one on the first GPU of the only node."""
+        """Runs verify() on job "a", which needs half a GPU, and job "b", which runs `task`. `placed` and `blocked` are
+        strings of job names. Every placed job is on the first GPU of the only node."""
         allocs = [{"JobID": job_id, "NodeID": "node", "DesiredStatus": "run",
                    "AllocatedResources": {"Tasks": {"t": {"Devices": [{"DeviceIDs": ["0"]}]}}}} for job_id in placed]
         verify({"node": Node(2000, 200, 2, "T4")}, {"a": HALF_GPU, "b": task}, allocs, list(blocked))

@@ -12,12 +12,13 @@ import drover
 from openb import WHOLE_GPU, Node, Task
 from steps import SOURCE
 
-SERVER_CONFIG = 'server {\n  heartbeat_grace = "24h"\n}'  # the nodes send no heartbeats
-MIB_PER_GPU_MILLI = 16  # drover shares a GPU by memory
+SERVER_CONFIG = 'server {\n  heartbeat_grace = "24h"\n}'  # the simulated nodes send no heartbeats
+MIB_PER_GPU_MILLI = 16  # drover shares GPUs by memory, so each thousandth of a GPU is modelled as this many MiB
 
 
 def register_node(server: Any, node: Node) -> str:
-    """Returns the node's ID. Only gRPC registers nodes; protoc and curl avoid the need for a Python gRPC package."""
+    """Registers a simulated node and returns its ID. Nodes can register only over gRPC, which this calls with protoc
+    and curl to avoid depending on a Python gRPC package."""
     node_id = str(uuid.uuid4())
     instances = " ".join(f'instances {{ id: "{index}" healthy: true }}' for index in range(node.gpus))
     text = f"""node {{

@@ -51,7 +51,7 @@ class Capacity:
 
 
 def draw_jobs(tasks: list[Task], gpu_milli: float, rng: random.Random) -> dict[str, Task]:
-    """Draws tasks until they request `gpu_milli`. None repeats before all have been drawn."""
+    """Draws random tasks until their GPU requests add up to `gpu_milli`. No task repeats before all have been drawn."""
     shuffled = rng.sample(tasks, len(tasks))
     jobs: dict[str, Task] = {}
     while gpu_milli > 0:
@@ -63,7 +63,7 @@ def draw_jobs(tasks: list[Task], gpu_milli: float, rng: random.Random) -> dict[s
 
 
 def verify(nodes: dict[str, Node], jobs: dict[str, Task], allocs: list[dict[str, Any]], blocked: list[str]) -> None:
-    """Each job is either placed once, within its node's capacity, or blocked because it fits nowhere."""
+    """Checks that each job is either placed once, within its node's capacity, or blocked because it fits on no node."""
     outcomes = collections.Counter([alloc["JobID"] for alloc in allocs] + blocked)
     for job_id in jobs:
         if outcomes[job_id] != 1:

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""upgrade_test.py OLD_BINARY: the procedures of docs/operating/upgrades.md, from a real 0.1.0. Run by releases.py."""
+"""upgrade_test.py OLD_BINARY: runs the procedures of docs/operating/upgrades.md, starting from a real drover 0.1.0
+binary. releases.py starts this test."""
 import concurrent.futures
 import contextlib
 import http.client
@@ -29,7 +30,7 @@ def write_load(cluster: SecureCluster) -> Iterator[list[str]]:
         for number, server in enumerate(itertools.cycle(cluster.servers)):
             if stop.wait(0.01):
                 return
-            with contextlib.suppress(ApiError, OSError, http.client.HTTPException):  # its server is restarting
+            with contextlib.suppress(ApiError, OSError, http.client.HTTPException):  # the server may be restarting
                 server.put(f"/v1/var/load/{number}", {"Items": {"path": f"load/{number}"}})
                 acknowledged.append(f"load/{number}")
 
@@ -69,7 +70,7 @@ class Upgrade(unittest.TestCase):
     def upgrade_under_load(self, cluster: SecureCluster) -> None:
         a, b, c = cluster.servers
         with write_load(cluster) as acknowledged:
-            # The third step is a rollback, which works until the last server is upgraded.
+            # The third step downgrades server a again, which is supported until the last server is upgraded.
             steps: list[tuple[SecureAgent, str]] = [(a, DROVER), (b, DROVER), (a, self.old), (a, DROVER), (c, DROVER),
                                                     (cluster.client, DROVER)]
             for agent, program in steps:
@@ -97,7 +98,8 @@ class Upgrade(unittest.TestCase):
         agent.program = self.old
         self.enterContext(agent)
         files = ("local/conf/x", "secrets/x", "../alloc/x")
-        # With an identity in the environment, 0.1.0 keeps the runtime's files in the task's private/.
+        # The task gets an identity in its environment, because that makes drover 0.1.0 store the container runtime's
+        # files in the task's private/ directory.
         agent.run_job(job("app", [task(driver="exec", Identity={"Env": True}, KillSignal="SIGKILL", Templates=[
             {"EmbeddedTmpl": "text", "DestPath": path, "Perms": "0600"} for path in files])]))
         alloc = agent.wait_running("app", 1)[0]["ID"]
@@ -158,14 +160,15 @@ class Upgrade(unittest.TestCase):
         self.assertEqual(client.get("/v1/client/identity")["Claims"]["nomad_node_pool"], "default")
 
     def upgrade_without_one_server(self, cluster: SecureCluster) -> SecureServer:
-        """Upgrades two servers and removes the third, which blocks the new feature level even while it is stopped.
-        Returns the removed server."""
+        """Upgrades two servers, removes the third, and returns the removed one. Until its removal, that server keeps
+        the cluster at the old feature level, even while it is stopped."""
         a, b, c = cluster.servers
         for server in (a, b):
             restart(cluster, server, DROVER)
         c.stop(signal.SIGTERM)
         wait_for("gossip notices", lambda: " failed " in cluster.leader().cli("server", "members").stdout)
-        restarted = cluster.leader()  # the next leader must find the stopped server on its own
+        # Restart the leader, so that the next leader has to discover the stopped server without having seen it stop.
+        restarted = cluster.leader()
         seen = {server: len(server.log()) for server in (a, b)}
         restarted.stop(signal.SIGTERM)
         restarted.launch()

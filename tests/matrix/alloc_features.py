@@ -52,8 +52,8 @@ volume_mount {
 }
 """
 LOCK = ("@drover", "var", "lock", "-address=@agent", "-ttl=3m", "-verbose", "-shell=false", "locks/@id")
-# A second task that waits for the main task's lock. If it gets the lock or gives up, it exits, which ends the
-# allocation. It is the group's leader task, so it is stopped before the lock's holder.
+# A standby task that waits for the lock held by the main task. The standby exits if it acquires the lock or gives up,
+# which ends the allocation. As the group's leader task, it is stopped before the main task releases the lock.
 STANDBY = f"""
 task "standby" {{
   driver = "raw_exec"
@@ -97,7 +97,8 @@ def toggle_health(w: Workload) -> None:
 
 
 def health_reported(w: Workload) -> None:
-    checks = w.cluster.client.get(f"/v1/client/allocation/{w.alloc['ID']}/checks") or {}  # null after a restart
+    # The response can be null just after a restart.
+    checks = w.cluster.client.get(f"/v1/client/allocation/{w.alloc['ID']}/checks") or {}
     expect("checks", [check["Status"] for check in checks.values()], ["success" if is_healthy(w) else "failure"])
 
 

@@ -20,7 +20,8 @@ class Disturbance:
     unwritable: tuple[str, ...] = ()  # systems that accept no writes during the disturbance
     ticks: int = 8  # the disturbance's duration, in the unit of Cluster.wait_ticks
     prepare: Callable[[Cluster], None] = nothing
-    changes: str = "during"  # workloads with this `timing` are changed while the faults are active
+    # Selects, by their `timing` attribute, the workloads whose value is changed while the faults are active.
+    changes: str = "during"
 
 
 def agent_killed(cluster: Cluster) -> Iterator[None]:
@@ -95,7 +96,8 @@ def consul_down(cluster: Cluster) -> Iterator[None]:
     cluster.proxy.stop()
     cluster.consul.stop()
     yield
-    cluster.proxy.start()  # first, so that the client sees Consul's errors during startup
+    # Start the proxy before Consul, so that the client receives the errors that Consul returns while starting.
+    cluster.proxy.start()
     cluster.consul.start()
 
 
@@ -106,7 +108,8 @@ def consul_rate_limiting(cluster: Cluster) -> Iterator[None]:
 
 
 def wait_renewals_near(cluster: Cluster) -> None:
-    """Times an outage so that Vault tokens and leases become due for renewal during it."""
+    """Waits until Vault tokens and leases are nearly due for renewal, so that they become due during the outage that
+    follows."""
     def ttl(accessor: str) -> int:
         return int(cluster.vault_token(accessor)["ttl"])
     if accessors := cluster.vault.token_accessors():

@@ -56,7 +56,7 @@ class InPlaceUpdate(unittest.TestCase):
         plugin, = self.agent.wait_processes(r"^\S*drover-device-mock ", 1)
         main = task("main", args=["3601"])
         main["Resources"]["Devices"] = [{"Name": "mock/gpu/x1", "Count": 1}]
-        os.kill(plugin, signal.SIGSTOP)  # the setup of main now waits for its device
+        os.kill(plugin, signal.SIGSTOP)  # the task "main" now blocks while waiting for its device
         for tag in ("old", "new"):
             self.submit([main, task("other")], tag)
             self.wait_tag("other", tag)

@@ -19,7 +19,8 @@ from storage import Storage
 from vault import Vault
 
 CNI_PATH = "/usr/lib/cni"
-# The TTL of Vault tokens and leases, in seconds. They are renewed at half of it, so outages must be shorter than that.
+# The TTL of Vault tokens and leases, in seconds. They are renewed after half the TTL, so a simulated outage must last
+# less than the other half, or they expire.
 VAULT_TTL = 160
 
 CLIENT = """
@@ -82,7 +83,8 @@ class RateLimitingProxy(FakeConsulProxy):
     def respond(self, request: Request) -> Response:
         if not self.limiting:
             response = super().respond(request)
-            if not self.limiting or request.method != "GET":  # a blocking query may have begun before the limit
+            # Check `limiting` again, because it may have been set while a blocking query was waiting.
+            if not self.limiting or request.method != "GET":
                 return response
         return Response(429, b"rate limit exceeded")
 
@@ -159,10 +161,9 @@ class Cluster:
         self.api.run_job(self.api.put("/v1/jobs/parse", {"JobHCL": hcl}))
 
     def wait_ticks(self, count: int) -> None:
-        """Waits until the agent has run a one-second script check `count` more times.
+        """Waits until the agent has run a script check, whose interval is one second, `count` more times.
 
-        This measures the time in which the agent could act on its tasks, also on a busy machine.
-        """
+        Unlike a sleep, this ensures that the agent has had time to act on its tasks, even on a busy machine."""
         target = self._ticks.stat().st_size + count
         wait_for(f"{count} runs of a script check", lambda: self._ticks.stat().st_size >= target, every=0.2)
 

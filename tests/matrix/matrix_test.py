@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs every feature under every disturbance, and reports each cell as DISTURBANCE/FEATURE. See README.md."""
+"""Runs every feature under every disturbance, and reports each pair as DISTURBANCE/FEATURE. See README.md."""
 import argparse
 import contextlib
 import re
@@ -68,7 +68,8 @@ class Column(unittest.TestCase):
             for fault in self.disturbance.faults:
                 faults.enter_context(contextlib.contextmanager(fault)(self.cluster))
             self.each(Workload.change, self.disturbance.changes)
-            self.cluster.wait_ticks(min(self.disturbance.ticks, 2))  # the client receives these changes first
+            # Give the client time to receive the changes before the tasks are allowed to exit.
+            self.cluster.wait_ticks(min(self.disturbance.ticks, 2))
             for workload in self.workloads:
                 workload.release()
             self.cluster.wait_ticks(self.disturbance.ticks)
@@ -102,7 +103,8 @@ class Column(unittest.TestCase):
         print(f"{self} at {time.monotonic() - self.began:.0f} s: {phase}", flush=True)
 
     def purge(self) -> list[str]:
-        """Removes all jobs and returns the leaks. A leak also fails the workload that it names."""
+        """Purges all jobs, and returns the resources that they leaked. A workload to which a leak can be attributed is
+        marked as failed."""
         def clean() -> bool:
             self.cluster.purge_jobs()
             return not self.cluster.api.get("/v1/jobs") and not self.cluster.leaks()
@@ -116,7 +118,7 @@ class Column(unittest.TestCase):
         return leaks
 
     def report(self) -> list[str]:
-        """Prints each cell, and returns the names of the features that failed."""
+        """Prints each feature's result, and returns the names of the features that failed."""
         failed = []
         for feature in self.features:
             failures = [one for one in self.workloads if one.feature is feature and one.failure]

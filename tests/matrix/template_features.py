@@ -82,7 +82,7 @@ def put_secret(w: Workload) -> None:
 
 
 def put_file(w: Workload) -> None:
-    if w.version > 0:  # an artifact provides the first version
+    if w.version > 0:  # version 0 of the file is downloaded as an artifact instead
         w.path("main/local/next").write_text(f"/{w.value}")
         w.path("main/local/next").rename(w.path("main/local/v0"))
 

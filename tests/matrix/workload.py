@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs a feature as a job, changes it, and verifies what holds for every feature."""
+"""Runs a feature under test as a job, changes its input, and verifies the invariants that all features share."""
 import contextlib
 import enum
 import json
@@ -58,9 +58,9 @@ def expect(what: str, found: object, expected: object, error: type[Exception] = 
 
 
 class Effect(enum.Enum):
-    """What a change must do to the task."""
+    """The effect that changing a feature's input is expected to have on the task."""
     NONE = enum.auto()
-    NOTIFY = enum.auto()  # by signal or script, at least once
+    NOTIFY = enum.auto()  # the task gets a signal or runs a change script, at least once
     RESTART = enum.auto()
     REPLACE = enum.auto()
 
@@ -74,8 +74,8 @@ def nothing(_: object) -> None:
 
 @dataclass(frozen=True)
 class Change:
-    apply: Step  # publishes the workload's current value
-    needs: str = ""  # the system that it writes to; see Disturbance.unwritable
+    apply: Step  # writes the workload's current value to where the feature reads it
+    needs: str = ""  # the system that `apply` writes to, named as in Disturbance.unwritable
 
 
 @dataclass(frozen=True)
@@ -83,13 +83,13 @@ class Feature:
     name: str
     change: Change
     effect: Effect = Effect.NONE
-    group: str = ""  # HCL; see Workload.expand
-    task: str = ""  # HCL
+    group: str = ""  # HCL for the job's group block, with placeholders that Workload.expand fills in
+    task: str = ""  # HCL for the main task's block
     driver: str = "raw_exec"
     wrapper: tuple[str, ...] = ()  # a command that runs the task's shell
     prelude: str = ""  # shell commands that the task runs first
     setup: Step = nothing  # runs before the job is submitted
-    checks: tuple[Step, ...] = ()  # each raises Mismatch until the current value has arrived
+    checks: tuple[Step, ...] = ()  # each raises Mismatch until it observes the workload's latest value
     constant: Step = nothing  # returns something that no change or disturbance may alter
 
 
@@ -142,7 +142,7 @@ class Workload:
         return self.path(f"main/{name}").read_text().strip()
 
     def journal(self, event: str) -> list[str]:
-        """Returns the value that the task saw at each such event."""
+        """Returns the value that the task recorded in its journal at each occurrence of `event`."""
         lines = (line.partition(" ") for line in self.path("alloc/journal").read_text().splitlines())
         return [value for name, _, value in lines if name == event]
 
@@ -172,8 +172,8 @@ class Workload:
                 for name, state in (self.alloc.get("TaskStates") or {}).items() for event in state["Events"] or ()]
 
     def verify_in_progress(self) -> None:
-        """Checks that the client has received the change, whose effect still awaits the template's splay or
-        release()."""
+        """Checks that the client has received the change. The resulting action on the task is still pending, either
+        until the template's splay has elapsed or until the test calls release()."""
         if self.feature.effect is Effect.REPLACE:
             expect("task is stopping", bool(self.journal("stopping")), True)
         elif self.feature.effect is not Effect.NONE:

@@ -6,12 +6,14 @@ from pathlib import Path
 from typing import Any, Iterator, NamedTuple
 
 ROOT = Path(__file__).resolve().parent
-PLACE = "/tmp/drover-released"  # the stored data contains this path
+PLACE = "/tmp/drover-released"  # fixtures must be extracted here, because their data contains this path
 ABSENT = "<absent>"
 
 
 class Difference(NamedTuple):
-    path: str  # the response's name, then keys and indexes; an object in a top-level list goes by its ID
+    # Where the values differ: the response's name, followed by object keys and list indexes. Objects in a top-level
+    # list are identified by ID instead of by index.
+    path: str
     recorded: Any
     current: Any
 
@@ -53,7 +55,8 @@ class Release:
             archive.extractall(destination, [one for one in archive if one.name.startswith(prefix)], numeric_owner=True)
 
     def compare(self, name: str, current: Any) -> Iterator[Difference]:
-        """Yields changed and missing fields, and added and missing list items. New fields are no difference."""
+        """Compares `current` with the recorded response `name`. Yields changed and missing fields, and added and
+        missing list items. Added fields are ignored."""
         recorded = self.response(name)
         if isinstance(recorded, list) and isinstance(current, list):
             return _compare_items(name, _by_id(recorded), _by_id(current))

@@ -26,7 +26,7 @@ RUNNING = [alloc for alloc in RELEASE.response("allocations") if alloc["ClientSt
 # Fields that the release reported wrongly, with the value required now. A fix adds its rows and their reason, as in
 #     "acl_token.ExpirationTTL": "800000h0m0s",  # the TTL was always reported as zero
 CORRECTED: dict[str, Any] = {
-    # Nodes had no identities, so their TTL was reported as zero.
+    # The recorded release had no node identities, so it reported NodeIdentityTTL as zero.
     **{f"node_pools.{i}.NodeIdentityTTL": 24 * 3600 * 10**9 for i in range(len(RELEASE.response("node_pools")))},
 }
 
@@ -39,13 +39,14 @@ CHANGED_BY_SERVERS = [
     rf"{BLOCKED_EVAL}.(ModifyIndex|ModifyTime|SnapshotIndex|FailedTGAllocs.g.Shortages.0.Free)",
     r"job_web_versions.(LastContact|KnownLeader)",  # these describe the responding server
 ]
-CHANGED_BY_RESTORE = [rf"{RUNNING_ALLOC}.(ModifyIndex|AllocModifyIndex)"]  # raised, so that clients fetch them
+# A snapshot restore raises the indexes of running allocations, so that clients fetch those allocations again.
+CHANGED_BY_RESTORE = [rf"{RUNNING_ALLOC}.(ModifyIndex|AllocModifyIndex)"]
 CHANGED_BY_CLIENT = [
     # Tasks restart and register their services again.
     rf"{RUNNING_ALLOC}.(ModifyIndex|ModifyTime|TaskStates.t.(LastRestart|Restarts|StartedAt))",
     r"(jobs.(canary|db|everywhere|train|web).JobSummary|job_web_summary).ModifyIndex",
     r"service_(db|web).[\w-]+.(CreateIndex|ModifyIndex)",
-    # The client fingerprints this machine and this version.
+    # These node fields change because the client fingerprints the test machine and the current drover version.
     rf"{NODE}.(ModifyIndex|Version|Drivers.\w+.UpdateTime|Drivers.exec.Attributes.driver.exec.runtime(.version)?)",
     r"node.(ComputedClass|Attributes\..+)",
     r"node.NodeResources.(Cpu.ReservableCpuCores|Cpu.TotalCpuCores|Devices|Networks|NodeNetworks|Processors)(\..+)?",
@@ -61,7 +62,8 @@ def is_expected(difference: Difference, changing: Sequence[str]) -> bool:
 
 
 class ReleasedAgent(TokenAgent):
-    """An agent with its released configuration. It keeps its ports, which the stored Raft configuration contains."""
+    """An agent with the configuration recorded for the release. It must use the original ports, because the stored Raft
+    configuration refers to them."""
 
     def __init__(self, name: str) -> None:
         super().__init__()
@@ -101,7 +103,7 @@ class ReleasedCluster(unittest.TestCase):
 
     def assert_intact(self, server: ReleasedAgent, changing: Sequence[str] = ()) -> None:
         """Compares every recorded response with this server's own copy of the state."""
-        # This variable was the release's last write.
+        # The variable "last" is the final write in the recorded data, so it appears once the whole log is applied.
         wait_for("the server to apply its log", lambda: server.get("/v1/var/last?stale"))
         found: list[Difference] = []
         for name, request in INDEX["questions"].items():
@@ -153,7 +155,7 @@ class ReleasedCluster(unittest.TestCase):
         self.assert_credentials_work(agree(servers))
 
     def test_client_restarts_its_tasks(self) -> None:
-        # The release's processes are gone, as after a reboot.
+        # None of the recorded tasks' processes exist, as after a reboot.
         RELEASE.extract(PLACE)
         # This listener makes the TCP check of job db pass. It serves no HTTP, so a second download of the job's
         # artifact would fail.
@@ -165,7 +167,7 @@ class ReleasedCluster(unittest.TestCase):
             task = leader.get(f"/v1/allocation/{recorded['ID']}?namespace={recorded['Namespace']}")["TaskStates"]["t"]
             return bool(task["State"] == "running" and task["StartedAt"] != recorded["TaskStates"]["t"]["StartedAt"])
 
-        # web concatenates a rendered variable and files from a static and a dynamic host volume.
+        # The job "web" outputs a rendered variable, a file from a static host volume and one from a dynamic one.
         greeting = RELEASE.response("var_nomad_jobs_web")["Items"]["greeting"]
         for alloc in RUNNING:
             wait_for(f"the restart of {alloc['Name']}", lambda: restarted(alloc))

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks the fixtures and commands of every release, and the data directory and SDK plugins of b758592."""
+"""Checks that every release's fixtures are intact and its commands still exist, and that the data directory and SDK
+plugins of the first release (commit b758592) still work."""
 import hashlib
 import os
 import re
@@ -29,7 +30,8 @@ REQUESTS = {
 
 
 def differences(agent: Any) -> list[Difference]:
-    """Compares all responses. Fields that this release left null may have a value now."""
+    """Returns the differences between the recorded responses and the agent's. A field that was recorded as null may
+    have any value now, but must still be present."""
     return [one for name, path in REQUESTS.items() for one in RELEASE.compare(name, agent.get(path))
             if one.recorded is not None or one.current == ABSENT]
 
@@ -70,7 +72,8 @@ class Released(unittest.TestCase):
         self.assertEqual([node["ID"] for node in self.agent.get("/v1/nodes")],
                          [node["ID"] for node in RELEASE.response("nodes")])
         running = {a["ID"] for a in RELEASE.response("allocations") if a["ClientStatus"] == "running"}
-        # Wait for a new start time. The state "running" proves nothing, since the release's data already has it.
+        # Wait for each task to get a new start time. Waiting for the state "running" would not do, since the recorded
+        # data already has that state.
         for alloc in RELEASE.response("allocations"):
             for name, state in alloc["TaskStates"].items():
                 if state["State"] == "running":

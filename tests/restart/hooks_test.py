@@ -136,7 +136,8 @@ plugin "mock" {{
         shutil.copy(os.path.join(BUILD, "lib", "drover", "test-plugins", "drover-device-mock"), plugins)
 
     def registered(self, tag: Optional[str]) -> bool:
-        """Returns whether both services have this tag and pass their check or, for None, the job has ended."""
+        """Returns whether both services are registered with `tag` and pass their check. If `tag` is None, returns
+        whether the services are gone and all allocations are complete."""
         found = {row["ServiceName"]: row for name in ("front", "back") for row in self.agent.get(f"/v1/service/{name}")}
         if tag is None:
             return not found and {alloc["ClientStatus"] for alloc in self.agent.allocs("all")} == {"complete"}
@@ -146,7 +147,7 @@ plugin "mock" {{
         return [check["Status"] for check in checks.values()] == ["success"]
 
     def start(self, turn: int) -> None:
-        """Starts an agent that crashes at the given failpoint, counted over all hooks."""
+        """Starts the agent so that it crashes at hook failpoint number `turn`, counting those of all hooks together."""
         self.agent.start(ready=False, env={"DROVER_FAILPOINT": f"hook:{turn}"})
 
     def survives(self, until: Callable[[], bool]) -> bool:
@@ -164,7 +165,8 @@ plugin "mock" {{
             raise Failure(f"{failure}\n{self.agent.log()[-5000:]}") from None
 
     def walk(self, until: Callable[[], bool]) -> int:
-        """Crashes the agent at failpoint 1, 2, ... until the condition holds. Returns the first one not reached."""
+        """Starts the agent repeatedly, making it crash at its first failpoint, then at its second, and so on. Stops
+        when `until` holds before the crash, and returns the failpoint number of that last run."""
         for turn in range(1, 200):
             self.start(turn)
             if self.survives(until):
@@ -180,8 +182,9 @@ plugin "mock" {{
         return self.survives(lambda: self.begin(tag)) and self.survives(lambda: self.registered(tag))
 
     def die_in_an_update(self, turn: int) -> str:
-        """Crashes the agent during an update, and returns that update's tag. `turn` is only a first guess, since the
-        services can appear before recovery has passed its last failpoint."""
+        """Crashes the agent while it applies a job update, and returns that update's tag. `turn` is the failpoint
+        number to try first. It may need adjusting, since the job's services can be registered before the agent's
+        recovery has passed its last failpoint."""
         tag = "first"
         for attempt in range(50):
             self.start(turn)

@@ -167,7 +167,8 @@ class Periodic : public CoreTest {
     std::vector<JobPtr> launched() const {
         return core_->store.snapshot()->job_children(job_.namespace_(), job_.id());
     }
-    // Returns a launch dated `ago` ns in the past, as if there had been no leader since.
+    // Returns a command that records a periodic launch `ago` ns in the past, as if the cluster had had no
+    // leader since.
     cmd::Command past_launch(int64_t ago) const {
         const auto state = core_->store.snapshot();
         const auto job = state->job(job_.namespace_(), job_.id());
@@ -215,7 +216,8 @@ TEST_F(Periodic, CollapsesMissedLaunches) {
     EXPECT_EQ(launched().size(), count);
 }
 
-// A job stored by a release without periodic launches does not catch up on missed ones.
+// A periodic job that was stored by a release that did not yet launch such jobs must not make up for its
+// missed launches after an upgrade.
 TEST_F(Periodic, DoesNotCatchUpAfterAnUpgrade) {
     start();
     job_ = batch_job("nightly", 1);

@@ -28,7 +28,7 @@ class IdentitiesTest : public ::testing::Test {
             testing::ask<TokenResponse>(server_->port(), "Access.Bootstrap", AccessBootstrapRequest())
                 .token()
                 .secret_id();
-        // Jobs with identities have a version constraint.
+        // The node needs a version, because jobs with identities get an implicit constraint on nomad.version.
         (*node_.mutable_attributes())["nomad.version"] = "2.0.0";
         NodeRegisterRequest request;
         *request.mutable_node() = node_;

@@ -56,7 +56,8 @@ TEST(ServerJobs, ARunningJobCannotBecomeParameterized) {
     const auto refused = call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request);
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().message(), "cannot update non-parameterized job to being parameterized");
-    // The change is allowed once the job is stopped. Reverting it while the job is active is rejected.
+    // A stopped job may become parameterized. Once it is active again, reverting to the non-parameterized
+    // version is rejected.
     JobDeregisterRequest stop;
     stop.set_job_id("tool");
     ask<JobDeregisterResponse>(server->port(), "Job.Deregister", stop);

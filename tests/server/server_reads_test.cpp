@@ -34,7 +34,7 @@ TEST(Reads, DoNotDelayWritesOrClients) {
     testing::FakeClient client(router);
     ASSERT_TRUE(client.register_node());
     EXPECT_EQ(client.wait_for_allocs(1).size(), 1u);
-    // Single-row reads and short lists bypass the read pool too.
+    // Single-row reads and short lists must also succeed while the thread pool for reads is blocked.
     JobGetRequest one;
     one.set_job_id("j");
     EXPECT_TRUE(ask<JobGetResponse>(router, "Job.Get", one).has_job());

@@ -224,7 +224,8 @@ TEST(Variables, ALockExpiresAfterItsTtlAndDelay) {
     const auto written = stored()->meta().modify_index();
     change.set_lock_id("second");
     EXPECT_FALSE(propose(lock));
-    // The lock expires first. Others can acquire it only after the lock delay.
+    // The lock expires after its TTL. Another holder can acquire it only once the lock delay has passed as
+    // well.
     EXPECT_TRUE(eventually([&] { return stored()->lock_id().empty(); }));
     const int64_t expired_at = core.runtime.mono_now();
     EXPECT_GE(expired_at - locked_at, change.lock().ttl());
@@ -255,7 +256,7 @@ TEST(Variables, AFullRotationReencryptsAllVariables) {
     // Stop the server during re-encryption. It must resume after the restart.
     cluster::KeyringRotateRequest full;
     full.set_full(true);
-    ASSERT_TRUE(testing::await(  // rotate() would let the re-encryption finish
+    ASSERT_TRUE(testing::await(  // not rotate(), which would give the re-encryption time to finish
         testing::send_request<cluster::KeyringRotateResponse>(server->port(), "Keyring.Rotate", full)));
     server = nullptr;
     server = start(dir.path);

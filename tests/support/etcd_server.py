@@ -37,7 +37,7 @@ class Etcd:
         process.wait()
 
     def log_block(self) -> str:
-        """Returns the configuration for a `server` block."""
+        """Returns a `log` block that selects this etcd, for use inside an agent's `server` block."""
         return f'  log {{\n    engine = "etcd"\n    endpoints = {json.dumps(self.endpoints)}\n  }}\n'
 
     def control(self, *args: str) -> str:

@@ -11,7 +11,7 @@
 
 namespace drover::test_support {
 
-// Only a failing test waits this long, so it is far above what a loaded machine needs.
+// The default timeout of eventually(). It can be generous, because only a failing test waits this long.
 inline constexpr std::chrono::seconds kEventuallyDeadline{120};
 
 namespace detail {

@@ -82,7 +82,7 @@ class FakeConsulProxy:
         return [json.loads(request.body) for request in self.requests if request.path == path]
 
     def respond(self, request: Request) -> Response:
-        """Override this to inject errors."""
+        """Records and handles one request. Subclasses override this to inject errors."""
         self.requests.append(request)
         if request.path == "/v1/acl/login":
             return self._login(json.loads(request.body))

@@ -73,14 +73,15 @@ def policy_granting(capability: str) -> str:
 class OpenApiClient:
     def __init__(self, agent: Any) -> None:
         self.agent = agent
-        self.ids: dict[str, str] = {}  # the values of {placeholders} in targets
-        self.succeeded: set[str] = set()  # keys of OPERATIONS
-        self.tokens: dict[str, str] = {}  # by capability
+        self.ids: dict[str, str] = {}  # the values to substitute for {placeholders} in request paths
+        self.succeeded: set[str] = set()  # the operations that have returned success, as keys of OPERATIONS
+        self.tokens: dict[str, str] = {}  # cached ACL tokens, by the capability that each grants
         # Called at each heartbeat of a streaming response. A test can use it to make an idle stream send data.
         self.on_heartbeat: Callable[[], object] = lambda: None
 
     def token_for(self, operation: Any) -> str:
-        """Returns a token with only the documented capability, or the management token if the rule is more complex."""
+        """Returns a token that has only the capability documented for the operation. If no capability is listed,
+        returns the management token, or "" if the operation needs no token."""
         if "x-capabilities" not in operation:
             return "" if operation["description"] == "ACL: none." else str(self.agent.token)
         capability = operation["x-capabilities"][-1]

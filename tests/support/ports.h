@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reserves a port for a program that a test starts later. See ports.py for the range and the leases.
+// Reserves a port for a program that a test starts later. ports.py explains how ports are chosen and
+// reserved.
 #pragma once
 #include <fmt/format.h>
 #include <gtest/gtest.h>

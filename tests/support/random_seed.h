@@ -13,7 +13,7 @@ namespace drover::test_support {
 inline unsigned random_seed() {
     const int seed = ::testing::UnitTest::GetInstance()->random_seed();
     std::printf("seed: --gtest_random_seed=%d\n", seed);
-    std::fflush(stdout);  // the test may fork or crash
+    std::fflush(stdout);  // a crash would lose buffered output, and a fork would duplicate it
     return static_cast<unsigned>(seed);
 }
 

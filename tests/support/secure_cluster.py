@@ -46,14 +46,15 @@ class SecureServer(SecureAgent, Server):
 
 
 class SecureCluster:
-    """Use secure_cluster(). Stop an agent with stop() or kill9(), and start it with launch()."""
+    """A cluster with ACLs and TLS, created by secure_cluster(). Stop its agents with stop() or kill9(), and restart
+    them with launch()."""
 
     def __init__(self, server_config: str) -> None:
         self.servers = [SecureServer(name, more=server_config) for name in ("a", "b", "c")]
         self.client = SecureAgent(server=False, servers=[server.rpc_address for server in self.servers])
         self.agents: list[SecureAgent] = [*self.servers, self.client]
         self.token = ""
-        self.value = "initial"  # of VARIABLE
+        self.value = "initial"  # the value that VARIABLE is expected to have
         self.alloc_id = ""
         self._task: tuple[int, Optional[int]] = (0, None)
         self._writes = 0

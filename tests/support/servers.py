@@ -13,7 +13,7 @@ class Server(Agent):  # type: ignore[misc]
         self.rpc_address = f"{self.ip}:{self.rpc}"
 
     def expect(self, count: int, join: "list[Server]") -> None:
-        """Edits the configuration file. The change applies at the next start."""
+        """Configures the server to expect `count` servers and to join those in `join`, from its next start on."""
         with open(self.config) as file:
             text = file.read()
         addresses = ", ".join(f'"{server.ip}:{server.serf}"' for server in join)
@@ -23,7 +23,7 @@ class Server(Agent):  # type: ignore[misc]
             file.write(text)
 
     def leader(self) -> str:
-        """Returns the leader's address according to this server, or an empty string."""
+        """Returns the leader's address according to this server, or an empty string if it knows of no leader."""
         return str(self.get("/v1/status/leader") or "")
 
     def knows(self, job_id: str) -> bool:

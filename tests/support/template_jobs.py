@@ -50,6 +50,6 @@ class RunningJob:
         return self.lines(f"{task_name}.starts")
 
     def restarts(self, task_name: str) -> int:
-        """Counts requested restarts in the client's log, which is ahead of the API."""
+        """Counts the task's requested restarts. Reads the client's log, which shows them sooner than the API does."""
         lines = self.client.log().splitlines()
         return sum("Restart Signaled" in line and f"task={task_name} " in line for line in lines)

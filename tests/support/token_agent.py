@@ -10,7 +10,7 @@ from drover import DEADLINE, Agent, ApiError
 
 
 class TokenAgent(Agent):  # type: ignore[misc]
-    token = ""  # used by calls that pass none; empty is anonymous
+    token = ""  # the default ACL token; if it is empty, requests are anonymous
     tls_context: Optional[ssl.SSLContext] = None
 
     def request(self, method: str, path: str, body: Any = None, timeout: float = DEADLINE,
@@ -27,7 +27,7 @@ class TokenAgent(Agent):  # type: ignore[misc]
             raise ApiError(error.code, error.read().decode(errors="replace")) from None
 
     def status(self, method: str, path: str, body: Any = None, token: Optional[str] = None) -> int:
-        """Returns the HTTP status of a failed request, or 200."""
+        """Sends a request, and returns 200 if it succeeds or else its HTTP status."""
         try:
             self.request(method, path, body, token=token)
         except ApiError as error:

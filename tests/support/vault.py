@@ -87,7 +87,7 @@ class Vault(ExternalServer):
         self.put("/v1/pki/roles/web", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
 
     def lookup(self, token: str) -> dict[str, Any]:
-        """Raises ApiError if the token is not valid."""
+        """Returns Vault's data about the token. Raises ApiError if the token is not valid."""
         return dict(self.put("/v1/auth/token/lookup", {"token": token})["data"])
 
     def revoke(self, token: str) -> None:

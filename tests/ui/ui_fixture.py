@@ -19,7 +19,7 @@ job: Any = drover.job
 task: Any = drover.task
 wait_for: Any = drover.wait_for
 
-# Adds an image and changes the title if it is rendered without escaping.
+# An XSS probe: if the web UI renders this text without escaping, it adds an image and changes the page title.
 HTML = "<img src=x onerror=document.title=1><b>bold</b>"
 # Keeps nodes from being marked down on a busy machine, or after a test has killed their agent.
 LONG_GRACE = '\nserver {\n heartbeat_grace = "1h"\n}\n'

@@ -18,7 +18,8 @@ def section(rule: str, descriptions: dict[str, str], lines: list[list[str]]) -> 
     for name, grants in capabilities.items():
         granting = [level for level in levels if name in levels[level]]
         if levels and not granting and name in ("list", "write"):
-            # Skip a name that no level of this rule grants: all rules without a capability list share the same names.
+            # ACL rules that have no `capabilities` list share one set of capability names. Skip the names that none of
+            # this rule's policy levels grants.
             continue
         text = sentence(descriptions.get(name, ""), f"the {rule} capability {name}")
         if implied := [other for other in grants if other != name]:

@@ -17,7 +17,7 @@ def format_duration(ns: int) -> str:
 def value_type(field: Any) -> str:
     if value := map_value(field):
         return f"map({value_type(value)})"
-    if field.message_type:  # a wrapper around one list
+    if field.message_type:  # such a message only wraps a list, so report the list's type
         return value_type(field.message_type.fields[0])
     scalar = {field.TYPE_STRING: "string", field.TYPE_BOOL: "bool"}.get(field.type, "number")
     return f"list({scalar})" if is_repeated(field) else scalar
@@ -68,7 +68,8 @@ class Key:
         return "none" if value in ("", []) else f"`{json.dumps(value).removesuffix('.0')}`"
 
     def row(self, section: str, defaults: Any, variants: dict[str, Any]) -> tuple[str, ...]:
-        """Returns the table row. A block links to `section`; `variants` holds the defaults of other modes, by name."""
+        """Returns this key's table row. If the key is a block, its name links to `section`. `variants` maps the names
+        of other modes to their defaults, which are listed where they differ from `defaults`."""
         usual = self.default(defaults)
         others: dict[str, list[str]] = {}
         for mode, message in variants.items():

@@ -42,7 +42,7 @@ class Endpoint:
     header: dict[str, Any] = field(default_factory=dict)
     # ACL capabilities, any one of which grants access; empty if the endpoint's rule is more complex.
     capabilities: list[str] = field(default_factory=list)
-    common: list[str] = field(default_factory=list)  # groups of COMMON_PARAMETERS
+    common: list[str] = field(default_factory=list)  # the groups in COMMON_PARAMETERS that the endpoint accepts
 
 
 def read_routes() -> Routes:

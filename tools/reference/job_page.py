@@ -10,7 +10,8 @@ from proto_schema import Schema, is_repeated, map_value
 
 BlockPath = tuple[Key, ...]  # the nested blocks that lead from the job to a block
 
-# lib/jobspec/job_blocks.cpp decodes these by hand, so the page's template describes them.
+# lib/jobspec/job_blocks.cpp decodes these blocks without the schema, so they are documented by hand in the page's
+# template.
 HAND_DECODED = ("Constraint", "Affinity")
 
 
@@ -43,8 +44,9 @@ class JobPage:
     def __init__(self, schema: Schema) -> None:
         self.schema = schema
         self.job = schema.api_message("Job")
-        self.paths: dict[Any, list[BlockPath]] = {}  # by message type
-        # A block's first path should go through a group: canonicalization merges some job-level blocks into the groups.
+        self.paths: dict[Any, list[BlockPath]] = {}  # the paths at which each message type occurs in a job
+        # List the paths through a `group` block first. Canonicalization merges some job-level blocks into the groups,
+        # so their defaults appear only there.
         for path in sorted(block_paths(schema, self.job), key=lambda path: (path[0].name != "group", len(path))):
             self.paths.setdefault(path[-1].block, []).append(path)
 

@@ -13,7 +13,7 @@ API_PACKAGES = ("drover.model", "drover.cluster", "drover.reference")
 
 
 class SourceError(Exception):
-    """A source of the reference is incomplete or contradicts the code."""
+    """An input of the reference generator, such as a description, is incomplete or contradicts the code."""
 
 
 def is_repeated(field: Any) -> bool:

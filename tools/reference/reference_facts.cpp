@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reports the defaults and tables that the reference needs from the product's code. Messages are read and
-// written in protobuf's binary format.
+// A helper program that reports defaults and tables from drover's C++ code to the generator of
+// docs/reference. It reads and writes messages in protobuf's binary format.
 #include <iostream>
 
 #include "acl/capabilities.h"

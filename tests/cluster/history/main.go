@@ -16,7 +16,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Each value is written once. An empty value means that the variable does not exist.
+// An operation is one read or write of a variable. No two writes use the same value, and an empty value means that the
+// variable does not exist.
 type operation struct {
 	Key    string
 	Kind   string // "put", "cas" (writes if the value is Expect), "get" or "old" (a read that may be stale)
@@ -26,7 +27,7 @@ type operation struct {
 	End    int64  `json:",omitempty"` // 0 if the outcome is unknown
 	Done   bool   `json:",omitempty"` // whether a "cas" succeeded
 	Seen   string `json:",omitempty"` // the value returned by a read or a failed "cas"
-	Index  uint64 `json:",omitempty"` // of the value that was written or seen
+	Index  uint64 `json:",omitempty"` // the modify index of the value that was written or read
 }
 
 func (o operation) String() string {

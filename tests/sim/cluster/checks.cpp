@@ -7,7 +7,8 @@
 namespace drover::server::sim {
 namespace {
 
-// Longer than an election plus a new leader's heartbeat grace period.
+// How long a transient inconsistency may last. It exceeds an election plus a new leader's heartbeat grace
+// period.
 constexpr int64_t kTransientMaxNs = 15 * kMinute;
 
 }  // namespace
@@ -27,7 +28,8 @@ void Checks::check(const State& state, int64_t now) {
         if (eval->status() == model::kEvalStatusPending && eval->wait_until() <= now)
             note_transient(fmt::format("evaluation {} of {} is pending", id, eval->job_id()), now);
     });
-    // Canaries and unknown allocations legitimately share their name with another allocation.
+    // Allocation names must be unique, except that a canary or an allocation with the status "unknown" may
+    // share its name with another allocation.
     std::set<std::string> names;
     state.allocs.each([&](std::string_view, const AllocPtr& record) {
         const auto& alloc = *record->alloc;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tests that each invariant check fires, using a plan that bypasses the plan applier.
+// Tests that each invariant check detects a violation. The invalid state comes from a plan that bypasses
+// validation by the plan applier.
 #include "tests/sim/cluster/checks.h"
 
 #include <gtest/gtest.h>

@@ -38,7 +38,7 @@ model::Job sized_job(const std::string& id, const std::string& type, int64_t cou
     return job;
 }
 
-// These jobs all fit, except while nodes are down or a training job runs.
+// Returns jobs that together fit on the cluster, except while nodes are down or a training job is running.
 std::vector<model::Job> long_running_jobs() {
     auto web = sized_job("web", "service", 4, 60, 500), api = sized_job("api", "service", 4, 60, 500),
          cache = sized_job("cache", "service", 3, 60, 500), logs = sized_job("logs", "system", 1, 90, 100);
@@ -101,7 +101,8 @@ class FaultSimulation {
                                         &FaultSimulation::fail_disk};
         for (const int64_t end = world_.mono_now() + time; world_.mono_now() < end && healthy();) {
             (this->*kFaults[pick(kFaults.size())])();
-            pass(pick(3) == 0 ? minutes(1) / 30 : minutes(30));  // some faults overlap
+            // A third of the pauses are short, so that the next fault overlaps with this one.
+            pass(pick(3) == 0 ? minutes(1) / 30 : minutes(30));
         }
     }
 
@@ -140,7 +141,8 @@ class FaultSimulation {
         if (trace_) fmt::print("{}", line);
         digest_ = std::hash<std::string>()(digest() + line);
     }
-    // Uses the text format because it sorts maps; their order in the wire format is random.
+    // Adds an applied log entry to the hash of the run. Uses protobuf's text format, which sorts map entries,
+    // because their order in the wire format is random.
     void record_entry(size_t server, const raft::Entry& entry) {
         cmd::Command command;
         EXPECT_TRUE(command.ParseFromArray(entry.command.data(), static_cast<int>(entry.command.size())));
@@ -243,7 +245,9 @@ class FaultSimulation {
         (*request.mutable_target())["Group"] = "g";
         job.mutable_task_groups(0)->set_count(request.count());
         (void)servers_->call_sync<cluster::JobRegisterResponse>("Scaling.Scale",
-                                                                request);  // refused during a deployment
+                                                                // The result is ignored, because scaling is
+                                                                // refused while a deployment is running.
+                                                                request);
     }
     void train() {
         auto job = sized_job(fmt::format("train-{}", ++releases_), "batch", 3, 40, 1500);

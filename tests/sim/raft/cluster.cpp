@@ -17,8 +17,8 @@ static bool has(const Disk& disk, uint64_t index, uint64_t term) {
     return term == 0 || disk.entries[index - disk.entries.front().index].term == term;
 }
 
-// Also checks the server's former disks: an acknowledgement may arrive after a disk rollback has removed the
-// entry.
+// Returns true if the server has the entry on disk, or had it before its disk was rolled back. The leader may
+// receive the acknowledgement of an entry that such a rollback has since removed.
 static bool had(const Server& server, uint64_t index, uint64_t term) {
     return has(server.disk, index, term) ||
            std::any_of(server.former_disks.begin(), server.former_disks.end(),
@@ -120,7 +120,9 @@ void Cluster::crash(Server& server, size_t parts) {
 void Cluster::roll_back(Server& server, Disk copy) {
     if (server.up()) crash(server);
     std::erase_if(votes_, [&](const auto& vote) { return vote.first.second == server.id(); });
-    if (!copy.state.recovering) server.max_applied = 0;  // it cannot detect the rollback by itself
+    // A server that cannot detect its disk rollback is not expected to know that its state has gone
+    // backwards.
+    if (!copy.state.recovering) server.max_applied = 0;
     server.former_disks.push_back(std::exchange(server.disk, std::move(copy)));
 }
 
@@ -155,7 +157,8 @@ void Cluster::check(Server& server) {
     if (leads && core.commit() < core.term_start() && named > core.term_start())
         violation("{} changes the members before it has committed an entry of its term", server.id());
     const auto known = leaders_.find(core.term());
-    // A leader that commits its own removal steps down in the same step.
+    // Also check a server that led earlier in this term: a leader that commits its own removal has already
+    // stepped down by the time of this check.
     if (leads || (known != leaders_.end() && known->second == server.id())) {
         const auto [leader, fresh] = leaders_.emplace(core.term(), server.id());
         if (leader->second != server.id())
@@ -187,7 +190,7 @@ void Cluster::check_elected(const Server& server) {
         violation("{} leads term {} without the votes of a majority", server.id(), core.term());
 }
 
-// Checks entries that a leader commits for the first time.
+// Checks that a leader was allowed to advance the cluster's commit index.
 void Cluster::check_committed(const Server& server) {
     const auto& core = server.core();
     const auto& log = core.log();
@@ -219,7 +222,8 @@ void Cluster::stored(const server::raft::LogEntry& entry, uint64_t prev_term) {
 }
 
 void Cluster::removed(const server::raft::ServerId& id, const server::raft::LogEntry& entry) {
-    // A recovering server is exempt: it may follow a deposed leader, but counts toward no majority.
+    // A server that is recovering from a disk rollback may remove any entry: it may be following a deposed
+    // leader, but it counts toward no majority.
     if (at(id).disk.state.recovering) return;
     // Removing a committed entry is legal on a server that has not reached the term of the commit. That
     // server was not in the committing majority, and a delayed message from an earlier leader may still

@@ -25,7 +25,8 @@ struct Violation : std::runtime_error {
     using std::runtime_error::runtime_error;
 };
 
-std::string names(const server::raft::Members& members);  // learners end in "-"
+// lists the members' IDs, with "-" after each learner
+std::string names(const server::raft::Members& members);
 size_t voters(const server::raft::Members& members);
 
 class Cluster final : public Observer {
@@ -41,7 +42,7 @@ class Cluster final : public Observer {
     void receive(server::raft::Message message);
     void read(Server& server);
     void crash(Server& server, size_t parts = 0);
-    void roll_back(Server& server, Disk copy);  // crashes it, and replaces its disk
+    void roll_back(Server& server, Disk copy);  // crashes the server, and replaces its disk with `copy`
     std::string describe() const;
     void check(Server& server);  // call after each step of a server
 
@@ -51,9 +52,10 @@ class Cluster final : public Observer {
     }
     uint64_t committed() const { return committed_; }
     const server::raft::Members& members() const { return members_; }  // the last committed configuration
-    // Whether the cluster has had at least three voters from that index on.
+    // Returns true if the cluster has had at least three voters at every log index from `index` on.
     bool redundant_since(uint64_t index) const { return index > last_without_redundancy_; }
-    uint64_t read_index() const { return read_index_; }  // index of the last successful read
+    // the log index at which the last successful read was served
+    uint64_t read_index() const { return read_index_; }
     size_t reads_open() const { return reads_.size(); }
     size_t reads_answered() const { return reads_answered_; }
     size_t reads_refused() const { return reads_refused_; }
@@ -88,7 +90,7 @@ class Cluster final : public Observer {
         const Server* asked = nullptr;
         uint64_t committed = 0;  // the commit index when the read began
     };
-    std::map<uint64_t, Read> reads_;  // by ticket
+    std::map<uint64_t, Read> reads_;  // pending reads, by the ticket number that identifies each
     uint64_t tickets_ = 0, read_index_ = 0;
     size_t reads_answered_ = 0, reads_refused_ = 0;
 };

@@ -22,7 +22,8 @@ BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(ROOT, "build", "dev")
 FOLDER = os.path.join(BUILD, "tests", "sim", "raft", "faults")
 CORE = os.path.join(ROOT, "server-lite", "log", "raft")
 SEEDS = 50_000
-LIMITS = ("--cpu=300:310", f"--as={1 << 30}")  # seconds and bytes: a fault may cause an endless loop
+# Limits on CPU time (seconds) and address space (bytes), because an injected fault may cause an endless loop.
+LIMITS = ("--cpu=300:310", f"--as={1 << 30}")
 
 
 class Fault(NamedTuple):
@@ -88,7 +89,7 @@ class Builder:
 
 
 def first_failure(test: str) -> str:
-    """Returns the first failing seed and its violation, or an empty string."""
+    """Runs the simulation, and returns the first failing seed with its violation, or "" if all seeds pass."""
     done = subprocess.run(["prlimit", *LIMITS, test], capture_output=True, text=True, check=False,
                           env=dict(os.environ, RAFT_SEED="1", RAFT_SEEDS=str(SEEDS)))
     if done.returncode == 0:

@@ -13,9 +13,10 @@ class Rollbacks {
     // Stops the server and replaces its disk with the saved copy, in a way that the server detects. Returns
     // false if the cluster could not survive that rollback now.
     bool restore(Server& server);
-    bool recovering() const;  // whether any server is recovering
-    // Whether a server is recovering during a membership change to fewer than three voters. The cluster stays
-    // safe, but may make no progress until an operator supplies peers.json.
+    bool recovering() const;  // whether any server is recovering from a disk rollback
+    // Returns true if a server is recovering from a disk rollback while the membership changes to fewer than
+    // three voters. The cluster stays safe in that case, but may make no progress until an operator supplies
+    // peers.json.
     bool needs_operator() const;
 
  private:

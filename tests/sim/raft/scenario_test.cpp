@@ -23,7 +23,8 @@
 //   show                       prints each log: "." starts a term, {} are members, "|" is the commit index
 //   committed                  prints each server's role and committed commands
 // clang-format on
-// Cases named "both" also run on etcd's Raft, which must give the same output (etcd/main.go).
+// Cases named "both" are also run on etcd's Raft library by etcd/main.go, and must give the same output
+// there.
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
@@ -125,7 +126,7 @@ class Scenario {
             server::raft::Options options;
             options.id = member.id;
             options.random = [](uint32_t) { return 100'000; };  // no spontaneous elections
-            options.message_bytes_max = 150;                    // two entries
+            options.message_bytes_max = 150;                    // room for two log entries
             options.trailing_entries = 0;
             auto& server = cluster_.add(std::move(options));
             if (with_log) {
@@ -192,7 +193,7 @@ class Scenario {
         cluster_.receive(std::move(message));
     }
 
-    // Returns the index of the last command that may be delivered.
+    // Returns the log index of the command named by the step `only up to`, or UINT64_MAX if no log has it.
     uint64_t limit() {
         for (auto& [id, server] : cluster_.servers())
             for (const auto& entry : server->disk.entries)

@@ -33,7 +33,7 @@ class Observer {
     virtual ~Observer() = default;
     virtual void sent(server::raft::Message message) = 0;
     virtual void stored(const server::raft::LogEntry& entry, uint64_t prev_term) = 0;
-    // An entry that no local snapshot covers was removed from a disk.
+    // Called when server `id` removes a log entry from its disk without having a snapshot that covers it.
     virtual void removed(const server::raft::ServerId& id, const server::raft::LogEntry& entry) = 0;
     virtual void applied(const server::raft::ServerId& id, const Machine& machine) = 0;
     virtual void answered(const server::raft::ServerId& id, const server::raft::ReadResult& answer) = 0;
@@ -52,9 +52,9 @@ class Server {
     bool up() const { return core_.has_value(); }
     bool writing() const { return next_ == Step::Write && todo_; }
     bool replaces() const;          // whether the write in progress overwrites stored data
-    uint32_t crash_weight() const;  // the relative chance of a crash now
+    uint32_t crash_weight() const;  // how likely the simulation is to crash this server now, as a weight
 
-    // Runs one step of the loop. Returns false when idle.
+    // Runs one step of the server's Raft loop. Returns false if there is nothing to do.
     bool work();
     void work_all() {
         while (work()) {
@@ -67,11 +67,12 @@ class Server {
     const server::raft::RaftCore& core() const { return *core_; }
     const Machine& machine() const { return machine_; }
     Disk disk;
-    std::vector<Disk> former_disks;     // the disk's contents before each rollback
-    uint64_t max_applied = 0;           // the highest index that it has ever applied
-    bool flush = true;                  // the argument for RaftCore::ready()
+    std::vector<Disk> former_disks;     // what the disk held before each rollback to an older copy
+    uint64_t max_applied = 0;           // the highest index that this server has ever applied
+    bool flush = true;                  // passed to RaftCore::ready(); false batches messages
     uint64_t installed = 0;             // number of snapshots received from leaders
-    std::array<uint64_t, 7> checked{};  // its state at the last Cluster::check()
+    // A summary of this server's state at the last Cluster::check(), which uses it to detect changes.
+    std::array<uint64_t, 7> checked{};
 
  private:
     enum class Step { Ask, Write, Send, Apply, Advance };

@@ -14,7 +14,8 @@ using server::raft::ServerId;
 
 constexpr uint64_t kFaultTicks = 600;
 constexpr uint64_t kHealingTicks = 1500;
-constexpr uint64_t kAloneTicks = 80;      // a little over three election timeouts on the slowest clock
+// An isolated leader must step down within this time: just over 3 election timeouts on the slowest clock.
+constexpr uint64_t kAloneTicks = 80;
 constexpr uint64_t kDelayTicksMax = 100;  // maximum message delay
 
 class Simulation {
@@ -80,7 +81,7 @@ class Simulation {
         uint32_t speed;                 // clock rate in percent
         bool stopped = false;           // paused, as by SIGSTOP or a VM migration
         std::vector<Message> inbox;     // messages that arrived while it was paused
-        uint64_t last_contact = 0;      // when it last received a message, or was not expected to
+        uint64_t last_contact = 0;      // last tick at which it got a message or led no other voter
         uint64_t disk_hangs_until = 0;  // no write completes before this tick
         bool lost = false;              // permanently gone, with its disk
 
@@ -105,7 +106,7 @@ class Simulation {
         if (trace_) fmt::print("{:5} {}\n", now_, fmt::format(format, std::forward<Args>(args)...));
     }
 
-    // Adds a server that is bootstrapped with `members`, or has an empty disk.
+    // Adds a server. It is bootstrapped if it is one of `members`, and otherwise has an empty disk.
     void add(const Members& members) {
         auto options = options_;
         options.id = name(hosts_.size());
@@ -215,7 +216,7 @@ class Simulation {
         if (chance(80)) start(host);
     }
 
-    // Restores a disk image, a rollback that only the leader's messages reveal.
+    // Restores a follower's older disk image. Only the leader's messages reveal this to the follower.
     void roll_back_undetected(Server& server) {
         if (&server == only_leader()) return;
         Disk image = server.disk;
@@ -267,8 +268,7 @@ class Simulation {
         host.server->start();
     }
 
-    // Replaces a server by a new one, as after disk damage. Only one at a time, and only while the others
-    // form a majority, since losing more requires a backup.
+    // Destroys a server and its disk for good, unless the other servers might then lack a majority.
     void lose(Host& host) {
         if (host.lost || !lost_.empty() || voters(cluster_.members()) < 3 || changes_under_way()) return;
         if (rollbacks_.recovering()) return;
@@ -279,7 +279,7 @@ class Simulation {
         ++outcome_.losses;
         const uint64_t max_applied = host.server->max_applied;
         add({});
-        hosts_.back().server->max_applied = max_applied;  // clients reach the replacement at the same address
+        hosts_.back().server->max_applied = max_applied;  // clients see the replacement as the same server
     }
 
     // Whether an uncommitted configuration exists on any disk, in memory or in flight.
@@ -303,7 +303,7 @@ class Simulation {
                });
     }
 
-    // Picks a split, an isolated server, a one-way cut, a split with a bridge, or random links.
+    // Partitions the network in one of five randomly chosen patterns, some of them one-way.
     void partition() {
         const auto kind = below(5);
         const auto& chosen = any().id();
@@ -398,7 +398,7 @@ class Simulation {
         return found;
     }
 
-    // The read index must get applied even without further writes.
+    // Checks that a linearizable read completes even if no write follows it.
     void read_without_writing() {
         const size_t before = cluster_.reads_answered();
         uint64_t asked = 0;
@@ -433,8 +433,8 @@ class Simulation {
         });
     }
 
-    // A transfer must succeed in the next term, unless a non-member with a higher term forces another
-    // election.
+    // Transfers leadership, and checks that the target is elected in the very next term. A later term is
+    // accepted if a non-member already has a higher term, since that can force another election.
     void hand_over() {
         const Server* leader = only_leader();
         const uint64_t term = leader->core().term();
@@ -454,7 +454,7 @@ class Simulation {
             throw Violation(fmt::format("{} was not elected at once: {}", to, cluster_.describe()));
     }
 
-    // A server that was partitioned, cannot reach the leader or was removed must not disrupt the others.
+    // Checks that a partitioned or removed server cannot depose the leader.
     void expect_stable_leader() {
         Server* leader = only_leader();
         const uint64_t term = leader->core().term();

@@ -54,7 +54,7 @@ class Trio : public ::testing::Test {
                 while (server->up() && server->work()) cluster_.check(*server);
         } while (!wire_.empty());
     }
-    void run(int ticks) {  // ticks only server a
+    void run(int ticks) {  // advances the clock of server "a" only
         for (; ticks > 0; --ticks) {
             of("a").core().tick();
             settle();
@@ -135,8 +135,8 @@ TEST_F(Trio, ARecoveringServerDoesNotCommitAChangeToTwoVoters) {
     EXPECT_LT(of("a").core().commit(), index);
 }
 
-// A follower rejects entries that it has acknowledged if it runs an older drover and its disk was rolled
-// back.
+// A follower that runs an older drover and had its disk rolled back can reject entries that it acknowledged
+// earlier.
 TEST_F(Trio, ALeaderStepsDownIfItsMajorityRejectsAcknowledgedEntries) {
     const uint64_t index = write();
     auto& leader = of("a").core();
@@ -197,7 +197,7 @@ TEST(RaftSimulation, InvariantsHoldUnderRandomFaults) {
         count, all.committed, all.reads, all.crashes, all.snapshots, all.changes, all.transfers, all.losses,
         all.rollbacks);
     if (count < 100) return;
-    // A simulation in which nothing happens proves nothing.
+    // Check that the runs actually exercised commits, reads and faults.
     EXPECT_GT(all.committed, count * 50);
     EXPECT_GT(all.reads, count * 5);
     EXPECT_GT(all.crashes, count * 5);

@@ -75,7 +75,8 @@ async function keepReading({ path, abort, changed, also, got, failed }) {
   }
 }
 
-// Returns {data, error, reload}. Refetches after each event that `when` accepts; without `when`, uses blocking queries.
+// Fetches an API path, keeps the response up to date, and returns {data, error, reload}. If the predicate `when` is
+// given, it refetches after each event that matches. Otherwise it uses blocking queries.
 export function useQuery(path, when, { also } = {}) {
   const [answer, show] = useResponse(path);
   const [round, setRound] = useState(0);
@@ -115,8 +116,8 @@ function keep(path, data) {
   return data;
 }
 
-// Fetches an allocation list once, then applies events to it, so that a change needs no refetch. `mine` selects the
-// allocations that belong in the list, and `again` the events that do require a refetch.
+// Fetches an allocation list once, and keeps it current by applying events to it. The predicate `mine` selects the
+// allocations that belong in the list. The predicate `again` selects events after which the whole list is refetched.
 export function useAllocs(path, mine = () => true, again = (event) => event.Type === 'JobDeregistered') {
   const [answer, show] = useResponse(path);
   useLinked(

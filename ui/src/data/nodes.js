@@ -14,7 +14,8 @@ export function load(node, allocs) {
   return { ...node, allocs, whole: capacity(node), used: Object.fromEntries(['cpu', 'memory', 'gpu'].map(used)) };
 }
 
-// Adds `allocs`, `used` and `whole` (capacity) to each node. `running` lists all non-terminal allocations.
+// Returns the node list, with each node's `allocs`, `used` resources and total capacity (`whole`). The result also has
+// `running`, the list of all non-terminal allocations.
 export function useLoadedNodes() {
   const nodes = useQuery('/v1/nodes?resources=true', topics('Node'));
   const allocs = useAllocs(ALL_ALLOCS);

@@ -4,8 +4,9 @@
 import { records, request, token } from './api.js';
 import { pause, signal } from './signal.js';
 
-// `state` is connecting, live, refused (the token may not read events), failing (the agent returns the error in
-// `reason`), unreachable or hidden. Each change means that events may have been missed, so subscribers refetch.
+// The status of the event stream. `state` is connecting, live, refused (the token may not read events), failing (the
+// agent returned an error, given in `reason`), unreachable or hidden (the tab is not visible). Events may be missed
+// whenever the state changes, so subscribers refetch their data.
 export const link = signal({ state: 'connecting' });
 
 const SILENCE_MS_MAX = 75_000; // the agent sends a heartbeat every 30 s

@@ -61,7 +61,8 @@ const evalLink = (id) =>
     </a>
   );
 
-// A blocked evaluation's placement failures may be recorded only in the evaluation that created it.
+// Shows an evaluation's details. If a blocked evaluation has no placement failures of its own, shows those of the
+// evaluation that created it.
 function Explained({ of, onClose }) {
   const before = useEval(of.Status === 'blocked' && !of.FailedTGAllocs && of.PreviousEval).data;
   const failures = of.FailedTGAllocs ?? before?.FailedTGAllocs;

@@ -37,7 +37,8 @@ export const JobTable = ({ jobs, ...more }) => (
   />
 );
 
-// Uses a blocking query, since there are no events for job summaries or for garbage-collected jobs.
+// The job list page. It updates through a blocking query, because the event stream reports neither job summaries nor
+// garbage-collected jobs.
 export function Jobs() {
   const query = useJobs('/v1/jobs?namespace=*');
   const [search, setSearch] = useParam('q');

@@ -147,7 +147,7 @@ function Drain({ node, allocs }) {
 
 function Devices({ node }) {
   const held = holders(node.allocs);
-  // One row per allocation, since those of a shared GPU do not fit on one line.
+  // Give each allocation its own row, since all the allocations that share a GPU would not fit on one line.
   const rows = nodeDevices(node).flatMap((device) =>
     (held.get(device.ID) ?? [null]).map((holder) => ({ ...device, holder })),
   );

@@ -8,7 +8,7 @@ import { Action, Long } from '../parts/action.jsx';
 import { Ago, Card, Counts, Head, Loaded, Status } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
 
-// Without `node`, lists the plugins of the agent that serves the web UI.
+// Lists the plugins of `node` or, if it is omitted, those of the agent that serves the web UI.
 export function PluginTable({ node = '' }) {
   const query = useQuery(
     v1`plugins?node_id=${node}`,

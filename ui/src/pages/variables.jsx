@@ -110,7 +110,8 @@ function Items({ variable }) {
   );
 }
 
-// Uses a blocking query, since a token that may read a variable but not list it gets no events for it.
+// The page of one variable. It updates through a blocking query instead of the event stream, because a token that may
+// read a variable but not list it receives no events for it.
 export function Variable({ id, namespace }) {
   const query = useQuery(pathOf({ Path: id, Namespace: namespace }));
   const destroy = () => unlessChanged(query.data, remove).then(() => go('/ui/variables'));

@@ -105,7 +105,8 @@ export const Choice = ({ label, of, value, onPick }) => (
   </div>
 );
 
-// Draws all `parts` ([amount, colour]) as one gradient, since a large cluster has thousands of bars.
+// A stacked bar of `parts`, each an [amount, colour] pair. It is drawn as a single CSS gradient to keep the DOM small,
+// since a large cluster has thousands of bars.
 export function Bar({ parts, whole, label }) {
   let at = 0;
   const stops = parts

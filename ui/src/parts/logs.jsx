@@ -25,8 +25,9 @@ function append(lines, piece) {
   }
 }
 
-// Streams a log as lines. After a reconnect it replaces them with a fresh tail, so no line appears twice. While the
-// user is not following the output (`held`), it keeps twice LINES_MAX, since they may be reading the oldest lines.
+// Streams a task's log as an array of lines. After a reconnect, the lines are replaced by a fresh tail of the log, so
+// that none appears twice. `held` means that the user is not following the output and may be reading the oldest lines,
+// so up to 2 * LINES_MAX lines are kept.
 function useLines(path, state, held) {
   const [answer, setAnswer] = useState({});
   useLinked(

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Runs the scenarios of tests/golden/raft that are named "both" on etcd's Raft library, and compares the output with
-// ours. scenario_test.cpp documents the syntax. Takes the files as arguments, and exits with 1 on a difference.
+// Runs the scenarios in tests/golden/raft whose case name is "both" on etcd's Raft library, and compares the output
+// with that of drover's Raft. The arguments are scenario files, whose syntax scenario_test.cpp documents. Exits with 1
+// if the outputs differ.
 package main
 
 import (
