@@ -13,8 +13,8 @@
 namespace drover::agent {
 
 struct Placement {
-    std::string alloc_dir;       // <alloc_dir>/<alloc id>
-    std::string path;            // relative to alloc_dir: "web/local/app"
+    std::string alloc_dir;  // <alloc_dir>/<alloc id>
+    std::string path;       // relative to alloc_dir: "web/local/app"
     // The owner to set on the new files and on the destination directory. If unset, the agent's user owns
     // them.
     std::optional<Owner> owner;

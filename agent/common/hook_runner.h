@@ -33,7 +33,7 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
     void prestart(Done done);
     void cancel();  // interrupts the prestart in progress, if any
 
-    void make();       // creates the hooks that prestart() has not created yet
+    void make();  // creates the hooks that prestart() has not created yet
     // Creates the hooks that an updated job needs. Unlike make(), it also calls the factories that returned
     // null before.
     void refresh();

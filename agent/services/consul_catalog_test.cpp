@@ -71,7 +71,7 @@ class FakeConsul {
     // The number of PUT requests until the fake stops responding. The last one is applied but gets no
     // response.
     int puts_left = INT_MAX;
-    std::string refused;      // PUT requests that contain this string are rejected
+    std::string refused;  // PUT requests that contain this string are rejected
 
  private:
     bool answer(http::testing::Peer& peer, const std::string& request) {

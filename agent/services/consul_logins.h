@@ -37,7 +37,7 @@ class ConsulLogins {
     static Tokens::Owner owner_of(const ResolvedService& resolved);
 
     void begin(const ResolvedService& resolved);
-    bool is_ready(const std::string& id) const;      // whether the service has a token or needs none
+    bool is_ready(const std::string& id) const;  // whether the service has a token or needs none
     // Returns the service's Consul token, or an empty string if the agent's token should be used.
     std::string token(const std::string& id) const;
     // Revokes the tokens of deregistered services, including those from before an agent restart.

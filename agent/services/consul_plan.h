@@ -21,8 +21,8 @@ bool consul_runs(const Check& check);
 
 struct ConsulService {
     struct Check {
-        std::string id;       // the check's ID in Consul
-        std::string run_id;   // the check's ID within the agent, as in CheckResult::id
+        std::string id;      // the check's ID in Consul
+        std::string run_id;  // the check's ID within the agent, as in CheckResult::id
         // If true, the agent runs the check itself and sends Consul the result in `update`.
         bool is_ttl = false;
         consul::CheckUpdate update;

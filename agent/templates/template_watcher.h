@@ -181,8 +181,8 @@ class TemplateWatcher {
     std::map<templates::Dependency, Source> followed_;
     uint64_t sequence_ = 0;  // counts the results received
     bool begun_ = false, running_ = false, ready_ = false, failed_ = false;
-    std::set<size_t> changed_;              // changed templates whose change_mode is still to be applied
-    std::optional<int64_t> act_at_;         // when to apply change_mode
+    std::set<size_t> changed_;       // changed templates whose change_mode is still to be applied
+    std::optional<int64_t> act_at_;  // when to apply change_mode
     // A starting task waits for fresh data until this time, and then uses the existing files.
     std::optional<int64_t> refresh_until_;
     std::optional<int64_t> report_at_;

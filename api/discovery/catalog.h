@@ -85,7 +85,7 @@ class Catalog {
 
     InstanceList source_;
     uint64_t index_ = 1;
-    uint64_t removal_index_ = 1;                          // index at which a service was last removed
+    uint64_t removal_index_ = 1;  // index at which a service was last removed
     // Services by namespace. The key "" holds the services that a lookup without a namespace finds.
     std::map<std::string, ServicesByName> by_namespace_;
     std::multimap<std::string, NodePtr> nodes_;

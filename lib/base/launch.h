@@ -46,8 +46,8 @@ struct Launch {
 };
 
 struct Launched {
-    pid_t pid = 0;                    // the caller must reap it
-    UniqueFd pidfd;                   // becomes readable when the child exits; see watch_process_exit()
+    pid_t pid = 0;   // the caller must reap it
+    UniqueFd pidfd;  // becomes readable when the child exits; see watch_process_exit()
     // The error if the child could not join a cgroup but was started anyway, as `Join::IfPossible` allows.
     std::optional<Error> not_joined;
 };

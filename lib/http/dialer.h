@@ -19,7 +19,7 @@ struct Route {
     std::optional<Url> proxy;
     // True to open a tunnel through the proxy with CONNECT. False if the proxy forwards plain HTTP requests.
     bool tunnel = false;
-    std::string name;     // key in the connection pool
+    std::string name;  // key in the connection pool
 };
 enum class Traffic { Http, Raw };
 Result<Route> route_to(const ClientOptions& options, Url to, Traffic traffic);

@@ -8,7 +8,7 @@
 
 namespace drover::http {
 
-constexpr size_t kUrlBytesMax = 2u << 20;     // large, because `alloc exec` passes its command in the URL
+constexpr size_t kUrlBytesMax = 2u << 20;  // large, because `alloc exec` passes its command in the URL
 // Size limit for the status line and headers together. It also applies to chunk headers and trailers.
 constexpr size_t kHeadBytesMax = 256u << 10;
 constexpr size_t kHeadersMax = 1000;

@@ -20,12 +20,12 @@ constexpr size_t kTokenBytesMax = 16u << 10;
 Result<std::string> sign(const SigningKey& key, const Claims& claims);  // signs the claims with RS256
 
 struct Expected {
-    std::string issuer;                   // required `iss`; empty accepts any
-    std::vector<std::string> audiences;   // `aud` must contain one of these; empty accepts any
+    std::string issuer;                  // required `iss`; empty accepts any
+    std::vector<std::string> audiences;  // `aud` must contain one of these; empty accepts any
     // The accepted signature algorithms. Empty accepts all supported ones: RS256, ES256, PS256 and their
     // 384-bit and 512-bit variants.
     std::vector<std::string> algorithms;
-    int64_t leeway_ns = 60 * kSecond;     // tolerated clock skew
+    int64_t leeway_ns = 60 * kSecond;  // tolerated clock skew
     // Lifetime of a token without `exp`, counted from `nbf` or `iat`. 0 means unlimited.
     int64_t default_lifetime_ns = 150 * kSecond;
 };

@@ -45,7 +45,7 @@ class Cron {
 
     // For each cron field, the set of values that match. Bit 0 stands for the field's minimum value.
     std::array<std::bitset<130>, kFields> values_;
-    std::array<bool, kFields> any_{};               // For each cron field, true if it starts with * or ?.
+    std::array<bool, kFields> any_{};  // For each cron field, true if it starts with * or ?.
     // True if the day-of-month field has L (the month's last day) or LW (its last weekday), respectively.
     bool last_day_ = false, last_workday_ = false;
     // Days of the month with the suffix W. "15W" means the weekday nearest to the 15th.

@@ -33,7 +33,7 @@ class FieldPath {
         // The selected values as text. For a map, these are its keys. For an object that is set, there is one
         // empty string.
         std::vector<std::string> texts;
-        bool list = false;               // the value is a collection, possibly empty
+        bool list = false;  // the value is a collection, possibly empty
     };
     Found read(const google::protobuf::Message& message) const;
 

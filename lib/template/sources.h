@@ -44,7 +44,7 @@ struct Dependency {
     };
     Kind kind;
     std::string name;
-    std::string place;                    // a variable's namespace, or the datacenter of a Consul query
+    std::string place;  // a variable's namespace, or the datacenter of a Consul query
     // The region to query. Consul queries use this field for their `near` parameter instead: the node by
     // whose distance the results are sorted.
     std::string region;

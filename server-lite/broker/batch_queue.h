@@ -81,7 +81,7 @@ class BatchQueue {
     std::map<JobId, Rank> ranks_;
     // For each node and each quota, the log index at which it last gained capacity.
     std::map<std::string, uint64_t> nodes_, quotas_;
-    uint64_t newest_ = 0;                             // index at which capacity was last freed
+    uint64_t newest_ = 0;  // index at which capacity was last freed
     // For capacity freed up to this log index, the queue has no record of which nodes gained it. A job that
     // was last checked before this index is therefore always retried.
     uint64_t untracked_until_ = 0;

@@ -36,8 +36,8 @@ struct KeyExchange::Push {
 
     cluster::RootKeyBytes key;
     Quorum quorum = Quorum::Majority;
-    int64_t deadline = 0;                    // deadline for retries
-    std::mutex mutex;                        // guards the members below
+    int64_t deadline = 0;  // deadline for retries
+    std::mutex mutex;      // guards the members below
     // `servers` counts the voters, `have` the voters that have the key, and `open` the pending RPCs.
     size_t servers = 0, have = 0, open = 0;
     std::vector<std::string> errors;

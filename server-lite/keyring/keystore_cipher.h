@@ -43,7 +43,7 @@ class KeystoreCipher {
     std::vector<TransitKey> transit_keys_;
     // Plaintext data keys, indexed by their Vault-encrypted form.
     std::map<std::string, crypto::Key> data_keys_;
-    std::string active_;                            // the Vault-encrypted data key used for new files
+    std::string active_;  // the Vault-encrypted data key used for new files
     std::unique_ptr<TransitTokenRenewer> renewer_;
 };
 

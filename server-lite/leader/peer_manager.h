@@ -28,7 +28,7 @@ class PeerManager {
     void start();  // call after the log and gossip have started
     // Removes this server from the Raft configuration if it is the leader. Call it after leaving gossip.
     void leave();
-    void stop();   // transfers leadership, if held; call before gossip stops
+    void stop();  // transfers leadership, if held; call before gossip stops
 
  private:
     struct Server {

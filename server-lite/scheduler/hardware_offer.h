@@ -47,8 +47,8 @@ struct HardwareOffer {
     // How far the offer falls back, summed over all device requests: a first choice counts 0, its first
     // `otherwise` block 1, and so on.
     size_t otherwise = 0;
-    size_t scattered = 0;               // number of tasks that prefer one NUMA node but do not get it
-    double matched = 0;                 // total weight of the matching device affinities
+    size_t scattered = 0;  // number of tasks that prefer one NUMA node but do not get it
+    double matched = 0;    // total weight of the matching device affinities
     // How close together the devices are, from 0 to 1; averaged over requests.
     double locality = 0;
     // The device bin-packing score, averaged over the device requests. It is up to 0.5 for filling the node's

@@ -9,8 +9,8 @@
 namespace drover::confined {
 
 struct Unpack {
-    std::string format;      // "tar", "zip", or "raw" for a single compressed file
-    std::string name;        // output file name for "raw"
+    std::string format;  // "tar", "zip", or "raw" for a single compressed file
+    std::string name;    // output file name for "raw"
     // Limits on the total unpacked size and on the number of files. 0 means no limit.
     uint64_t bytes_max = 0;
     uint64_t files_max = 0;

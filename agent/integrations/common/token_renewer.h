@@ -22,8 +22,8 @@ class TokenRenewer : public std::enable_shared_from_this<TokenRenewer> {
     struct Options {
         std::shared_ptr<Tokens> tokens;
         Tokens::Owner owner;
-        std::string use;                           // the token's key; see Tokens::find()
-        std::string issuer;                        // key in Tokens::Issuers
+        std::string use;     // the token's key; see Tokens::find()
+        std::string issuer;  // key in Tokens::Issuers
         // the login parameters; `prove` supplies their `identity` field
         TokenIssuer::Login login;
         std::function<void(Identity done)> prove;  // fetches a fresh workload identity; `done` is thread-safe

@@ -164,7 +164,7 @@ class EtcdLog final : public raft::Consensus {
     etcdlog::Snapshot snapshot_;
     int64_t snapshot_revision_ = 0;  // 0: nothing has been read yet
 
-    int64_t read_revision_ = 0;       // the revision that catch_up() last read
+    int64_t read_revision_ = 0;  // the revision that catch_up() last read
     // The sequence number of the active etcd watch, or 0 if there is none. It is atomic because the
     // `watcher_` thread also reads it.
     std::atomic<uint64_t> watch_{0};

@@ -39,7 +39,7 @@ struct SnapshotMeta {
 struct RequestVote {
     uint64_t last_index = 0;
     uint64_t last_term = 0;
-    bool pre = false;       // a pre-vote, which changes no term or vote (dissertation 9.6)
+    bool pre = false;  // a pre-vote, which changes no term or vote (dissertation 9.6)
     // Set during a leadership transfer. The receiver votes even though it has a live leader (dissertation
     // 4.2.3).
     bool transfer = false;
@@ -59,7 +59,7 @@ struct AppendEntries {
     uint64_t commit = 0;
     uint64_t round = 0;  // echoed in the reply, to confirm leadership for reads (dissertation 6.4)
     std::vector<LogEntry> entries;
-    uint64_t match = 0;      // the last entry that the follower has acknowledged to this leader
+    uint64_t match = 0;  // the last entry that the follower has acknowledged to this leader
     // If this equals the follower's recovery nonce, its recovery from a storage rollback is complete
     // (recover.cpp).
     uint64_t recovered = 0;

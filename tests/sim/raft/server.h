@@ -67,10 +67,10 @@ class Server {
     const server::raft::RaftCore& core() const { return *core_; }
     const Machine& machine() const { return machine_; }
     Disk disk;
-    std::vector<Disk> former_disks;     // what the disk held before each rollback to an older copy
-    uint64_t max_applied = 0;           // the highest index that this server has ever applied
-    bool flush = true;                  // passed to RaftCore::ready(); false batches messages
-    uint64_t installed = 0;             // number of snapshots received from leaders
+    std::vector<Disk> former_disks;  // what the disk held before each rollback to an older copy
+    uint64_t max_applied = 0;        // the highest index that this server has ever applied
+    bool flush = true;               // passed to RaftCore::ready(); false batches messages
+    uint64_t installed = 0;          // number of snapshots received from leaders
     // A summary of this server's state at the last Cluster::check(), which uses it to detect changes.
     std::array<uint64_t, 7> checked{};
 
