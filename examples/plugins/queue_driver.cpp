@@ -55,11 +55,13 @@ class QueueDriver final : public sdk::RemoteDriver {
 
  protected:
     // [queue]
-    // Labels the job with the task ID, for find(). sh redirects the output to the task's log.
+    // Adds the task to the queue, and returns the queue's job number.
     Result<std::string> submit(const sdk::TaskConfig& task) override {
         DROVER_TRY(const TaskConfig config, task_schema.decode(task.msgpack_driver_config));
+        // -L labels the queue's job with the task ID, so that find() can look it up.
         std::vector<std::string> args = {"-n", "-L", task.id, "/usr/bin/env", "-i"};
         for (const auto& [key, value] : task.env) args.push_back(key + "=" + value);
+        // A shell enters the task directory, redirects output to the task's logs, and runs the command.
         args.insert(args.end(),
                     {"/bin/sh", "-c", "cd \"$1\" && exec >\"$2\" 2>\"$3\" && shift 3 && exec \"$@\"", "sh",
                      task.task_dir(), task.stdout_path, task.stderr_path, config.command});
@@ -67,6 +69,7 @@ class QueueDriver final : public sdk::RemoteDriver {
         DROVER_CHECK(tsp(args));
         return find(task.id);
     }
+    // Returns a task's job number. The SDK calls this if the plugin crashed during submit().
     Result<std::string> find(const std::string& task_id) override {
         DROVER_TRY(const std::string list, tsp({}));
         std::istringstream lines(list);
@@ -74,6 +77,7 @@ class QueueDriver final : public sdk::RemoteDriver {
             if (line.find("[" + task_id + "]") != line.npos) return line.substr(0, line.find(' '));
         return sdk::task_not_found(task_id);
     }
+    // Reports whether the job has ended, and with which exit status. The SDK polls this.
     Result<sdk::RemoteStatus> look(const std::string& job) override {
         DROVER_TRY(const std::string state, tsp({"-s", job}));
         if (!state.starts_with("finished")) return sdk::RemoteStatus{};
@@ -82,14 +86,16 @@ class QueueDriver final : public sdk::RemoteDriver {
         exit.exit_code = exit.signal ? 128 + exit.signal : number_after(info, "exit code ");
         return sdk::RemoteStatus{.ended = true, .exit = exit};
     }
+    // Signals a running job. If the job has not started yet, SIGKILL removes it from the queue.
     Status signal(const std::string& job, const std::string& name) override {
         DROVER_TRY(const int number, sdk::parse_signal(name));
-        const auto pid = tsp({"-p", job});  // a running job leads a process group
+        const auto pid = tsp({"-p", job});  // The job's PID is also its process group ID.
         if (pid && ::kill(-number_after(*pid, ""), number) == 0) return {};
         return number == SIGKILL ? forget(job) : Status{};
     }
+    // Removes the job from the queue.
     Status forget(const std::string& job) override {
-        (void)tsp({"-r", job});  // fails if the job is already removed
+        (void)tsp({"-r", job});  // Errors are ignored, because the job may already be removed.
         return {};
     }
     // [/queue]

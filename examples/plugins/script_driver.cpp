@@ -16,8 +16,8 @@ using drover::Code, drover::Result, drover::Status, drover::make_error;
 
 // [config]
 struct PluginConfig {
-    std::string state_dir;  // where tasks keep their state under a host that does not say
-    std::vector<std::string> shells = {"/bin/sh", "/bin/bash"};  // what tasks may choose from
+    std::string state_dir;  // Stores the state of running tasks. If empty, the SDK uses a default.
+    std::vector<std::string> shells = {"/bin/sh", "/bin/bash"};  // The shells that a task may select.
 };
 const auto plugin_schema = sdk::Schema<PluginConfig>()
                                .optional("state_dir", &PluginConfig::state_dir)
@@ -26,7 +26,7 @@ const auto plugin_schema = sdk::Schema<PluginConfig>()
 struct TaskScript {
     std::string script;
     std::string shell = "/bin/sh";
-    std::vector<std::string> args;  // $1, $2, ...
+    std::vector<std::string> args;  // Passed to the script as $1, $2 and so on.
 };
 const auto task_schema = sdk::Schema<TaskScript>()
                              .required("script", &TaskScript::script)
@@ -43,8 +43,9 @@ class ScriptDriver final : public sdk::ProcessDriver {
         sdk::Capabilities able;
         able.send_signals = true;
         able.exec = true;
-        able.accepts_mounts = false;  // tasks see the files of this machine as they are
-        able.network_modes = {sdk::NetworkMode::Host, sdk::NetworkMode::Group};  // process_spec() joins it
+        able.accepts_mounts = false;  // Tasks use the machine's file system, and cannot mount volumes.
+        // A task can use the machine's network (Host) or its allocation's network namespace (Group).
+        able.network_modes = {sdk::NetworkMode::Host, sdk::NetworkMode::Group};
         return able;
     }
     std::optional<sdk::HclSpec> config_schema() const override { return plugin_schema.spec(); }
@@ -54,7 +55,7 @@ class ScriptDriver final : public sdk::ProcessDriver {
     // [set_config]
     Status set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) override {
         DROVER_TRY(PluginConfig config, plugin_schema.decode(msgpack));
-        configure(config.state_dir, agent);
+        configure(config.state_dir, agent);  // Initializes the base class, ProcessDriver.
         std::lock_guard lock(mutex_);
         shells_ = std::move(config.shells);
         return {};
@@ -65,6 +66,7 @@ class ScriptDriver final : public sdk::ProcessDriver {
         now.health = usable.empty() ? sdk::Health::Undetected : sdk::Health::Healthy;
         now.description = usable.empty() ? "none of the configured shells is installed" : "Healthy";
         if (usable.empty()) return now;
+        // Jobs can use these node attributes in constraints. Each is {value, unit}; "" means no unit.
         now.attributes["driver.script"] = {true, ""};
         now.attributes["driver.script.shells"] = {static_cast<int64_t>(usable.size()), ""};
         return now;
@@ -80,7 +82,7 @@ class ScriptDriver final : public sdk::ProcessDriver {
                               config.shell);
         sdk::ProcessSpec spec = process_spec(task);
         spec.command = config.shell;
-        spec.args = {"-c", config.script, "script"};
+        spec.args = {"-c", config.script, "script"};  // "script" becomes the shell's $0.
         spec.args.insert(spec.args.end(), config.args.begin(), config.args.end());
         drover::log::debug("script", "task prepared", {{"task", task.id}, {"bytes", config.script.size()}});
         return spec;

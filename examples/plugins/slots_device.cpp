@@ -14,10 +14,11 @@ namespace sdk = drover::sdk;
 using drover::Code, drover::Result, drover::Status, drover::make_error;
 
 // [config]
+// One `kind` block of the plugin's configuration: a set of interchangeable devices.
 struct Kind {
-    std::string type;                               // "serial": what jobs ask for
-    std::vector<std::string> paths;                 // "/dev/ttyUSB0"; the last part of one is the device's id
-    std::map<std::string, std::string> attributes;  // for constraints
+    std::string type;                               // The device type that jobs request, such as "serial".
+    std::vector<std::string> paths;                 // Device files. "/dev/ttyUSB0" gets the ID "ttyUSB0".
+    std::map<std::string, std::string> attributes;  // Values that jobs can test in constraints.
 };
 struct Config {
     std::vector<Kind> kinds;
