@@ -42,6 +42,8 @@ target_compile_options(drover_flags_generated INTERFACE $<$<COMPILE_LANGUAGE:CXX
 if(DROVER_SANITIZE)
   target_compile_options(drover_flags_generated INTERFACE -fsanitize=${DROVER_SANITIZE} -fno-sanitize-recover=undefined)
   target_link_options(drover_flags_generated INTERFACE -fsanitize=${DROVER_SANITIZE})
+  # Relocations would be a fifth of each position-independent test binary.
+  target_link_options(drover_flags_generated INTERFACE $<$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>:-no-pie>)
   target_compile_definitions(drover_flags_generated INTERFACE DROVER_SANITIZED)
 endif()
 # What the tests of a sanitizer's preset find in their environment.

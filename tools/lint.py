@@ -25,6 +25,7 @@ from changes import BASE, ROOT, Lines, in_new_lines, new_lines, run
 CLANG_TIDY = ("clang-tidy-16", "--quiet", "--header-filter=.*")
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "drover" / "clang-tidy"
 CACHE_DAYS = 30
+HUGE_PAGES = "GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864"  # faster, as in ccache-launcher
 
 
 class Unit(NamedTuple):
@@ -76,7 +77,7 @@ def check(build: str, new: Lines, unit: Unit) -> list[str]:
     if unit.key and (CACHE / unit.key).exists():
         (CACHE / unit.key).touch()
         return list(in_new_lines((CACHE / unit.key).read_text(), new))
-    done = run(*CLANG_TIDY, "-p", build, unit.file)
+    done = run("env", HUGE_PAGES, *CLANG_TIDY, "-p", build, unit.file)
     if done.returncode != 0:
         return [f"{unit.file}: clang-tidy failed:\n{done.stdout[:4000]}{done.stderr[-2000:]}"]
     warnings = "\n".join(line.removeprefix(ROOT + "/") for line in done.stdout.splitlines() if ": warning: " in line)
