@@ -359,7 +359,8 @@ std::vector<Command> acl_commands() {
         {.name = "acl token update",
          .synopsis = "Updates an ACL token, keeping its secret",
          .usage = "[options] <token_accessor_id>",
-         .description = "Settings whose flags are not given keep their current values.",
+         .description =
+             "Settings whose flags are not given keep their current values; flag defaults do not apply.",
          .flags = with(token_flags, {kJson, kTemplate}),
          .args = one_argument("<token_accessor_id>"),
          .run = acl_token_update},

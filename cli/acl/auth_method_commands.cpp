@@ -214,7 +214,9 @@ std::vector<Command> auth_method_commands() {
         kTemplate};
     const std::vector<Flag> rule_flags = {
         {"description", kText, "A description of the rule."},
-        {"selector", kText, "An expression over value.NAME and list.NAME; an empty one matches every login."},
+        {"selector", kText,
+         "An expression over the auth method's mapped claims, value.NAME and list.NAME. An empty one matches "
+         "every login."},
         {"bind-type", kText, "What a matching login is granted: role, policy or management."},
         {"bind-name", kText, "The name of the role or policy. May contain ${value.NAME}."},
         kJson,
@@ -229,7 +231,8 @@ std::vector<Command> auth_method_commands() {
         {.name = "acl auth-method update",
          .synopsis = "Updates an auth method",
          .usage = "[options] <acl_method_name>",
-         .description = "Settings whose flags are not given keep their current values.",
+         .description =
+             "Settings whose flags are not given keep their current values; flag defaults do not apply.",
          .flags = method_flags,
          .args = one_argument("<acl_method_name>"),
          .run = acl_auth_method_update},

@@ -128,7 +128,7 @@ std::vector<Command> alloc_copy_commands() {
          .description = "One argument has the form <allocation>:<path>, with a path as for 'alloc fs'. If "
                         "the destination is a directory or ends with a slash, the source is copied into it. "
                         "Symbolic links and devices inside directories are skipped.\n\nDownloads require the "
-                        "read-fs capability. Uploads also require alloc-exec, must go below alloc/data, "
+                        "read-fs capability. Uploads require alloc-exec, must go below alloc/data, "
                         "alloc/tmp, <task>/local or <task>/tmp, and are limited to 1 GiB per file.",
          .flags = {kByJob, kGroup, kVerbose},
          .args = {2, 2, "This command takes two arguments: <source> and <destination>"},

@@ -272,7 +272,7 @@ std::vector<Command> alloc_file_commands() {
          .description = "Shows the task's standard output by default. With -f alone, streams both standard "
                         "output and standard error from the beginning.",
          .flags = {{"stderr", kBool, "Show the task's standard error."},
-                   {"stdout", kBool, "Show the task's standard output, as without any flag."},
+                   {"stdout", kBool, "Show the task's standard output. This is the default."},
                    kByJob,
                    kGroup,
                    kTask,

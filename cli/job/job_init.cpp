@@ -70,8 +70,9 @@ std::vector<Command> job_init_commands() {
          .synopsis = "Writes an example job file",
          .usage = "[options] <filename>",
          .description =
-             "The default name is example.nomad.hcl. An existing file is never overwritten. Only templates "
-             "need a cluster: each is the item \"template\" of the variable nomad/job-templates/NAME.",
+             "The default name is example.nomad.hcl. An existing file is never overwritten. -template reads "
+             "a stored "
+             "job file from the cluster: the item \"template\" of the variable nomad/job-templates/NAME.",
          .flags = {{"short", kBool, "Write a minimal job without comments."},
                    {"connect", kBool, "Write two services that communicate through Consul's service mesh."},
                    {"template", kText, "Write this job template instead of the example."},

@@ -78,7 +78,7 @@ std::vector<Command> keyring_commands() {
          .synopsis = "Creates a new active root key",
          .usage = "[options]",
          .flags = {{"full", kBool, "Also re-encrypt existing variables with the new key, in the background."},
-                   {"now", kBool, "Activate the new key immediately, as without any flag."},
+                   {"now", kBool, "Activate the new key immediately. This is the default."},
                    {"prepublish", kDuration, "Activate the new key after this delay."},
                    kVerbose},
          .run = keyring_rotate},

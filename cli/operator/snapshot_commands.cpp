@@ -223,7 +223,7 @@ std::vector<Command> snapshot_commands() {
                         "-passphrase-file or -vault-transit-key it includes the root keys, which a new "
                         "cluster needs to read the variables. ACL tokens are always stored unencrypted.",
          .flags =
-             {kStale, passphrase, transit, {"redact", kBool, "Omit the root keys, as without any flag."}},
+             {kStale, passphrase, transit, {"redact", kBool, "Omit the root keys. This is the default."}},
          .args = {0, 1, "This command takes either no arguments or one: <file>"},
          .run = snapshot_save},
         {.name = "operator snapshot restore",

@@ -185,7 +185,8 @@ std::vector<Command> var_commands() {
          .usage = "[options] <path or specification> [<specification>] [<name>=<value>...]",
          .description = "The items come from a specification (@FILE, or \"-\" for standard input), from "
                         "NAME=VALUE arguments, or from both, in which case the arguments take precedence. A "
-                        "value can also be @FILE or \"-\", and \"NAME=\" omits an item. Replacing a variable "
+                        "value can also be @FILE or \"-\", and \"NAME=\" drops an item of the specification. "
+                        "Replacing a variable "
                         "requires -check-index or -force.",
          .flags = {{"force", kBool, "Overwrite the variable regardless of its modify index."},
                    check_index,

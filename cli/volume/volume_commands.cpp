@@ -305,7 +305,8 @@ int volume_claim_delete(Invocation& in) {
 }  // namespace
 
 std::vector<Command> volume_commands() {
-    const Flag type{"type", kText, "The volume type: host or csi. Existing volumes are found without it.",
+    const Flag type{"type", kText,
+                    "The volume type: host or csi. It can be omitted when you name an existing volume.",
                     "host"};
     const std::vector<Flag> submit_flags = {{"id", kText, "Update the volume with this ID."},
                                             {"detach", kBool, "Return without waiting for the node."},
@@ -352,8 +353,8 @@ std::vector<Command> volume_commands() {
         {.name = "volume delete",
          .synopsis = "Deletes a volume and its data",
          .usage = "[options] <id>",
-         .description =
-             "Fails while allocations use the volume. The directory of a registered host volume is kept.",
+         .description = "Fails while allocations use the volume. The directory of a host volume added with "
+                        "\"volume register\" is kept.",
          .flags = {type,
                    {"force", kBool,
                     "Remove a host volume's record without contacting its node, leaving the directory."},

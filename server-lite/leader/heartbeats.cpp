@@ -64,7 +64,7 @@ int64_t Heartbeats::reset(const std::string& node_id) {
         ttl = base_ttl();
     }
     ttl += static_cast<int64_t>(replica_.runtime.random() % static_cast<uint64_t>(std::max<int64_t>(1, ttl)));
-    start(node_id, ttl + replica_.config.heartbeat_grace(), /*heard=*/true);
+    start(node_id, ttl + replica_.config.heartbeat_grace(), /*from_heartbeat=*/true);
     return ttl;
 }
 

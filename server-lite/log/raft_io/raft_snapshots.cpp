@@ -10,7 +10,7 @@ namespace {
 
 // A snapshot is forced once the in-memory log exceeds both this size and half the last snapshot's size.
 constexpr size_t kLogBytesMax = 128u << 20;
-// After a snapshot larger than this, the next one waits until the new commands amount to half its size.
+// If the last snapshot is larger than this, the log must grow by half that snapshot's size before the next.
 constexpr uint64_t kSmallStateBytes = 8u << 20;
 constexpr int64_t kSnapshotRetryNs = 2'000'000'000;  // delay after a damaged or failed snapshot
 

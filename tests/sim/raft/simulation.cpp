@@ -81,7 +81,7 @@ class Simulation {
         uint32_t speed;                 // clock rate in percent
         bool stopped = false;           // paused, as by SIGSTOP or a VM migration
         std::vector<Message> inbox;     // messages that arrived while it was paused
-        uint64_t last_contact = 0;      // last tick at which it got a message or led no other voter
+        uint64_t last_contact = 0;      // tick of its last message; current unless it leads other voters
         uint64_t disk_hangs_until = 0;  // no write completes before this tick
         bool lost = false;              // permanently gone, with its disk
 
