@@ -126,7 +126,7 @@ class Budgets(unittest.TestCase):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
-        for name, limit in (("sparse", "more than 50000000 bytes"), ("private", 't/private" is reserved'),
+        for name, limit in (("sparse", "exceeds 50000000 bytes"), ("private", 't/private" is reserved'),
                             ("deep", "longer than 4095 bytes")):
             source = f"http://127.0.0.1:{server.server_port}/{name}.tar"
             self.assert_task_fails(name, limit, Artifacts=[{"GetterSource": source, "RelativeDest": "."}])
