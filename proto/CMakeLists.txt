@@ -37,7 +37,7 @@ drover_protos(TARGET drover_proto FILES ${model} proto/cluster/cluster.proto pro
   proto/cluster/access.proto proto/cluster/dispatch.proto proto/cluster/home.proto proto/cluster/identities.proto proto/cluster/login.proto proto/cluster/namespaces.proto proto/cluster/operator.proto proto/cluster/regions.proto proto/cluster/replication.proto proto/cluster/restart.proto proto/cluster/search.proto proto/agent/config.proto proto/cluster/root_keys.proto
   proto/cluster/node_pools.proto proto/cluster/rollouts.proto proto/cluster/scaling.proto proto/cluster/job_versions.proto
   proto/cluster/volumes.proto proto/model/device_use.proto proto/cluster/job_statuses.proto proto/cluster/node_evals.proto proto/cluster/node_identities.proto
-  proto/cluster/csi.proto proto/csi/spec.proto)
+  proto/cluster/csi.proto proto/cluster/enrollment.proto proto/csi/spec.proto)
 
 drover_protos(TARGET drover_proto_client FILES proto/client/csi.proto proto/client/secrets.proto proto/client/state.proto)
 target_link_libraries(drover_proto_client PUBLIC drover_proto)
@@ -61,7 +61,7 @@ add_dependencies(drover_proto_vault drover_proto)
 
 # The log's commands and snapshots, of server-lite alone.
 drover_protos(TARGET drover_proto_raft FILES proto/raft/access.proto proto/raft/command.proto proto/raft/launch.proto proto/raft/login.proto proto/raft/namespace.proto proto/raft/request.proto proto/raft/signing.proto proto/raft/snapshot.proto
-  proto/raft/feature_level.proto proto/raft/variable.proto)
+  proto/raft/cluster_ca.proto proto/raft/feature_level.proto proto/raft/variable.proto)
 target_link_libraries(drover_proto_raft PUBLIC drover_proto)
 add_dependencies(drover_proto_raft drover_proto)
 

@@ -4,7 +4,9 @@ drover_room(NAME tls DEPS base LIBS drover_grpc
   SRCS
     authority.cpp
     certificate.cpp
+    cluster_ca.cpp
     identity.cpp
+    join_token.cpp
     protocol.cpp
 )
 drover_test(NAME tls DEPS tls

@@ -7,6 +7,10 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include <array>
+
+#include "base/clock.h"
+#include "base/hex.h"
 #include "base/strings.h"
 
 namespace drover::tls {
@@ -15,6 +19,7 @@ namespace {
 constexpr int kSerialBits = 127;  // size of a random serial number; 127 bits keep it positive and unique
 constexpr long kHourS = 3600;
 constexpr long kDayS = 24 * kHourS;
+constexpr size_t kCsrBytesMax = 8192;
 
 Error failed(std::string_view what) {
     return make_error(Code::InvalidArgument, "{}: {}", what, take_error());
@@ -32,10 +37,39 @@ std::string pem_of(Write write) {
     return text;
 }
 
+std::string certificate_pem(X509* certificate) {
+    return pem_of([&](BIO* to) { return PEM_write_bio_X509(to, certificate); });
+}
+
+std::string private_key_pem(EVP_PKEY* key) {
+    return pem_of(
+        [&](BIO* to) { return PEM_write_bio_PrivateKey(to, key, nullptr, nullptr, 0, nullptr, nullptr); });
+}
+
 Certificate pems_of(X509* certificate, EVP_PKEY* key) {
-    return {pem_of([&](BIO* to) { return PEM_write_bio_X509(to, certificate); }), pem_of([&](BIO* to) {
-                return PEM_write_bio_PrivateKey(to, key, nullptr, nullptr, 0, nullptr, nullptr);
-            })};
+    return {certificate_pem(certificate), private_key_pem(key)};
+}
+
+using CsrPtr = std::unique_ptr<X509_REQ, decltype(&X509_REQ_free)>;
+
+// Returns the public key of a CSR, after verifying that the requester holds the private key.
+Result<KeyPtr> requested_key(std::string_view pem) {
+    if (pem.empty() || pem.size() > kCsrBytesMax)
+        return make_error(Code::InvalidArgument, "the CSR has {} bytes, expected 1 to {}", pem.size(),
+                          kCsrBytesMax);
+    BIO* in = BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size()));
+    const auto no_password = [](char*, int, int, void*) { return -1; };
+    const CsrPtr request(PEM_read_bio_X509_REQ(in, nullptr, no_password, nullptr), X509_REQ_free);
+    BIO_free(in);
+    KeyPtr key(request ? X509_REQ_get_pubkey(request.get()) : nullptr);
+    if (!key) return failed("read the CSR");
+    std::array<char, 64> curve{};
+    EVP_PKEY_get_group_name(key.get(), curve.data(), curve.size(), nullptr);
+    ERR_clear_error();
+    if (std::string_view(curve.data()) != SN_X9_62_prime256v1)
+        return Error(Code::InvalidArgument, "the CSR has an unsupported key: expected ECDSA P-256");
+    if (X509_REQ_verify(request.get(), key.get()) != 1) return failed("verify the CSR's signature");
+    return key;
 }
 
 Status extend(X509* certificate, X509* issuer, int kind, const std::string& value) {
@@ -90,10 +124,31 @@ Result<std::string> list_of(std::string_view prefix, const std::vector<std::stri
 
 }  // namespace
 
+Result<SigningRequest> create_signing_request() {
+    const KeyPtr key(EVP_EC_gen("P-256"));
+    const CsrPtr request(X509_REQ_new(), X509_REQ_free);
+    if (!key || X509_REQ_set_pubkey(request.get(), key.get()) != 1 ||
+        X509_REQ_sign(request.get(), key.get(), EVP_sha256()) == 0)
+        return failed("create a CSR");
+    return SigningRequest{pem_of([&](BIO* to) { return PEM_write_bio_X509_REQ(to, request.get()); }),
+                          private_key_pem(key.get())};
+}
+
+Result<std::string> fingerprint(std::string_view pem) {
+    DROVER_TRY(const auto certificates, read_certificates(pem));
+    if (trim(pem) != trim(certificate_pem(certificates.front().get())))
+        return Error(Code::InvalidArgument, "expected one PEM certificate and nothing else");
+    std::string digest(SHA256_DIGEST_LENGTH, '\0');
+    if (X509_digest(certificates.front().get(), EVP_sha256(), reinterpret_cast<unsigned char*>(digest.data()),
+                    nullptr) != 1)
+        return failed("hash a certificate");
+    return hex_encode(digest);
+}
+
 Result<Authority> Authority::create(const AuthorityOptions& options) {
     KeyPtr key(EVP_EC_gen("P-256"));
     if (!key) return failed("make a key");
-    auto made = begin(key.get(), -kHourS, options.days * kDayS);
+    auto made = begin(key.get(), -kBackdateSeconds, options.days * kDayS);
     for (const auto& [field, value] : options.subject) DROVER_CHECK(name(made.get(), field, value));
     X509_set_issuer_name(made.get(), X509_get_subject_name(made.get()));
     DROVER_CHECK(extend(made.get(), made.get(), NID_basic_constraints, "critical,CA:TRUE"));
@@ -130,7 +185,33 @@ Result<Certificate> Authority::issue(const std::string& common_name, const std::
     const KeyPtr key(EVP_EC_gen("P-256"));
     if (!key) return failed("make a key");
     // Negative `days` give an expired certificate, for tests.
-    auto made = begin(key.get(), std::min(days, 0) * kDayS - kHourS, days * kDayS);
+    auto made = begin(key.get(), std::min(days, 0) * kDayS - kBackdateSeconds, days * kDayS);
+    DROVER_CHECK(sign_leaf(made, common_name, hosts));
+    return pems_of(made.get(), key.get());
+}
+
+Result<std::string> Authority::sign(std::string_view csr_pem, const std::vector<std::string>& names,
+                                    int64_t now_ns, int64_t ttl_ns) const {
+    DROVER_ASSERT(!names.empty());
+    DROVER_TRY(const auto key, requested_key(csr_pem));
+    const auto made = begin(key.get(), 0, 0);
+    ASN1_TIME_set(X509_getm_notBefore(made.get()), now_ns / kSecond - kBackdateSeconds);
+    ASN1_TIME_set(X509_getm_notAfter(made.get()), (now_ns + ttl_ns) / kSecond);
+    DROVER_CHECK(sign_leaf(made, names.front(), names));
+    return certificate_pem(made.get());
+}
+
+Result<std::string> Authority::cross_sign(const Authority& next) const {
+    const X509Ptr made(X509_dup(next.certificate_.get()));
+    if (!made) return failed("copy a certificate");
+    X509_set_issuer_name(made.get(), X509_get_subject_name(certificate_.get()));
+    DROVER_CHECK(extend(made.get(), certificate_.get(), NID_authority_key_identifier, "keyid,issuer"));
+    if (X509_sign(made.get(), key_.get(), EVP_sha256()) == 0) return failed("sign a certificate");
+    return certificate_pem(made.get());
+}
+
+Status Authority::sign_leaf(const X509Ptr& made, const std::string& common_name,
+                            const std::vector<std::string>& hosts) const {
     DROVER_CHECK(name(made.get(), "CN", common_name));
     X509_set_issuer_name(made.get(), X509_get_subject_name(certificate_.get()));
     DROVER_CHECK(extend(made.get(), certificate_.get(), NID_basic_constraints, "critical,CA:FALSE"));
@@ -138,6 +219,7 @@ Result<Certificate> Authority::issue(const std::string& common_name, const std::
         extend(made.get(), certificate_.get(), NID_key_usage, "critical,digitalSignature,keyEncipherment"));
     DROVER_CHECK(extend(made.get(), certificate_.get(), NID_ext_key_usage, "serverAuth,clientAuth"));
     DROVER_CHECK(extend(made.get(), certificate_.get(), NID_subject_key_identifier, "hash"));
+    DROVER_CHECK(extend(made.get(), certificate_.get(), NID_authority_key_identifier, "keyid,issuer"));
     DROVER_TRY(const auto names, list_of("", hosts));
     DROVER_CHECK(extend(made.get(), certificate_.get(), NID_subject_alt_name, names));
     if (X509_sign(made.get(), key_.get(), EVP_sha256()) == 0) return failed("sign a certificate");
@@ -149,7 +231,7 @@ Result<Certificate> Authority::issue(const std::string& common_name, const std::
     if (refused != X509_V_OK)
         return make_error(Code::InvalidArgument, "the CA's name constraints permit only {}, not {}",
                           join(certificate_info(certificate_.get()).domains, ", "), join(hosts, ", "));
-    return pems_of(made.get(), key.get());
+    return {};
 }
 
 }  // namespace drover::tls

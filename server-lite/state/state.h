@@ -116,12 +116,15 @@ struct State {
     Rows<Volumes> volumes;
     Rows<CsiVolumes> csi_volumes;
     Rows<NodePools> node_pools;
+    Rows<ClusterCa> cluster_ca;
+    Rows<JoinTokens> join_tokens;
+    Rows<Machines> machines;
     auto all() {
         return std::tie(jobs, versions, submissions, summaries, evals, nodes, allocs, deployments,
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
                         access_policies, access_tokens, access_roles, access_bootstrap, signing_keys,
                         namespaces, quotas, auth_methods, binding_rules, one_time_tokens, periodic_launches,
-                        scaling, volumes, csi_volumes, node_pools);
+                        scaling, volumes, csi_volumes, node_pools, cluster_ca, join_tokens, machines);
     }
     template <class T>
     Rows<T>& of() {

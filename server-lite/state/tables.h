@@ -28,6 +28,7 @@
 #include "proto/model/quota.pb.h"
 #include "proto/model/scaling.pb.h"
 #include "proto/raft/access.pb.h"
+#include "proto/raft/cluster_ca.pb.h"
 #include "proto/raft/launch.pb.h"
 #include "proto/raft/request.pb.h"
 #include "proto/raft/signing.pb.h"
@@ -69,7 +70,10 @@ enum class TableId {
     Scaling,
     Volumes,
     CsiVolumes,
-    NodePools
+    NodePools,
+    ClusterCa,
+    JoinTokens,
+    Machines
 };
 
 // Defaults for a table: no secondary indexes and no events.
@@ -283,12 +287,26 @@ struct NodePools : TableOf<model::NodePool, TableId::NodePools, 31> {
     static std::string key(const Row& pool) { return pool.name(); }
 };
 
+// At most one row, with an empty key.
+struct ClusterCa : TableOf<cmd::StoredCA, TableId::ClusterCa, 32> {
+    static std::string key(const Row& /*ca*/) { return ""; }
+};
+
+struct JoinTokens : TableOf<cluster::JoinToken, TableId::JoinTokens, 33> {
+    static std::string key(const Row& token) { return token.id(); }
+};
+
+// The machines that joined with a token. A row outlives the garbage collection of its node, but not a purge.
+struct Machines : TableOf<cluster::Machine, TableId::Machines, 34> {
+    static std::string key(const Row& machine) { return machine.id(); }
+};
+
 // All tables of the state, in the order of their TableId values.
-using Tables =
-    std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
-               ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,
-               AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods, BindingRules,
-               OneTimeTokens, PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools>;
+using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
+                          ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies,
+                          AccessTokens, AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas,
+                          AuthMethods, BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes,
+                          CsiVolumes, NodePools, ClusterCa, JoinTokens, Machines>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for each table declaration T.
