@@ -142,7 +142,7 @@ Result<std::string> fingerprint(std::string_view pem) {
     if (X509_digest(certificates.front().get(), EVP_sha256(), reinterpret_cast<unsigned char*>(digest.data()),
                     nullptr) != 1)
         return failed("hash a certificate");
-    return hex_encode(digest);
+    return hex(digest);
 }
 
 Result<Authority> Authority::create(const AuthorityOptions& options) {
