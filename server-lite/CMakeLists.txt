@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 find_package(ZLIB REQUIRED)
-set(modules runtime log state fsm scheduler telemetry replica broker membership keyring auth backup leader rpc endpoints)
+set(modules runtime log state fsm scheduler telemetry replica broker membership keyring ca auth backup leader rpc endpoints)
 set(libraries ${DROVER_ALLOWED_server-lite})
 list(FILTER libraries EXCLUDE REGEX "^\\.")
 
@@ -101,7 +101,11 @@ drover_test(NAME server_replicas PCH FULL DEPS server-lite simulation jobspec
     leader/replicas_test.cpp
 )
 drover_test(NAME server_admission PCH FULL DEPS server-lite SRCS endpoints/job/admission_test.cpp)
-drover_test(NAME server_node_access PCH FULL DEPS server-lite simulation jobspec SRCS endpoints/node/node_admission_test.cpp)
+drover_test(NAME server_node_access PCH FULL DEPS server-lite simulation jobspec
+  SRCS
+    endpoints/node/enrollment_test.cpp
+    endpoints/node/node_admission_test.cpp
+)
 drover_test(NAME server_tls PCH FULL DEPS server-lite simulation jobspec tls SRCS rpc/cluster_tls_test.cpp)
 drover_test(NAME gossip PCH FULL DEPS server-lite SRCS membership/gossip/pool_test.cpp)
 drover_test(NAME gossip_simulation LABEL sim PCH FULL DEPS server-lite SRCS membership/gossip/simulation_test.cpp)

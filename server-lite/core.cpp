@@ -6,6 +6,7 @@
 #include "proto/agent/config.pb.h"
 #include "rpc/cluster_tls.h"
 #include "server-lite/auth/login/providers.h"
+#include "server-lite/ca/local_copy.h"
 #include "server-lite/endpoints/registry.h"
 #include "server-lite/keyring/key_exchange.h"
 #include "server-lite/keyring/keyring.h"
@@ -60,6 +61,7 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened, KeySharing sharing) 
     log = std::move(opened);
     replica.attach(*log);
     if (sharing == KeySharing::On) key_exchange = std::make_unique<KeyExchange>(replica, *keyring);
+    ca_copy_ = std::make_unique<LocalCaCopy>(replica, *keyring);
     stay_awake();
     fsm.set_hook([this](const Changes& changes) {
         if (key_exchange) key_exchange->changed(changes);
@@ -119,7 +121,10 @@ std::shared_ptr<Leader> Core::term() const {
 
 void Core::stay_awake() {
     awake.since();
-    timers_->schedule(runtime.mono_now() + kSecond, [this] { stay_awake(); });
+    timers_->schedule(runtime.mono_now() + kSecond, [this] {
+        ca_copy_->refresh();
+        stay_awake();
+    });
 }
 
 void Core::stop() {

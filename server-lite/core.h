@@ -20,6 +20,7 @@ class IdentityProviders;
 class KeyExchange;
 class Keyring;
 class Leader;
+class LocalCaCopy;
 class TraceSender;
 
 class Core final : private raft::Leadership {
@@ -71,6 +72,7 @@ class Core final : private raft::Leadership {
     TokenResolver resolver_;
     const std::unique_ptr<IdentityProviders> providers_;
     const std::unique_ptr<TraceSender> traces_;  // null if tracing is disabled
+    std::unique_ptr<LocalCaCopy> ca_copy_;
     std::unique_ptr<RpcRouter> router_;
     std::atomic<ports::ClusterPort*> cluster_ = nullptr;  // publishes router_ to duties that start earlier
 

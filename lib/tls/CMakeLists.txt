@@ -9,6 +9,7 @@ drover_room(NAME tls DEPS base LIBS drover_grpc
     join_token.cpp
     protocol.cpp
 )
+drover_fuzz(NAME enrollment SRCS enrollment_fuzz.cpp DEPS tls base)
 drover_test(NAME tls DEPS tls
   SRCS
     identity_test.cpp

@@ -18,6 +18,7 @@ std::string format_join_token(const JoinToken& token) {
 }
 
 Result<JoinToken> parse_join_token(std::string_view text) {
+    if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);  // an editor's byte order mark
     const auto parts = split(trim(text).substr(0, kJoinTokenBytesMax), '.');
     if (parts.empty() || parts[0] != kJoinTokenPrefix)
         return make_error(Code::InvalidArgument,

@@ -3,6 +3,7 @@
 
 #include "base/strings.h"
 #include "proto/cluster/root_keys.pb.h"
+#include "server-lite/ca/stored_ca.h"
 
 namespace drover::server {
 namespace {
@@ -52,8 +53,12 @@ Status check_root_keys(const State& state, const Keyring& keys) {
         else if (variables > 0 || use == "active" || use == "prepublished")
             missing.push_back(fmt::format("{} ({}, {} variable(s))", id, use, variables));
     }
-    if (missing.empty()) return {};
-    return make_error(Code::FailedPrecondition, "root keys are missing: {}", join(missing, ", "));
+    const auto ca = state.cluster_ca.get("");
+    if (ca && !keys.has(ca->root_key_id())) missing.push_back(ca->root_key_id() + " (the cluster CA)");
+    if (!missing.empty())
+        return make_error(Code::FailedPrecondition, "root keys are missing: {}", join(missing, ", "));
+    if (ca) DROVER_CHECK(decrypt_ca(*ca, keys));
+    return {};
 }
 
 Result<cmd::KeyBundle> encrypt_key_bundle(const State& state, const Keyring& keys, const DataKey& data_key) {

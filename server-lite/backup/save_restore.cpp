@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/backup/key_bundle.h"
+#include "server-lite/ca/stored_ca.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/keyring/key_exchange.h"
 #include "server-lite/replica/replica.h"
@@ -42,20 +43,57 @@ Status gather_root_keys(const RestoreTarget& target, std::vector<std::string> id
     return {};
 }
 
-// Checks that the snapshot can be restored, without changing the cluster. Collects its root keys in `keys`,
-// and returns the IDs of those that were found.
-Result<std::vector<std::string>> check_restorable(const RestoreTarget& target, int fd,
-                                                  const cluster::RestoreRequest& request, Keyring& keys) {
+// Returns the records to append to a snapshot so that restoring it locks no running agent out: the enrolled
+// machines, and the CA unless the snapshot has a newer or unrelated one. Also puts that CA into `saved`.
+std::vector<std::string> carry_over_enrollment(const State& current, State& saved) {
+    std::vector<std::string> records;
+    cmd::SnapshotRecord record;
+    const auto ca = current.cluster_ca.get(""), saved_ca = saved.cluster_ca.get("");
+    if (ca && (!saved_ca || descends_from(*ca, saved_ca->authorities(0).fingerprint()))) {
+        if (const auto key = current.root_keys.get(ca->root_key_id());
+            key && !saved.root_keys.get(key->key_id())) {
+            *record.mutable_root_key() = *key;
+            record.mutable_root_key()->set_state(saved.active_root_key() ? "inactive" : "active");
+            saved.root_keys.put(std::make_shared<const model::RootKeyMeta>(record.root_key()));
+            records.push_back(record.SerializeAsString());
+        }
+        saved.cluster_ca.put(ca);
+        *record.mutable_cluster_ca() = *ca;
+        records.push_back(record.SerializeAsString());
+    }
+    current.machines.each([&](std::string_view, const RowPtr<Machines>& machine) {
+        *record.mutable_machine() = *machine;
+        records.push_back(record.SerializeAsString());
+    });
+    return records;
+}
+
+struct RestorePlan {
+    std::vector<std::string> key_ids;  // the root keys that were found
+    std::vector<std::string> extra_records;
+};
+
+// Checks that the snapshot can be restored, without changing the cluster. Collects its root keys in `keys`.
+Result<RestorePlan> check_restorable(const RestoreTarget& target, int fd,
+                                     const cluster::RestoreRequest& request, Keyring& keys) {
     StateReader reader;
     cmd::KeyBundle bundle;
     DROVER_CHECK(read_archive(fd, "the snapshot", reader, &bundle));
-    const auto saved = reader.take();
+    auto saved = reader.take();
+    if (const auto ca = saved.cluster_ca.get(""); ca && ca->authorities().empty())
+        return Error(Code::InvalidArgument, "the snapshot is damaged: its cluster CA has no certificate");
     DROVER_CHECK(target.await_feature_level(state::feature_level(saved)));
     const bool has_keys = !bundle.wrapped_key().empty();
     if (has_keys && !request.data_key().empty()) {
         DROVER_TRY(const auto data_key, crypto::Key::from(request.data_key()));
         DROVER_CHECK(decrypt_key_bundle(bundle, data_key, keys));
     }
+    if (const auto ca = saved.cluster_ca.get(""); ca && request.force()) {
+        // If the snapshot's CA is lost with its root key, keep the current one.
+        DROVER_CHECK(gather_root_keys(target, {ca->root_key_id()}, keys));
+        if (!keys.has(ca->root_key_id())) saved.cluster_ca.remove("");
+    }
+    auto extra_records = carry_over_enrollment(*target.replica.store.snapshot(), saved);
     auto ids = root_key_ids(saved);
     DROVER_CHECK(gather_root_keys(target, ids, keys));
     if (const auto checked = check_root_keys(saved, keys); !checked) {
@@ -70,10 +108,11 @@ Result<std::vector<std::string>> check_restorable(const RestoreTarget& target, i
         log::warn("server.backup", "restoring a snapshot by force", {{"error", problem}});
     }
     std::erase_if(ids, [&](const std::string& id) { return !keys.has(id); });
-    return ids;
+    return RestorePlan{std::move(ids), std::move(extra_records)};
 }
 
-Result<uint64_t> replicate_snapshot(Replica& replica, int fd, uint64_t term, const std::string& request_id) {
+Result<uint64_t> replicate_snapshot(Replica& replica, int fd, const std::vector<std::string>& extra_records,
+                                    uint64_t term, const std::string& request_id) {
     if (::lseek(fd, 0, SEEK_SET) != 0) return Error::from_errno("read the snapshot again");
     const auto id = replica.runtime.new_uuid();
     uint64_t before = 0;
@@ -106,6 +145,7 @@ Result<uint64_t> replicate_snapshot(Replica& replica, int fd, uint64_t term, con
         return bytes < kRestoreEntryBytes ? Status() : flush();
     };
     DROVER_TRY(const auto meta, read_archive(fd, "the snapshot", add));
+    for (const auto& record : extra_records) DROVER_CHECK(add(record));
     DROVER_CHECK(flush());
     auto last = step(cmd::Restore::END);
     last.set_request_id(request_id);
@@ -135,15 +175,16 @@ Result<ArchiveInfo> save_snapshot(const Replica& replica, Keyring& keyring, cons
 Result<uint64_t> restore_snapshot(const RestoreTarget& target, int fd,
                                   const cluster::RestoreRequest& request) {
     DROVER_TRY(const auto keys, Keyring::open(""));
-    DROVER_TRY(const auto ids, check_restorable(target, fd, request, *keys));
+    DROVER_TRY(const auto plan, check_restorable(target, fd, request, *keys));
+    const auto& ids = plan.key_ids;
     for (const auto& id : ids) {
         DROVER_CHECK(target.keyring.copy_from(*keys, id));
         if (!target.key_exchange) continue;
         DROVER_CHECK(await_callback<Status>(
             [&](auto done) { target.key_exchange->distribute(id, KeyExchange::Quorum::Majority, done); }));
     }
-    DROVER_TRY(const auto index,
-               replicate_snapshot(target.replica, fd, target.term, request.write().request_id()));
+    DROVER_TRY(const auto index, replicate_snapshot(target.replica, fd, plan.extra_records, target.term,
+                                                    request.write().request_id()));
     // Store the root keys again. The old state stayed live while the snapshot was replicated, and may have
     // removed one of them.
     const auto restored = target.replica.store.snapshot();

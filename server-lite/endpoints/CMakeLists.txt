@@ -18,6 +18,7 @@ drover_server_module(
     job/scaling_endpoint.cpp
     job/service_endpoint.cpp
     node/client_allocs.cpp
+    node/enrollment_endpoint.cpp
     node/node_admission.cpp
     node/node_claim.cpp
     node/node_endpoint.cpp

@@ -12,6 +12,7 @@ void register_csi_endpoints(Endpoints&);
 void register_csi_node_endpoints(Endpoints&, const DutyRef<CsiCalls>&);
 void register_deployment_endpoints(Endpoints&);
 void register_dispatch_endpoints(Endpoints&);
+void register_enrollment_endpoints(Endpoints&, const Keyring&, const Membership&, const DutyRef<CaManager>&);
 void register_eval_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_event_endpoints(Endpoints&);
 void register_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
@@ -46,6 +47,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_csi_node_endpoints(e, duty(&Leader::csi_calls));
     register_deployment_endpoints(e);
     register_dispatch_endpoints(e);
+    register_enrollment_endpoints(e, deps.keyring, deps.membership, duty(&Leader::ca));
     register_eval_endpoints(e, duty(&Leader::evaluations));
     register_event_endpoints(e);
     register_identity_endpoints(e, duty(&Leader::signer));

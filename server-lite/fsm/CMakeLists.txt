@@ -6,6 +6,7 @@ drover_server_module(
     apply_allocs.cpp
     apply_csi.cpp
     apply_deployments.cpp
+    apply_enrollment.cpp
     apply_launches.cpp
     apply_login.cpp
     apply_namespaces.cpp

@@ -200,6 +200,7 @@ std::string_view event_type(const cmd::Command& command) {
             return command.csi_change().has_put()      ? "CSIVolumeRegistered"
                    : command.csi_change().has_remove() ? "CSIVolumeDeregistered"
                                                        : "CSIVolumeClaim";
+        case Command::kEnrollmentChange:
         case Command::kNodePoolUpsert:
         case Command::kNodePoolRemove:
         case Command::kVariableReseal:
@@ -265,6 +266,8 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return node_eligibility(w, command.node_eligibility());
         case Command::kNodeRemove:
             return node_remove(w, command.node_remove());
+        case Command::kEnrollmentChange:
+            return enrollment_change(w, command.enrollment_change());
         case Command::kNodePoolUpsert:
             put_row<NodePools>(w, command.node_pool_upsert());
             return {};

@@ -134,6 +134,7 @@ Status node_eligibility(StateWriter& w, const cmd::NodeEligibility& command) {
 Status node_remove(StateWriter& w, const cmd::NodeRemove& command) {
     for (const auto& id : command.node_ids()) {
         w.remove_node(id);
+        w.remove<Machines>(id);
         lose_stopped(w, id);
     }
     put_evals(w, command.evals());

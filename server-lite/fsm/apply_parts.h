@@ -60,6 +60,9 @@ Status signing_key_change(StateWriter& w, const cmd::SigningKeyChange& change);
 // apply_access.cpp
 Status access_change(StateWriter& w, const cmd::AccessChange& change);
 
+// apply_enrollment.cpp
+Status enrollment_change(StateWriter& w, const cmd::EnrollmentChange& change);
+
 // apply_login.cpp
 Status login_change(StateWriter& w, const cmd::LoginChange& change);
 

@@ -149,6 +149,11 @@ Status root_key_remove(StateWriter& w, const cmd::RootKeyRemove& command) {
     if (found->state() == kActive)
         return make_error(Code::FailedPrecondition, "root key {} is the active one: rotate first",
                           command.key_id());
+    if (const auto ca = w.state().cluster_ca.get(""); ca && ca->root_key_id() == command.key_id())
+        return make_error(
+            Code::FailedPrecondition,
+            "root key {} encrypts the cluster CA: try again once the leader has re-encrypted it",
+            command.key_id());
     const auto used = w.state().variables.in(Variables::ByRootKey, command.key_id()).size();
     if (used > 0 && !command.force())
         return make_error(Code::FailedPrecondition,

@@ -7,7 +7,9 @@
 
 #include <random>
 
+#include "base/clock.h"
 #include "proto/raft/command.pb.h"
+#include "server-lite/fsm/apply.h"
 
 namespace drover::server {
 namespace {
@@ -260,6 +262,25 @@ TEST(Placements, AlwaysKnowTheLastFewChanges) {
         ASSERT_EQ(last->ids_after(index - behind).value_or(std::set<std::string>()).size(), behind) << index;
         ASSERT_LE(last->length, Placements::kKept);
     }
+}
+
+TEST(Requests, AreDeduplicatedWithinTheRetryWindow) {
+    State state;
+    const auto ask = [&](const std::string& id, int64_t time) {
+        cmd::Command command;
+        command.set_time(time);
+        command.set_request_id(id);
+        command.mutable_eval_upsert()->add_evals()->set_id(fmt::format("{}-{}", id, time));
+        Changes changes;
+        return apply_command(state, state.index + 1, std::move(command), changes);
+    };
+    EXPECT_TRUE(ask("a", kMinute));
+    EXPECT_EQ(ask("a", kMinute + 1).error().code(), Code::AlreadyExists);
+    EXPECT_EQ(state.done_at("a"), 1u);
+    EXPECT_EQ(state.evals.size(), 1u);
+    EXPECT_TRUE(ask("b", 2 * kMinute + 1));
+    EXPECT_EQ(state.done_at("a"), std::nullopt);
+    EXPECT_EQ(state.done_at("b"), 3u);
 }
 
 }  // namespace

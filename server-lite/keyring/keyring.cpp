@@ -114,6 +114,20 @@ Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir, std::shared_ptr<
     return ring;
 }
 
+Result<std::unique_ptr<Keyring>> Keyring::read_one(const std::string& dir, const std::string& id,
+                                                   std::shared_ptr<KeystoreCipher> cipher) {
+    if (!cipher) cipher = std::make_shared<KeystoreCipher>();
+    const auto pending = join_path(dir, id + std::string(kPending));
+    const auto path = path_exists(pending) ? pending : join_path(dir, id + std::string(kFile));
+    DROVER_TRY(auto stored, read_key_file(path, id));
+    // unlock() is not thread-safe, but a running server's cipher is already unlocked.
+    if (!cipher->get_key(stored)) DROVER_CHECK(cipher->unlock(stored).context(path));
+    DROVER_TRY(const auto key, extract_key(path, stored, *cipher));
+    DROVER_TRY(auto ring, open(""));
+    DROVER_CHECK(ring->store(id, key));
+    return ring;
+}
+
 std::string Keyring::file(const std::string& id, bool pending) const {
     return join_path(dir_, id + std::string(pending ? kPending : kFile));
 }

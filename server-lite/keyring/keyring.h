@@ -40,6 +40,10 @@ class Keyring {
     // Opens the keystore with `cipher`. Existing key files are rewritten as needed: encrypted if `cipher`
     // encrypts, and in plaintext otherwise. Fails if Vault cannot decrypt a file.
     static Result<std::unique_ptr<Keyring>> open(std::string dir, std::shared_ptr<KeystoreCipher> cipher);
+    // Reads key `id` from the keystore in `dir` into a keyring in memory. Changes no file, so a running
+    // server may be using the keystore. `cipher` may be null.
+    static Result<std::unique_ptr<Keyring>> read_one(const std::string& dir, const std::string& id,
+                                                     std::shared_ptr<KeystoreCipher> cipher);
 
     Result<std::string> make(std::string id);  // generates a key, and returns its ID
     // These methods transfer keys between servers. An import never replaces an existing key.

@@ -3,6 +3,7 @@ drover_server_module(
   SRCS
     alloc_tracer.cpp
     bootstrapper.cpp
+    ca_manager.cpp
     csi_attacher.cpp
     csi_calls.cpp
     deployment_watcher.cpp

@@ -6,6 +6,7 @@
 
 #include "server-lite/leader/alloc_tracer.h"
 #include "server-lite/leader/bootstrapper.h"
+#include "server-lite/leader/ca_manager.h"
 #include "server-lite/leader/csi_attacher.h"
 #include "server-lite/leader/csi_calls.h"
 #include "server-lite/leader/deployment_watcher.h"
@@ -70,6 +71,7 @@ class Leader final : public Term {
     VariableLocks locks{*this, deps_.awake};
     KeyRotator keys{*this, deps_.keyring, deps_.key_exchange};
     Signer signer{*this, deps_.keyring, keys};
+    CaManager ca{*this, deps_.keyring, keys};
     DeploymentWatcher deployments{*this, deps_.awake};
     Drainer drainer{*this, deps_.awake};
     RollingRestart restarts{*this};
@@ -84,10 +86,10 @@ class Leader final : public Term {
     UpgradeWatcher upgrades{*this, deps_.membership, health};
 
  private:
-    const std::array<Duty*, 20> duties_{&bootstrapper, &plans,   &evaluations, &workers,      &heartbeats,
-                                        &locks,        &keys,    &signer,      &deployments,  &drainer,
-                                        &restarts,     &janitor, &periodic,    &health,       &replicator,
-                                        &multiregion,  &tracer,  &csi_calls,   &csi_attacher, &upgrades};
+    const std::array<Duty*, 21> duties_{
+        &bootstrapper, &plans,       &evaluations, &workers,   &heartbeats,   &locks,    &keys,
+        &signer,       &deployments, &drainer,     &restarts,  &janitor,      &periodic, &health,
+        &replicator,   &multiregion, &tracer,      &csi_calls, &csi_attacher, &upgrades, &ca};
 };
 
 // Given a function that returns the current Leader, builds a function that returns that Leader's member

@@ -416,8 +416,26 @@ class TablesTest : public ::testing::Test {
         apply(std::move(command));
     }
 
+    void enrollment() {
+        cmd::Command command;
+        auto& change = *command.mutable_enrollment_change();
+        change.mutable_add_token()->set_id(name("token", 4));
+        change.mutable_add_token()->set_expiration_time(INT64_MAX);
+        apply(command);
+        change.mutable_enroll()->set_id(name("node", 12));
+        change.mutable_enroll()->set_token_id(name("token", 4));
+        apply(command);
+        change.set_remove_token(name("token", 8));
+        apply(command);
+        const auto ca = state_.cluster_ca.get("");
+        EXPECT_TRUE(!ca || state_.root_keys.get(ca->root_key_id()));
+        change.mutable_set_ca()->set_root_key_id(name("key", 4));
+        change.mutable_set_ca()->set_modify_index(ca ? ca->modify_index() : 0);
+        apply(std::move(command));
+    }
+
     void step() {
-        constexpr std::array<void (TablesTest::*)(), 24> kCommands = {
+        constexpr std::array<void (TablesTest::*)(), 25> kCommands = {
             &TablesTest::job,          &TablesTest::plan,       &TablesTest::plan,
             &TablesTest::node,         &TablesTest::client,     &TablesTest::client,
             &TablesTest::services,     &TablesTest::reap,       &TablesTest::deregister,
@@ -425,7 +443,8 @@ class TablesTest : public ::testing::Test {
             &TablesTest::root_key,     &TablesTest::access,     &TablesTest::autopilot,
             &TablesTest::signing_key,  &TablesTest::namespaces, &TablesTest::login,
             &TablesTest::launch,       &TablesTest::scaling,    &TablesTest::volume,
-            &TablesTest::version_mark, &TablesTest::csi_volume, &TablesTest::node_pool};
+            &TablesTest::version_mark, &TablesTest::csi_volume, &TablesTest::node_pool,
+            &TablesTest::enrollment};
         (this->*kCommands[pick(kCommands.size())])();
     }
 
@@ -470,25 +489,6 @@ TEST_F(TablesTest, IndexesChangesAndSnapshotsAgree) {
         if (T::kId != TableId::Config && T::kId != TableId::Autopilot && T::kId != TableId::AccessBootstrap)
             EXPECT_GT(most_[static_cast<size_t>(T::kId)], 1u) << static_cast<int>(T::kId);
     });
-}
-
-TEST(Requests, AreDeduplicatedWithinTheRetryWindow) {
-    State state;
-    const auto ask = [&](const std::string& id, int64_t time) {
-        cmd::Command command;
-        command.set_time(time);
-        command.set_request_id(id);
-        command.mutable_eval_upsert()->add_evals()->set_id(fmt::format("{}-{}", id, time));
-        Changes changes;
-        return apply_command(state, state.index + 1, std::move(command), changes);
-    };
-    EXPECT_TRUE(ask("a", kMinute));
-    EXPECT_EQ(ask("a", kMinute + 1).error().code(), Code::AlreadyExists);
-    EXPECT_EQ(state.done_at("a"), 1u);
-    EXPECT_EQ(state.evals.size(), 1u);
-    EXPECT_TRUE(ask("b", 2 * kMinute + 1));
-    EXPECT_EQ(state.done_at("a"), std::nullopt);
-    EXPECT_EQ(state.done_at("b"), 3u);
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/auth/node_tokens.h"
+#include "server-lite/state/enrollment.h"
 
 namespace drover::server {
 namespace {
@@ -28,6 +29,17 @@ void drop_unplaced_plugins(const State& state, const std::string& node_id, std::
         it = placed(it->first, it->second) ? std::next(it) : plugins.erase(it);
 }
 
+Status check_enrolled_node(const cluster::Machine& machine, const model::Node& node) {
+    if (!has_secret(machine, node.secret_id()))
+        return make_error(Code::PermissionDenied, "node {} joined the cluster with another secret",
+                          node.id());
+    if (machine.node_pool() == node.node_pool()) return {};
+    return make_error(Code::PermissionDenied,
+                      "node {:?} may not join node pool {:?}: its join token was for {:?}. Correct "
+                      "client.node_pool, or join again with a token for that pool",
+                      node.name(), node.node_pool(), machine.node_pool());
+}
+
 }  // namespace
 
 void sanitize_registration(const State& state, model::Node& node) {
@@ -43,12 +55,16 @@ void sanitize_registration(const State& state, model::Node& node) {
 
 Status check_introduction(const Replica& replica, TokenResolver& resolver, const State& state,
                           const model::Node& node, const cluster::NodeRegisterRequest& request) {
-    if (replica.config.client_introduction().enforcement() == "none") return {};
+    if (const auto machine = state.machines.get(node.id())) return check_enrolled_node(*machine, node);
+    // With a cluster CA, enforcement is strict and identities admit nobody. Otherwise a machine could leave
+    // its pool under a new node ID, or return after its removal.
+    const bool has_ca = !state.cluster_ca.empty();
+    if (!has_ca && replica.config.client_introduction().enforcement() == "none") return {};
     // An identity token is accepted only from a node that is no longer registered. Otherwise a registered
     // node could use an old token to return to a pool that it was moved out of.
     const auto known = state.node(node.id());
     if (known && known->node_pool() == node.node_pool()) return {};
-    if (!known && !request.identity().empty() &&
+    if (!known && !has_ca && !request.identity().empty() &&
         verify_node_identity(replica, state, request.identity(), node))
         return {};
 
@@ -57,7 +73,7 @@ Status check_introduction(const Replica& replica, TokenResolver& resolver, const
                                   : verify_introduction(replica, state, request.intro_token(), node);
     if (introduced) return {};
     const auto& reason = introduced.error();
-    const bool refused = requires_introduction(replica) || reason.code() == Code::PermissionDenied;
+    const bool refused = has_ca || requires_introduction(replica) || reason.code() == Code::PermissionDenied;
     // Without ACLs anybody can create an introduction token, so admitting a node without one is logged only
     // at info level.
     log::write(refused || resolver.enabled() ? log::Level::Warn : log::Level::Info, "server.introduction",
@@ -68,6 +84,10 @@ Status check_introduction(const Replica& replica, TokenResolver& resolver, const
                 {"node_pool", node.node_pool()},
                 {"reason", reason.message()}});
     if (!refused) return {};
+    if (has_ca && request.intro_token().empty())
+        return make_error(Code::PermissionDenied,
+                          "node {:?} was removed or never joined: run `drover cluster join` with a new token",
+                          node.name());
     return make_error(Code::PermissionDenied,
                       "node {:?} may not join node pool {:?}: {}. Give the client a token from `drover node "
                       "intro create -node-pool {}`",

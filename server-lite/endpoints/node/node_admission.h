@@ -12,7 +12,8 @@ void sanitize_registration(const State& state, model::Node& node);
 
 // Enforces the `server.client_introduction` setting, which can require a signed token from a node that is new
 // or changes its pool. `node` is the request's node with defaults filled in. If the node is already
-// registered, the caller must have verified its secret.
+// registered, the caller must have verified its secret. An enrolled machine is admitted to its join token's
+// pool, and no other.
 Status check_introduction(const Replica& replica, TokenResolver& resolver, const State& state,
                           const model::Node& node, const cluster::NodeRegisterRequest& request);
 

@@ -18,6 +18,7 @@
 #include "server-lite/leader/heartbeats.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/feasible.h"
+#include "tls/join_token.h"
 
 namespace drover::server {
 namespace {
@@ -291,6 +292,12 @@ void node_deregister(Replica& replica, const cluster::NodeDeregisterRequest& r,
     for (const auto& id : r.node_ids()) {
         const auto node = state->node(id);
         if (!node) return done(make_error(Code::NotFound, "node not found"));
+        if (const auto machine = state->machines.get(id); machine && machine->role() == tls::kServerRole)
+            return done(
+                make_error(Code::FailedPrecondition,
+                           "node {} is also a server, which could no longer renew its certificate: to "
+                           "remove both, use `drover cluster machine remove`",
+                           id));
         remove.add_node_ids(id);
         for (auto& eval : node_evals(replica.runtime, *state, *node, model::kTriggerNodeUpdate))
             *remove.add_evals() = std::move(eval);

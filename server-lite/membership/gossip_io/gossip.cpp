@@ -288,6 +288,10 @@ std::vector<Member> Gossip::members() const {
     return impl_->view;
 }
 
+std::string Gossip::primary_key() const {
+    return impl_->on_thread([this] { return impl_->primary_key(); });
+}
+
 uint16_t Gossip::port() const {
     return impl_->port;
 }

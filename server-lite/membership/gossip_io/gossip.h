@@ -42,6 +42,7 @@ class Gossip final : public ports::MembersPort {
     // pools; their state is taken from the LAN pool.
     std::vector<Member> members() const;
     uint16_t port() const;
+    std::string primary_key() const;  // in base64; empty without encryption
     void leave();  // announces the leave, and waits up to a few seconds for it to spread
 
     // Joins the servers at `addresses`, and returns how many joins succeeded. If all fail, the error is

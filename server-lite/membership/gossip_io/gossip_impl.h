@@ -60,6 +60,7 @@ class Gossip::Impl {
                                    std::function<void(Result<ports::GossipKeys>)> done);
     void leave();
     void pump();
+    std::string primary_key() const { return keys_.any() ? keys_.list().front() : ""; }
 
     const Options o;
     asio::io_context io;

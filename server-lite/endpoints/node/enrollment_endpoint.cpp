@@ -1,0 +1,271 @@
+// SPDX-License-Identifier: Apache-2.0
+// The ClusterCA, JoinTokens and Machines services.
+#include "base/hex.h"
+#include "base/host_port.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "base/uuid.h"
+#include "model/status.h"
+#include "server-lite/ca/stored_ca.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/node/node_admission.h"
+#include "server-lite/leader/ca_manager.h"
+#include "server-lite/membership/gossip_io/gossip.h"
+#include "server-lite/membership/known_servers.h"
+#include "server-lite/membership/members.h"
+#include "server-lite/state/enrollment.h"
+#include "tls/cluster_ca.h"
+#include "tls/join_token.h"
+
+namespace drover::server {
+namespace {
+
+constexpr int64_t kDefaultJoinTokenTtlNs = 24 * kHour, kJoinTokenTtlMaxNs = kHour * 24 * 365;
+constexpr size_t kJoinTokensMax = 10'000;
+constexpr size_t kJoinTokenIdBytes = 8;
+constexpr size_t kMachineNameBytesMax = 512;
+constexpr size_t kImportedCaBytesMax = 32u << 10;
+
+Result<RowPtr<ClusterCa>> require_ca(const State& state) {
+    if (auto ca = state.cluster_ca.get("")) return ca;
+    return Error(Code::NotFound,
+                 "this cluster has no CA, because it was not created by `drover cluster init`");
+}
+
+std::string join_token_id(std::string_view secret) {
+    return hex(crypto::sha256(secret).substr(0, kJoinTokenIdBytes));
+}
+
+void add_live_servers(const Membership& membership,
+                      google::protobuf::RepeatedPtrField<cluster::ServerAddresses>& out) {
+    const auto members = membership.members();
+    for (const auto& member : members.members()) {
+        if (member.status() != "alive" || member_tag(member, "region") != members.server_region()) continue;
+        auto& server = *out.Add();
+        server.set_http(member_tag(member, "http_addr"));
+        server.set_rpc(join_host_port(member_tag(member, "rpc_addr"),
+                                      parse_int(member_tag(member, "port")).value_or(0)));
+        server.set_serf(join_host_port(member.addr(), member.port()));
+    }
+}
+
+// Lists a page of rows without the hashes of their secrets.
+template <class T>
+Status list_without_secrets(const Rows<T>& rows, const cluster::QueryOptions& query, cluster::QueryMeta& meta,
+                            google::protobuf::RepeatedPtrField<typename T::Row>& out) {
+    static const Filter::View kViews[] = {{T::Row::descriptor(), ""}};
+    DROVER_TRY(auto page, Page::of(query, kViews, meta));
+    auto add = [&](std::string_view, const RowPtr<T>& row) {
+        auto shown = std::make_shared<typename T::Row>(*row);
+        shown->clear_secret_hash();
+        const auto seen = [&](size_t) -> std::shared_ptr<const google::protobuf::Message> { return shown; };
+        if (page.accepts(seen, [&] { return row->id(); })) *out.Add() = *shown;
+        return !page.full();
+    };
+    each_by_key(rows, query.prefix(), query.next_token(), query.reverse(), add);
+    return page.status();
+}
+
+void import_cluster_ca(const State& state, CaManager& manager,
+                       const std::shared_ptr<const cluster::ImportCARequest>& r,
+                       const Reply<cluster::WriteMeta>& done) {
+    if (r->ByteSizeLong() > kImportedCaBytesMax)
+        return done(make_error(Code::InvalidArgument, "the CA has {} bytes, expected at most {}",
+                               r->ByteSizeLong(), kImportedCaBytesMax));
+    const auto ca = state.cluster_ca.get("");
+    if (!ca) return manager.import_ca(r, reply_with_index(done));
+    if (descends_from(*ca, tls::fingerprint(r->certificate()).value_or("")))
+        return done(written_meta(ca->modify_index()));
+    done(Error(Code::FailedPrecondition,
+               "this cluster already has a CA: replace it with `drover cluster ca rotate`"));
+}
+
+Result<cluster::CreateJoinTokenResponse> new_join_token(const Replica& replica,
+                                                        const cluster::CreateJoinTokenRequest& r) {
+    const auto state = replica.store.snapshot();
+    DROVER_TRY(const auto ca, require_ca(*state));
+    if (r.role() != tls::kServerRole && r.role() != tls::kClientRole)
+        return make_error(Code::InvalidArgument, "the role is {:?}, expected \"server\" or \"client\"",
+                          r.role().substr(0, 32));
+    const auto pool = r.node_pool().empty() ? std::string(model::kNodePoolDefault) : r.node_pool();
+    DROVER_CHECK(check_node_pool_name(pool));
+    if (r.ttl() < 0 || r.ttl() > kJoinTokenTtlMaxNs)
+        return make_error(Code::InvalidArgument, "the TTL is {}, expected a positive duration up to {}",
+                          format_duration(r.ttl()), format_duration(kJoinTokenTtlMaxNs));
+    if (state->join_tokens.size() >= kJoinTokensMax)
+        return make_error(Code::FailedPrecondition, "the limit of {} join tokens is reached: revoke some",
+                          kJoinTokensMax);
+    const auto secret = replica.runtime.new_uuid();
+    cluster::CreateJoinTokenResponse response;
+    response.set_token(tls::format_join_token({r.role(), ca->authorities(0).fingerprint(), secret}));
+    auto& info = *response.mutable_info();
+    info.set_id(join_token_id(secret));
+    info.set_secret_hash(crypto::sha256(secret));
+    info.set_role(r.role());
+    info.set_node_pool(pool);
+    info.set_max_uses(r.max_uses());
+    info.set_create_time(replica.runtime.unix_now());
+    info.set_expiration_time(info.create_time() + (r.ttl() != 0 ? r.ttl() : kDefaultJoinTokenTtlNs));
+    return response;
+}
+
+void create_join_token(Replica& replica, const Membership& membership,
+                       const cluster::CreateJoinTokenRequest& r,
+                       Reply<cluster::CreateJoinTokenResponse> done) {
+    auto created = new_join_token(replica, r);
+    if (!created) return done(std::move(created));
+    // The command has no request ID: a retry must create another token, since the secret is not stored.
+    cmd::Command command;
+    *command.mutable_enrollment_change()->mutable_add_token() = created->info();
+    created->mutable_info()->clear_secret_hash();
+    add_live_servers(membership, *created->mutable_servers());
+    propose_and_reply(replica, std::move(command), std::move(done), [created](const State&, uint64_t index) {
+        auto response = *created;
+        response.mutable_meta()->set_index(index);
+        return response;
+    });
+}
+
+void revoke_join_token(Replica& replica, const cluster::DeleteByNameRequest& r,
+                       Reply<cluster::WriteMeta> done) {
+    if (!replica.store.snapshot()->join_tokens.get(r.name()))
+        return done(Error(Code::NotFound, "join token not found"));
+    auto command = command_for(r.write());
+    command.mutable_enrollment_change()->set_remove_token(r.name());
+    replica.propose(std::move(command), reply_with_index(std::move(done)));
+}
+
+// Returns the caller's stored record, or the new one that its join token entitles it to.
+Result<cluster::Machine> authenticate_machine(const State& state, const cluster::EnrollRequest& r,
+                                              int64_t now) {
+    if (!is_uuid(r.node_id()) || !is_uuid(r.secret_id()))
+        return Error(Code::InvalidArgument, "NodeID and SecretID must be UUIDs");
+    const auto known = state.machines.get(r.node_id());
+    if (r.token().empty()) {
+        if (known && has_secret(*known, r.secret_id())) return *known;
+        return make_error(Code::PermissionDenied,
+                          "machine {} was removed, never joined, or has another secret: run `drover cluster "
+                          "join` with a new token",
+                          r.node_id());
+    }
+    if (r.name().size() > kMachineNameBytesMax)
+        return make_error(Code::InvalidArgument, "Name has {} bytes, expected at most {}", r.name().size(),
+                          kMachineNameBytesMax);
+    DROVER_TRY(const auto given, tls::parse_join_token(r.token()));
+    cluster::Machine machine;
+    machine.set_id(r.node_id());
+    machine.set_secret_hash(crypto::sha256(r.secret_id()));
+    machine.set_token_id(join_token_id(given.secret));
+    if (is_enrolled(state, machine)) return *known;
+    const auto token = state.join_tokens.get(machine.token_id());
+    if (!token || !has_secret(*token, given.secret) || token->role() != given.role)
+        return unknown_join_token();
+    machine.set_name(r.name());
+    machine.set_role(token->role());
+    machine.set_node_pool(token->node_pool());
+    machine.set_join_time(now);
+    DROVER_CHECK(may_enroll(state, machine, now));
+    return machine;
+}
+
+Result<cluster::EnrollResponse> machine_credentials(const Replica& replica, const Keyring& keyring,
+                                                    const Membership& membership,
+                                                    const cluster::Machine& machine,
+                                                    const cluster::EnrollRequest& r) {
+    const int64_t now = replica.runtime.unix_now();
+    DROVER_TRY(const auto ca, require_ca(*replica.store.snapshot()));
+    const std::vector<std::string> hosts(r.hosts().begin(), r.hosts().end());
+    DROVER_TRY(const auto names, tls::agent_certificate_names(machine.role(), replica.region, hosts));
+    DROVER_TRY(auto chain, issue_chain(*ca, keyring, r.csr(), names, now));
+    cluster::EnrollResponse response;
+    response.set_certificate(std::move(chain));
+    response.set_trust_bundle(trust_bundle(*ca, now));
+    response.set_role(machine.role());
+    response.set_region(replica.region);
+    response.set_node_pool(machine.node_pool());
+    if (machine.role() == tls::kServerRole && !r.token().empty() && membership.gossip())
+        response.set_gossip_key(membership.gossip()->primary_key());
+    add_live_servers(membership, *response.mutable_servers());
+    return response;
+}
+
+void enroll(Replica& replica, const Keyring& keyring, const Membership& membership,
+            const cluster::EnrollRequest& r, Reply<cluster::EnrollResponse> done) {
+    const auto state = replica.store.snapshot();
+    const auto machine = authenticate_machine(*state, r, replica.runtime.unix_now());
+    if (!machine) return done(machine.error());
+    // Sign first, so that an invalid CSR does not use the token.
+    auto response = machine_credentials(replica, keyring, membership, *machine, r);
+    if (!response || is_enrolled(*state, *machine)) return done(std::move(response));
+    cmd::Command command;
+    *command.mutable_enrollment_change()->mutable_enroll() = *machine;
+    propose_and_reply(replica, std::move(command), std::move(done),
+                      [machine, response](const State&, uint64_t) {
+                          log::info("server.ca", "enrolled a machine",
+                                    {{"id", machine->id()},
+                                     {"name", machine->name()},
+                                     {"role", machine->role()},
+                                     {"token_id", machine->token_id()}});
+                          return response;
+                      });
+}
+
+void remove_machine(Replica& replica, const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
+    const auto state = replica.store.snapshot();
+    if (!state->machines.get(r.name())) return done(Error(Code::NotFound, "machine not found"));
+    auto command = command_for(r.write());
+    auto& remove = *command.mutable_node_remove();
+    remove.add_node_ids(r.name());
+    if (const auto node = state->node(r.name()))
+        for (auto& eval : node_evals(replica.runtime, *state, *node, model::kTriggerNodeUpdate))
+            *remove.add_evals() = std::move(eval);
+    replica.propose(std::move(command), reply_with_index(std::move(done)));
+}
+
+}  // namespace
+
+void register_enrollment_endpoints(Endpoints& e, const Keyring& keyring, const Membership& membership,
+                                   const DutyRef<CaManager>& current_manager) {
+    using namespace cluster;
+    auto& replica = e.replica();
+    e.read<ListRequest, ClusterCAResponse>(
+        "ClusterCA.Get", [](const auto&) { return Endpoints::Keys{watch::table(TableId::ClusterCa)}; },
+        [&replica](const auto&, const State& s, auto& out) -> Result<uint64_t> {
+            DROVER_TRY(const auto ca, require_ca(s));
+            out.set_region(replica.region);
+            out.set_trust_bundle(trust_bundle(*ca, replica.runtime.unix_now()));
+            *out.mutable_authorities() = ca->authorities();
+            return s.table(TableId::ClusterCa);
+        });
+    e.write<ImportCARequest, WriteMeta>("ClusterCA.Import", [&replica, current_manager](auto r, auto done) {
+        const auto manager = current_manager();
+        if (!manager) return done(no_leader_error());
+        import_cluster_ca(*replica.store.snapshot(), *manager, r, done);
+    });
+    e.write<RotateCARequest, WriteMeta>("ClusterCA.Rotate", [&replica, current_manager](auto r, auto done) {
+        const auto manager = current_manager();
+        if (!manager) return done(no_leader_error());
+        const auto ca = require_ca(*replica.store.snapshot());
+        if (!ca) return done(ca.error());
+        manager->rotate(*ca, *r, reply_with_index(done));
+    });
+
+    e.answer<CreateJoinTokenRequest, CreateJoinTokenResponse>(
+        "JoinTokens.Create", bind_handler(create_join_token, replica, membership));
+    e.write<DeleteByNameRequest, WriteMeta>("JoinTokens.Revoke", bind_handler(revoke_join_token, replica));
+    e.list<ListRequest, JoinTokenListResponse>(
+        "JoinTokens.List", {TableId::JoinTokens}, [](const auto& r, const State& s, const auto&, auto& out) {
+            return list_without_secrets(s.join_tokens, r.query(), *out.mutable_meta(), *out.mutable_tokens());
+        });
+
+    // Anybody can call this, so it must not share the threads that serve heartbeats.
+    e.inquire<EnrollRequest, EnrollResponse>("Machines.Enroll",
+                                             bind_handler(enroll, replica, keyring, membership));
+    e.write<DeleteByNameRequest, WriteMeta>("Machines.Remove", bind_handler(remove_machine, replica));
+    e.list<ListRequest, MachineListResponse>(
+        "Machines.List", {TableId::Machines}, [](const auto& r, const State& s, const auto&, auto& out) {
+            return list_without_secrets(s.machines, r.query(), *out.mutable_meta(), *out.mutable_machines());
+        });
+}
+
+}  // namespace drover::server
