@@ -21,6 +21,7 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     routes/cluster.cpp
     routes/csi.cpp
     routes/dispatch.cpp
+    routes/enrollment.cpp
     routes/evals.cpp
     routes/events.cpp
     routes/exec.cpp

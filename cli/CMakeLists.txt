@@ -15,6 +15,7 @@ drover_room(NAME cli PCH FULL
     alloc/alloc_verbs.cpp
     framework/exec_terminal.cpp
     alloc/frames.cpp
+    cluster/enrollment_commands.cpp
     framework/command.cpp
     framework/complete.cpp
     framework/completion_scripts.cpp

@@ -20,6 +20,7 @@ std::vector<Command> config_validate_commands();
 std::vector<Command> csi_commands();
 std::vector<Command> debug_commands();
 std::vector<Command> deployment_commands();
+std::vector<Command> enrollment_commands();
 std::vector<Command> eval_commands();
 std::vector<Command> fmt_commands();
 std::vector<Command> gossip_commands();
@@ -73,6 +74,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     raft_commands,          service_commands,      simulate_commands,
     snapshot_commands,      tls_commands,          top_commands,
     var_commands,           var_lock_commands,     volume_commands,
+    enrollment_commands,
 };
 
 struct CommandGroup {
@@ -88,6 +90,10 @@ constexpr CommandGroup kCommandGroups[] = {
     {"acl role", "Manages ACL roles"},
     {"acl token", "Manages ACL tokens"},
     {"alloc", "Inspects and controls allocations, the instances of task groups", true},
+    {"cluster", "Creates a secure cluster and adds machines to it"},
+    {"cluster ca", "Inspects and rotates the cluster's certificate authority"},
+    {"cluster machine", "Manages the machines that joined with a token"},
+    {"cluster token", "Manages join tokens"},
     {"config", "Checks agent configuration files"},
     {"deployment", "Inspects and controls deployments"},
     {"eval", "Inspects and deletes evaluations"},

@@ -29,6 +29,7 @@ std::span<const Route> login_routes();
 std::span<const Route> namespace_routes();
 std::span<const Route> node_routes();
 std::span<const Route> alloc_routes();
+std::span<const Route> enrollment_routes();
 std::span<const Route> eval_routes();
 std::span<const Route> client_routes();
 std::span<const Route> usage_routes();

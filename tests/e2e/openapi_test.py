@@ -17,6 +17,7 @@ import jsonschema  # type: ignore[import]
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("support", "csi")]
 from drover import BUILD, job, task, wait_for  # noqa: E402
+from enrollment import new_ca, new_machine  # noqa: E402
 from oidc import Provider  # noqa: E402
 from openapi_client import DOCUMENT, OPERATIONS, OpenApiClient, schema_errors  # noqa: E402
 from require import require  # noqa: E402
@@ -174,6 +175,18 @@ class Responses(unittest.TestCase):
                 self.call("PUT /v1/allocation/{alloc_id}/stop")
                 self.wait("/v1/allocation/{alloc_id}", lambda alloc: alloc["ClientStatus"] == "complete")
                 self.call(f"{method} {local}/gc")
+
+    def test_enrollment(self) -> None:
+        with self.covering("Enrollment and the cluster CA"):
+            wait_for("the feature level", lambda: "raised the feature level" in self.agent.log())
+            self.call("PUT /v1/cluster/ca", new_ca())
+            self.call("PUT /v1/cluster/ca/rotate", {"CertificateTTL": "1h"})
+            token, machine = self.call("PUT /v1/cluster/tokens", {"Role": "server"}), new_machine()
+            self.call("PUT /v1/cluster/enroll", {**machine, "Token": token["Token"]})
+            self.get("/v1/cluster/", "ca", "tokens", "machines")
+            self.ids.update(token_id=token["Info"]["ID"], machine_id=machine["NodeID"])
+            self.call("DELETE /v1/cluster/token/{token_id}")
+            self.call("DELETE /v1/cluster/machine/{machine_id}")
 
     def test_nodes(self) -> None:
         with self.covering("Nodes and node pools"):
