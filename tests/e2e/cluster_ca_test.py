@@ -15,6 +15,11 @@ from token_agent import TokenAgent  # noqa: E402
 FIRST_GOSSIP_KEY, NEXT_GOSSIP_KEY = (base64.b64encode(bytes([n]) * 32).decode() for n in (1, 2))
 
 
+def start_server(server: Any) -> None:
+    server.start(ready=False)
+    wait_for("a healthy server", lambda: server.get("/v1/agent/health"))
+
+
 def create_token(server: Any, *flags: str) -> str:
     return str(server.cli("cluster", "token", "create", *flags).stdout.split()[-1])
 
@@ -41,7 +46,7 @@ class ClusterCa(unittest.TestCase):
     def start(self, ca: dict[str, str]) -> Any:
         server = TokenAgent(f'server {{ encrypt = "{FIRST_GOSSIP_KEY}" }}', client=False)
         self.addCleanup(server.destroy)
-        server.start()
+        start_server(server)
         wait_for("the feature level", lambda: "raised the feature level" in server.log())
         self.assertIn("has no CA", server.cli("cluster", "token", "create", ok=False).stderr)
         server.put("/v1/cluster/ca", ca)
@@ -61,7 +66,7 @@ class ClusterCa(unittest.TestCase):
         self.assertTrue(machine["NodeID"].encode() in stored)
         for secret in (token.split(".")[-1], machine["SecretID"], ca["PrivateKey"].splitlines()[2]):
             self.assertFalse(secret.encode() in stored, secret)
-        server.start()
+        start_server(server)
 
         row = server.cli("cluster", "token", "list").stdout.splitlines()[1]
         self.assertRegex(row, r"client +gpu +1 of 1 .* used up")
