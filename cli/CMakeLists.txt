@@ -76,6 +76,21 @@ drover_room(NAME cli PCH FULL
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls
   LIBS re2 drover_daemon_config drover_simulation drover_agent_host drover_sdk_testing)
 
+# Sets up a machine or a user's CLI for a cluster.
+drover_room(NAME cli_setup ROOM cli PCH FULL
+  SRCS
+    cluster/setup_commands.cpp
+    cluster/setup_config.cpp
+    cluster/setup_init.cpp
+    cluster/setup_join.cpp
+    cluster/setup_machine.cpp
+    cluster/setup_remote.cpp
+    cluster/setup_service.cpp
+    framework/profile.cpp
+  DEPS base proto crypto model hcl http jobspec tls
+  LIBS drover_cli drover_daemon_config drover_agent_common)
+target_link_libraries(drover_cli PUBLIC drover_cli_setup)
+
 if(TARGET drover_agent AND TARGET drover_server-lite)
   add_executable(drover main.cpp)
   set(revision_header ${CMAKE_CURRENT_BINARY_DIR}/revision/revision.h)

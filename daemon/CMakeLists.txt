@@ -7,6 +7,7 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
     agent_flags.cpp
     agent_protection.cpp
     config_validate.cpp
+    enrollment.cpp
   DEPS base proto template model jobspec api fingerprint server-lite tls
   LIBS drover_cli)
 
@@ -17,6 +18,7 @@ drover_room(NAME daemon PCH FULL
     agent_nomad_state.cpp
     agent_process.cpp
     agent_self.cpp
+    certificate_renewer.cpp
   DEPS base proto model jobspec ports api fingerprint)
 
 drover_test(NAME cli_address_template SRCS address_template_test.cpp address_template.cpp DEPS base template)

@@ -22,6 +22,7 @@
 #include "daemon/agent_leave.h"
 #include "daemon/agent_protection.h"
 #include "daemon/agent_self.h"
+#include "daemon/certificate_renewer.h"
 #include "fingerprint/fingerprint.h"
 #include "http/client.h"
 #include "jobspec/agent_config.h"
@@ -137,6 +138,7 @@ Result<std::unique_ptr<AgentProcess>> AgentProcess::start(AgentSettings settings
     if (process->settings_.config.server().enabled()) DROVER_CHECK(process->start_server().context("server"));
     if (process->settings_.config.client().enabled()) DROVER_CHECK(process->start_client().context("client"));
     process->serve_http();
+    if (uses_enrolled_certificate(process->settings_.config)) process->start_renewal();
     if (process->discovery_) process->serve_discovery();
     process->advert_ = agent::ConsulAdvertiser::start(process->settings_.config,
                                                       agent::find_consul(process->consuls_, "default"));
@@ -184,6 +186,7 @@ Status AgentProcess::start_server() {
     o.open_http = is_open();
     o.give_up = [] { ::kill(::getpid(), SIGTERM); };  // as Nomad's agent ends then
     o.check_config = agent::check_task_config;
+    server_options_ = std::make_shared<const server::ServerOptions>(o);
     DROVER_TRY(server_, server::JoinableServer::start(std::move(o)));
     cluster_ = &server_->port();
     return {};
@@ -221,6 +224,15 @@ Status AgentProcess::start_client() {
     o.peers = std::make_shared<const http::Client>(std::move(peers));
     DROVER_TRY(client_, agent::ClientAgent::start(std::move(o), *cluster_));
     return {};
+}
+
+void AgentProcess::start_renewal() {
+    const auto reload = [this] {
+        const std::lock_guard lock(settings_mutex_);
+        return tls_->reload(settings_.config.tls());
+    };
+    renewer_ = std::make_unique<CertificateRenewer>(
+        CertificateRenewer::Options{settings_.config, tls_->identity(), reload, server_options_});
 }
 
 void AgentProcess::serve_http() {
@@ -312,6 +324,7 @@ void AgentProcess::stop(agent::StopKind kind) {
         client_->stop(kind);  // whoever asked for it sees the API until then
     advert_.reset();
     discovery_.reset();
+    renewer_.reset();
     if (http_) http_->stop();
     http_.reset();
     // Without a client nothing was ended of what an earlier one may have left in its state: that waits for
@@ -332,10 +345,10 @@ void AgentProcess::stop(agent::StopKind kind) {
 }
 
 Status AgentProcess::reload(const agentconfig::AgentConfig& config, const std::vector<std::string>& files) {
-    DROVER_CHECK(tls_->reload(config.tls()));
     if (audit_) audit_->reopen();
     {
         std::lock_guard lock(settings_mutex_);
+        DROVER_CHECK(tls_->reload(config.tls()));  // under the lock, since renewal also reloads
         *settings_.config.mutable_client()->mutable_meta() = config.client().meta();
         *settings_.config.mutable_plugin() = config.plugin();
         settings_.config.set_plugin_dir(config.plugin_dir());

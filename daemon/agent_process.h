@@ -19,6 +19,7 @@ class Node;
 }
 namespace drover::server {
 class JoinableServer;
+struct ServerOptions;
 }
 namespace drover::agent {
 class ClientAgent;
@@ -45,6 +46,8 @@ class TaskSockets;
 }
 
 namespace drover::cli {
+
+class CertificateRenewer;
 
 struct AgentSettings {
     agentconfig::AgentConfig config;  // merged, with addresses and advertise complete (host:port)
@@ -82,6 +85,7 @@ class AgentProcess {
     bool is_open() const;  // to everybody who reaches it
     Status start_server();
     Status start_client();
+    void start_renewal();
     void serve_http();
     void serve_discovery();
     Result<std::shared_ptr<const model::Node>> make_node() const;
@@ -91,6 +95,8 @@ class AgentProcess {
     std::shared_ptr<ports::ClusterTls> tls_;
     std::shared_ptr<http::TlsServer> https_;  // null: HTTP has none
     std::unique_ptr<server::JoinableServer> server_;
+    std::shared_ptr<const server::ServerOptions> server_options_;
+    std::unique_ptr<CertificateRenewer> renewer_;  // null unless the certificate is from the cluster CA
     std::unique_ptr<agent::RemoteCluster> remote_;
     ports::ClusterPort* cluster_ = nullptr;
     std::shared_ptr<ports::TaskSockets> sockets_;  // by which tasks ask http_; null without a client

@@ -6,6 +6,7 @@
 #include "base/escape.h"
 #include "base/strings.h"
 #include "cli/framework/flags.h"
+#include "cli/framework/profile.h"
 #include "cli/output/go_template.h"
 #include "proto/model/model.pb.h"
 
@@ -36,14 +37,15 @@ std::optional<api::Client> make_client(Invocation& in) {
     if (in.given("address")) options.address = in.text("address");
     if (in.given("region")) options.region = in.text("region");
     if (in.given("namespace")) options.namespace_name = in.text("namespace");
-    if (in.given("token")) options.token = in.text("token");
     if (in.given("ca-cert")) options.tls.ca_file = in.text("ca-cert");
     if (in.given("ca-path")) options.tls.ca_dir = in.text("ca-path");
     if (in.given("client-cert")) options.tls.cert_file = in.text("client-cert");
     if (in.given("client-key")) options.tls.key_file = in.text("client-key");
     if (in.given("tls-server-name")) options.tls.server_name = in.text("tls-server-name");
     if (in.given("tls-skip-verify")) options.tls.skip_verify = in.on("tls-skip-verify");
-    auto client = api::Client::create(std::move(options));
+    const auto applied = apply_profile(options);
+    if (in.given("token")) options.token = in.text("token");  // even if it is empty
+    auto client = applied ? api::Client::create(std::move(options)) : Result<api::Client>(applied.error());
     if (client) return std::move(*client);
     in.io.error_line(fmt::format("Error initializing client: {}", client.error().message()));
     return std::nullopt;

@@ -19,6 +19,7 @@ int main(int argc, char** argv) {
     for (const char* prefix : {"NOMAD_", "DROVER_"})
         for (const char* name : {"ADDR", "REGION", "NAMESPACE", "TOKEN", "HTTP_AUTH", "CLI_SHOW_HINTS"})
             ::unsetenv((std::string(prefix) + name).c_str());
+    ::setenv("XDG_CONFIG_HOME", "/nonexistent", 1);  // hides the CLI profile
     ::unsetenv("COLUMNS");
     ::testing::InitGoogleTest(&argc, argv);
     return RUN_ALL_TESTS();

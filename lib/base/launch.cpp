@@ -147,7 +147,8 @@ bool become_user(const Launch& what) {
     const LaunchUser& user = *what.user;
     return ::syscall(SYS_setgroups, user.groups.size(), user.groups.data()) == 0 &&
            ::syscall(SYS_setresgid, user.gid, user.gid, user.gid) == 0 &&
-           ::syscall(SYS_setresuid, user.uid, user.uid, user.uid) == 0;
+           ::syscall(SYS_setresuid, user.uid, user.uid, user.uid) == 0 &&
+           ::prctl(PR_SET_PDEATHSIG, what.death_signal) == 0;  // a change of user resets it
 }
 
 // Tries each candidate path. As in execvp, errors such as EACCES take precedence over ENOENT.

@@ -9,8 +9,10 @@ namespace drover::http {
 
 Result<std::shared_ptr<TlsContext>> ClientState::tls() {
     std::lock_guard lock(mutex_);
-    if (!tls_) {
+    auto pems = options.tls.identity ? options.tls.identity->pems() : nullptr;
+    if (!tls_ || pems != pems_) {
         DROVER_TRY(tls_, TlsContext::create(options.tls));
+        pems_ = std::move(pems);
     }
     return tls_;
 }

@@ -90,6 +90,20 @@ TEST_F(TlsTest, CaDirectoryNeedsNoHashedNames) {
     EXPECT_EQ(fetch(another.issue({"localhost"})), "hello");
 }
 
+TEST_F(TlsTest, ClientUsesReloadedIdentity) {
+    const auto files = [&](const Authority& ca) {
+        const Certificate own = ca.issue({"client"});
+        return tls::Files{write("ca.pem", ca.pem()), write("cert.pem", own.pem),
+                          write("key.pem", own.key_pem)};
+    };
+    const auto identity = *tls::Identity::read(files(Authority("Previous")));
+    const Client client({.tls = {.identity = identity}});
+    Server server(hello, {.tls = authority_.issue({"localhost"}), .client_ca = authority_.pem()});
+    EXPECT_FALSE(client.call({.url = server.url("/", "localhost")}, 2 * kMinute));
+    ASSERT_TRUE(identity->reload(files(authority_)));
+    EXPECT_TRUE(client.call({.url = server.url("/", "localhost")}, 2 * kMinute));
+}
+
 TEST_F(TlsTest, PresentsClientCertificate) {
     Server server(hello, {.tls = authority_.issue({"localhost"}), .client_ca = authority_.pem()});
     const std::string refused = fetch(server.url("/", "localhost"));

@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
+#include "tls/cluster_issuer.h"
 #include "tls/identity.h"
 #include "tls/protocol.h"
 
@@ -30,6 +31,9 @@ using Names = std::vector<std::string>;
 // name in an accepted certificate. `kRefused` holds the error for a rejected one.
 constexpr const char* kName = "drover-name";
 constexpr const char* kRefused = "drover-refused";
+// The expiry of a certificate from the cluster CA, in Unix nanoseconds. It is checked for each RPC, because
+// expiry is what locks out a removed machine. Agents open new connections when they renew.
+constexpr const char* kExpires = "drover-expires";
 constexpr size_t kWarnedMax = 1000;
 constexpr int kHandshakeMs = 2000;
 // gRPC's prefix for an error from Verifier.
@@ -124,6 +128,14 @@ class Credentials final : public grpc::ServerCredentials {
         return grpc_auth_property_iterator_next(&found) != nullptr;
     }
 
+    static void record_expiry(grpc_auth_context* context, const std::string& chain) {
+        const auto certificates = tls::read_certificates(chain);
+        if (!certificates) return;
+        if (const auto info = tls::certificate_info(certificates->front().get());
+            tls::issued_by_cluster_ca(info))
+            grpc_auth_context_add_cstring_property(context, kExpires, std::to_string(info.expires).c_str());
+    }
+
     // gRPC calls this for each RPC. On a connection's first RPC, it verifies the client's certificate and
     // caches the result in `context`.
     static void authenticate(void* pointer, grpc_auth_context* context, const grpc_metadata*, size_t,
@@ -136,6 +148,7 @@ class Credentials final : public grpc::ServerCredentials {
                 if (const auto* pem = grpc_auth_property_iterator_next(&found))
                     chain.append(pem->value, pem->value_length);
             }
+            record_expiry(context, chain);
             const auto names = static_cast<State*>(pointer)->identity->check(chain);
             if (names)
                 for (const auto& name : *names)
@@ -255,6 +268,9 @@ Status ClusterTls::authenticate(const grpc::ServerContextBase& call, AllowedPeer
     const auto context = call.auth_context();
     const auto refuse = [](std::string why) { return Error(Code::Unauthenticated, std::move(why)); };
     for (const auto& why : context->FindPropertyValues(kRefused)) return refuse({why.data(), why.size()});
+    for (const auto& text : context->FindPropertyValues(kExpires))
+        if (const auto expires = parse_int({text.data(), text.size()}).value_or(0); unix_now() > expires)
+            return refuse("the certificate of this connection expired on " + format_rfc3339(expires));
     Names names;
     for (const auto& name : context->FindPropertyValues(kName)) names.emplace_back(name.data(), name.size());
     if (names.empty() && accepts_plaintext()) return {};

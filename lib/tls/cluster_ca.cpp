@@ -5,6 +5,7 @@
 
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "tls/cluster_issuer.h"
 #include "tls/join_token.h"
 
 namespace drover::tls {
@@ -23,7 +24,7 @@ Status check_certificate_ttl(int64_t ttl_ns) {
 }
 
 Result<Authority> create_cluster_ca() {
-    return Authority::create({{{"CN", "drover cluster CA " + new_uuid()}}, kClusterCaDays, {}});
+    return Authority::create({{{"CN", std::string(kClusterCaNamePrefix) + new_uuid()}}, kClusterCaDays, {}});
 }
 
 Result<std::vector<std::string>> agent_certificate_names(std::string_view role, const std::string& region,

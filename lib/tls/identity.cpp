@@ -7,6 +7,7 @@
 #include "base/escape.h"
 #include "base/files.h"
 #include "tls/certificate.h"
+#include "tls/cluster_issuer.h"
 
 namespace drover::tls {
 namespace {
@@ -52,7 +53,10 @@ Result<std::shared_ptr<const Identity::Loaded>> Identity::Loaded::from(const Fil
         return make_error(Code::InvalidArgument, "key_file {}: it is not the key of the certificate in {}",
                           files.key, files.certificate);
     }
-    DROVER_CHECK(read->check(read->pems.certificate).context(place));
+    // An agent must start with an outdated certificate of the cluster CA in order to renew it. Peers reject
+    // it.
+    if (!issued_by_cluster_ca(certificate_info(own.front().get())))
+        DROVER_CHECK(read->check(read->pems.certificate).context(place));
     return std::shared_ptr<const Loaded>(std::move(read));
 }
 

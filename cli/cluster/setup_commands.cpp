@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: Apache-2.0
+// The commands `cluster init`, `cluster join` and `cluster connect`.
+#include <arpa/inet.h>
+
+#include "base/files.h"
+#include "base/strings.h"
+#include "cli/cluster/setup_machine.h"
+#include "cli/cluster/setup_remote.h"
+#include "cli/framework/spec_file.h"
+#include "cli/framework/verb_flags.h"
+#include "tls/cluster_ca.h"
+#include "tls/join_token.h"
+
+namespace drover::cli {
+namespace {
+
+// Reads the token from the argument at `position`, standard input or -token-file. Returns "" if none is
+// given.
+Result<std::string> read_token_argument(const Invocation& in, size_t position) {
+    constexpr uint64_t kTokenBytesMax = 16u << 10;
+    const bool has_argument = in.args.size() > position;
+    if (has_argument && in.given("token-file"))
+        return Error(Code::InvalidArgument, "pass either a token or -token-file, not both");
+    if (!has_argument && !in.given("token-file")) return std::string();
+    if (has_argument && in.args[position] != "-") return std::string(trim(in.args[position]));
+    DROVER_TRY(const auto text, read_input(in, has_argument ? "-" : in.text("token-file"), kTokenBytesMax));
+    std::string token(trim(replace_all(text, "\xEF\xBB\xBF", "")));  // some editors add a byte order mark
+    if (token.empty()) return Error(Code::InvalidArgument, "the input is empty: expected a token");
+    return token;
+}
+
+Result<std::unique_ptr<MachineSetup>> open_machine(const Invocation& in, bool server) {
+    MachineSettings settings;
+    settings.server = server;
+    settings.client = !server || in.on("client");
+    const auto& host = settings.advertise = in.text("advertise");
+    in6_addr ignored{};
+    if (host == "0.0.0.0" || host == "::" ||
+        (host.find(':') != std::string::npos && ::inet_pton(AF_INET6, host.c_str(), &ignored) != 1))
+        return make_error(Code::InvalidArgument,
+                          "-advertise is {:?}: expected this machine's address without a port", host);
+    return MachineSetup::open(in.text("config-dir"), std::move(settings));
+}
+
+// Only warns on failure, because the machine is set up by now.
+void save_local_profile(const Invocation& in, const Profile& profile) {
+    if (const auto saved = save_profile(profile); !saved)
+        in.io.warn_line("Cannot save the CLI profile: " + saved.error().message());
+}
+
+void warn_of_overriding_variables(const Invocation& in) {
+    for (const char* prefix : {"DROVER_", "NOMAD_"})
+        for (const char* suffix : {"ADDR", "TOKEN", "CACERT"})
+            if (const char* value = std::getenv((std::string(prefix) + suffix).c_str()); value && *value)
+                in.io.warn_line(fmt::format("{}{} is set, and overrides the CLI profile.", prefix, suffix));
+}
+
+Status run_cluster_init(Invocation& in) {
+    DROVER_CHECK(tls::check_certificate_ttl(in.number("cert-ttl")).context("-cert-ttl"));
+    DROVER_TRY(const auto machine, open_machine(in, true));
+    const bool repeated = machine->is_committed();
+    auto known = api::ClientOptions::from_environment();
+    known.address = machine->profile("").address;
+    DROVER_CHECK(apply_profile(known));
+    auto server = machine->service().socket();
+    DROVER_TRY(server.acl_token, init_cluster(*machine, in.number("cert-ttl"), known.token));
+    const auto join_token = [&](std::string_view role) {
+        return retry_while_unavailable([&] { return request_join_token(server, role, 0); });
+    };
+    DROVER_TRY(const auto for_servers, join_token(tls::kServerRole));
+    DROVER_TRY(const auto for_clients, join_token(tls::kClientRole));
+    DROVER_TRY(const auto parsed, tls::parse_join_token(for_clients));
+    save_local_profile(in, machine->profile(server.acl_token));
+    in.io.line(fmt::format(
+        "{} Its configuration is in {}.\n{}",
+        repeated ? "This server is already set up." : "This machine is the first server of a new cluster.",
+        machine->cluster_file(), machine->service().describe()));
+    in.io.line(fmt::format(R"(
+To add a server within 24 hours, run on it as root:
+
+    drover cluster join {0} {1}
+
+To add a client, which runs tasks:
+
+    drover cluster join {0} {2}
+
+To set up the CLI of another administrator (for other users, replace the last argument with their ACL token):
+
+    drover cluster connect {0} {3} {4}
+
+Management token: {4}
+
+Keep this output secret: the management token and the server join token both give full access.)",
+                           shell_word(machine->config().advertise().http()), for_servers, for_clients,
+                           parsed.ca_fingerprint, server.acl_token));
+    if (repeated && in.given("cert-ttl"))
+        in.io.warn_line("-cert-ttl applies only to a new cluster; see `drover cluster ca rotate -help`.");
+    warn_of_overriding_variables(in);
+    return finish_init(*machine);
+}
+
+Status run_cluster_join(Invocation& in) {
+    DROVER_TRY(const auto origin, parse_server_origin(in.args[0]));
+    DROVER_TRY(const auto token, read_token_argument(in, 1));
+    if (token.empty())
+        return Error(Code::InvalidArgument,
+                     "a join token is required: create one with `drover cluster token create`");
+    DROVER_TRY(const auto parsed, tls::parse_join_token(token));
+    DROVER_TRY(const auto machine, open_machine(in, parsed.role == tls::kServerRole));
+    const bool repeated = machine->is_committed();
+    DROVER_CHECK(join_cluster(*machine, origin, token, [&](std::string_view problem) {
+        in.io.warn_line(fmt::format("Keeping this machine's existing enrollment: {}", problem));
+    }));
+    if (!path_exists(profile_path())) save_local_profile(in, machine->profile(""));
+    in.io.line(fmt::format("This machine {} as a {}. Its configuration is in {}.\n{}",
+                           repeated ? "is already set up" : "joined the cluster", parsed.role,
+                           machine->cluster_file(), machine->service().describe()));
+    return {};
+}
+
+Status run_cluster_connect(Invocation& in) {
+    constexpr size_t kSha256Digits = 64;
+    DROVER_TRY(const auto origin, parse_server_origin(in.args[0]));
+    const auto fingerprint = to_lower(in.args[1]);
+    if (fingerprint.size() != kSha256Digits ||
+        fingerprint.find_first_not_of("0123456789abcdef") != std::string::npos)
+        return Error(Code::InvalidArgument,
+                     "invalid CA fingerprint: expected the 64 digits that `drover cluster ca status` shows");
+    DROVER_TRY(const auto token, read_token_argument(in, 2));
+    DROVER_TRY(auto server, connect_pinned(origin, fingerprint, http::ProxyOptions::from_environment()));
+    server.endpoint.acl_token = token;
+    if (!token.empty())
+        DROVER_CHECK(server.endpoint.call("/v1/acl/token/self").context("check the ACL token"));
+    if (profile_directory().empty())
+        return Error(Code::FailedPrecondition, "there is no home directory: set HOME");
+    // Each CA has its own file, so that the current profile stays usable until it is replaced.
+    const auto ca_file = join_path(profile_directory(), fmt::format("ca-{:.16}.pem", fingerprint));
+    DROVER_CHECK(make_dirs(profile_directory()));
+    DROVER_CHECK(write_file_durable(ca_file, server.ca.trust_bundle(), 0644));
+    DROVER_CHECK(save_profile({origin, ca_file, server.endpoint.options.tls.server_name, token}));
+    in.io.line(fmt::format("The CLI now uses {}. Delete {} to undo this.", origin, profile_path()));
+    warn_of_overriding_variables(in);
+    return {};
+}
+
+template <Status (*run)(Invocation&)>
+int run_setup_command(Invocation& in) {
+    const auto done = run(in);
+    return done ? kExitOk : fail(in, "Error: {}", done.error().message());
+}
+
+}  // namespace
+
+std::vector<Command> cluster_setup_commands() {
+    const std::vector<Flag> machine_flags = {
+        {"advertise", kText, "The address at which other machines reach this one. Default: detected."},
+        {"client", kBool, "Also run tasks on this server. The agent then runs as root."},
+        {"config-dir", kText, "The agent's configuration directory. systemd is used only with the default.",
+         kDefaultConfigDir},
+    };
+    const Flag token_file{"token-file", kText, "Read the token from this file."};
+    return {
+        {.name = "cluster init",
+         .synopsis = "Creates a secure cluster with this machine as its first server",
+         .usage = "[options]",
+         .description =
+             "Sets up mutual TLS, gossip encryption and ACLs, writes cluster.hcl, starts the agent, and "
+             "saves a CLI profile. Prints the management token and the commands for other machines.\n\n"
+             "Repeating the command starts the agent if necessary, and prints new join tokens.",
+         .general = General::None,
+         .flags = with(machine_flags,
+                       {{"cert-ttl", kDuration,
+                         "The lifetime of the agents' certificates, which renew automatically.", "168h"}}),
+         .run = run_setup_command<run_cluster_init>},
+        {.name = "cluster join",
+         .synopsis = "Adds this machine to a cluster as a server or client",
+         .usage = "[options] <address> [<token>]",
+         .description =
+             "Obtains a certificate from the server at <address>, writes cluster.hcl, and starts the agent. "
+             "The join token determines the role and node pool; \"-\" reads it from standard input.\n\n"
+             "Repeating the command starts the agent if necessary, and uses the token only if the machine "
+             "was removed from the cluster.",
+         .general = General::None,
+         .flags = with(machine_flags, {token_file}),
+         .args = {1, 2, "This command takes a server's address and a join token"},
+         .run = run_setup_command<run_cluster_join>},
+        {.name = "cluster connect",
+         .synopsis = "Sets up this user's CLI for a cluster",
+         .usage = "[options] <address> <fingerprint> [<token>]",
+         .description =
+             "Verifies the server against the fingerprint of the cluster's CA, and saves the address, CA and "
+             "ACL token in ~/.config/drover. \"-\" reads the token from standard input.\n\nFlags and "
+             "environment variables override this profile. It is never used for another address.",
+         .general = General::None,
+         .flags = {token_file},
+         .args = {2, 3,
+                  "This command takes a server's address, a CA fingerprint and optionally an ACL token"},
+         .run = run_setup_command<run_cluster_connect>},
+    };
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// Joins a machine to a cluster.
+#include <algorithm>
+
+#include "agent/common/failpoint.h"
+#include "cli/cluster/setup_machine.h"
+#include "cli/cluster/setup_remote.h"
+#include "tls/join_token.h"
+
+namespace drover::cli {
+namespace {
+
+Status enroll_new_machine(MachineSetup& machine, const std::string& origin, const tls::JoinToken& token) {
+    DROVER_CHECK(machine.check_vacant());
+    DROVER_TRY(const auto server, connect_pinned(origin, token.ca_fingerprint));
+    DROVER_CHECK(machine.plan(server.ca.region(), local_address_towards(server.endpoint)));
+    DROVER_CHECK(machine.create_identity());
+    const auto issued = retry_while_unavailable([&] {
+        auto result = request_credentials(server.endpoint, machine.config(), tls::format_join_token(token));
+        // Without a definite refusal the servers may have used up the token for this identity.
+        if (result || is_transient(result.error())) machine.keep();
+        return result;
+    });
+    if (!issued) return issued.error();
+    if (issued->response.role() != token.role)
+        return make_error(Code::InvalidArgument, "the token was issued for a {}: copy it again",
+                          issued->response.role());
+    return machine.commit(*issued);
+}
+
+// Renews the certificate and the list of servers. Uses the token only if the machine has been removed.
+Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::string& token) {
+    const auto& config = machine.config();
+    DROVER_TRY(const auto trusted, machine.data().read(kTrustBundleFile, kCredentialBytesMax));
+    const auto is_trusted = [&](const auto& ca) {
+        return trusted.find(ca.certificate()) != std::string::npos;
+    };
+    if (std::none_of(server.ca.authorities().begin(), server.ca.authorities().end(), is_trusted))
+        return make_error(
+            Code::FailedPrecondition,
+            "this machine belongs to another cluster: to move it, stop the agent and remove {} and {}",
+            machine.cluster_file(), config.data_dir());
+    server.endpoint.options.tls.ca_pem = trusted;  // only the machine's own cluster may see its secret
+    DROVER_CHECK(machine.create_identity());
+    DROVER_CHECK(machine.transfer_ownership());
+    auto issued = request_credentials(server.endpoint, config);
+    if (!issued && issued.error().code() == Code::PermissionDenied)
+        issued = request_credentials(server.endpoint, config, token);
+    if (!issued) return issued.error();
+    if (const auto& pool = issued->response.node_pool();
+        config.client().enabled() && pool != config.client().node_pool())
+        return make_error(Code::FailedPrecondition,
+                          "this machine is enrolled in the node pool {:?}: set client.node_pool in {}, and "
+                          "restart the agent",
+                          pool, machine.cluster_file());
+    return store_credentials(config.data_dir(), *issued);
+}
+
+}  // namespace
+
+Status join_cluster(MachineSetup& machine, const std::string& origin, const std::string& token,
+                    const std::function<void(std::string_view)>& warn) {
+    DROVER_TRY(const auto parsed, tls::parse_join_token(token));
+    // An enrolled machine starts its agent even if this server is down or has no leader.
+    if (!machine.is_committed()) {
+        DROVER_CHECK(enroll_new_machine(machine, origin, parsed));
+    } else if (auto server = connect_pinned(origin, parsed.ca_fingerprint); !server) {
+        if (server.error().code() == Code::Unauthenticated) return server.error();
+        warn(server.error().message());
+    } else if (auto refreshed = refresh_machine(machine, std::move(*server), token); !refreshed) {
+        if (!is_transient(refreshed.error())) return refreshed;
+        warn(refreshed.error().message());
+    }
+    DROVER_CHECK(machine.service().start());
+    agent::failpoint("setup_started");
+    return machine.service().wait_until_healthy();
+}
+
+}  // namespace drover::cli
