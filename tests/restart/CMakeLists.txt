@@ -7,3 +7,4 @@ drover_python_test(NAME hooks LABEL restart SCRIPT hooks_test.py TIMEOUT 1200 PR
 drover_python_test(NAME driver_survival LABEL restart SCRIPT driver_survival_test.py TIMEOUT 1200 PROCESSORS 3)
 drover_python_test(NAME recover LABEL restart SCRIPT recover_test.py TIMEOUT 600)
 drover_python_test(NAME systemd LABEL guest SCRIPT systemd_test.py TIMEOUT 1200 PROCESSORS 2)
+drover_python_test(NAME systemd_setup LABEL long SCRIPT systemd_setup_test.py TIMEOUT 600 PROCESSORS 2)
