@@ -14,6 +14,7 @@ std::vector<Command> alloc_port_forward_commands();
 std::vector<Command> alloc_status_commands();
 std::vector<Command> auth_method_commands();
 std::vector<Command> autopilot_commands();
+std::vector<Command> cluster_setup_commands();
 std::vector<Command> complete_commands();
 std::vector<Command> completion_commands();
 std::vector<Command> config_validate_commands();
@@ -74,7 +75,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     raft_commands,          service_commands,      simulate_commands,
     snapshot_commands,      tls_commands,          top_commands,
     var_commands,           var_lock_commands,     volume_commands,
-    enrollment_commands,
+    enrollment_commands,    cluster_setup_commands,
 };
 
 struct CommandGroup {

@@ -122,7 +122,7 @@ Status create_cluster(MachineSetup& machine, int64_t certificate_ttl_ns) {
     return machine.commit(*issued);
 }
 
-// Enrolls the server again if a restored snapshot has replaced the cluster's CA and machines.
+// Renews the certificate, since a restored snapshot may have replaced the CA. Readmits a removed server.
 Status refresh_local_server(const MachineSetup& machine, const AgentEndpoint& server) {
     auto issued = request_credentials(server, machine.config());
     if (!issued && issued.error().code() == Code::PermissionDenied)

@@ -45,14 +45,16 @@ def served_serial(machine: Machine, ca: str, port: int = 4646) -> str:
 
 
 def wait_until_expired(machine: Machine) -> None:
-    end = subprocess.check_output(["openssl", "x509", "-noout", "-enddate", "-in", f"{machine.data}/tls/agent.pem"], text=True)
+    end = subprocess.check_output(["openssl", "x509", "-noout", "-enddate", "-in", f"{machine.data}/tls/agent.pem"],
+                                  text=True)
     expiry = ssl.cert_time_to_seconds(end.strip().removeprefix("notAfter="))
     eventually(f"the certificate of {machine.name} expires", lambda: time.time() > expiry + 1)
 
 
 class FiveMachines(MachinesTest):
     def test_cluster_outlives_its_certificates(self) -> None:
-        *self.everyone, self.laptop = self.machines("server-1", "server-2", "server-3", "client-1", "client-2", "laptop")
+        names = "server-1", "server-2", "server-3", "client-1", "client-2", "laptop"
+        *self.everyone, self.laptop = self.machines(*names)
         self.servers, self.clients = self.everyone[:3], self.everyone[3:]
         self.build()
         self.check_security()
@@ -76,7 +78,8 @@ class FiveMachines(MachinesTest):
         self.servers[2].ok(self.printed.join_server)
         self.clients[0].ok(self.printed.join_client)
         self.clients[1].ok(self.printed.join_client)
-        eventually("three voters", lambda: sum(s["Voter"] for s in self.get("/v1/operator/raft/configuration")["Servers"]) == 3)
+        eventually("three voters",
+                   lambda: sum(s["Voter"] for s in self.get("/v1/operator/raft/configuration")["Servers"]) == 3)
         eventually("two ready nodes", lambda: [node["Status"] for node in self.get("/v1/nodes")] == ["ready"] * 2)
 
     def check_security(self) -> None:
@@ -101,15 +104,18 @@ class FiveMachines(MachinesTest):
     def run_job(self) -> None:
         self.laptop.ok(self.printed.connect)
         self.laptop.ok("drover job run -detach -", JOB)
-        eventually("two allocations run", lambda: [a["ClientStatus"] for a in self.get("/v1/allocations")] == ["running"] * 2)
+        eventually("two allocations run",
+                   lambda: [a["ClientStatus"] for a in self.get("/v1/allocations")] == ["running"] * 2)
         self.allocations = {alloc["NodeName"]: alloc["ID"] for alloc in self.get("/v1/allocations")}
         self.pids = self.tasks()
 
     def check_undisturbed(self) -> None:
         for machine in self.everyone:
-            eventually(f"{machine.name} reaches the leader", functools.partial(machine.get, "/v1/jobs", self.printed.token))
+            eventually(f"{machine.name} reaches the leader",
+                       functools.partial(machine.get, "/v1/jobs", self.printed.token))
         for alloc in self.allocations.values():
-            eventually("logs through a server", lambda: self.laptop.run(f"drover alloc logs {alloc}").stdout == "hello\n")
+            eventually("logs through a server",
+                       lambda: self.laptop.run(f"drover alloc logs {alloc}").stdout == "hello\n")
         self.assertEqual(self.tasks(), self.pids)
 
     def renew_twice(self) -> None:
@@ -157,7 +163,8 @@ class FiveMachines(MachinesTest):
         for client in self.clients:
             recovered = client.log().count("restored allocations")
             self.start(client)
-            eventually("the task is recovered without a server", lambda: client.log().count("restored allocations") > recovered)
+            eventually("the task is recovered without a server",
+                       lambda: client.log().count("restored allocations") > recovered)
             with self.assertRaisesRegex(ssl.SSLCertVerificationError, "expired"):
                 served_serial(client, trust_bundle(client))
         for server in reversed(self.servers):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Machines for `drover cluster init` and `join`: each has its own network, host name, /etc, /var/lib and home directory."""
+"""Machines for `drover cluster init` and `join`: each has its own network, host name, /etc, /var/lib and home."""
 import json
 import os
 import re
@@ -74,8 +74,8 @@ client {{ options = {{ "driver.allowlist" = "raw_exec", "driver.raw_exec.enable"
 
     def get(self, path: str, token: str = "") -> Any:
         """Reads from the agent's socket, which works whatever the state of its certificate."""
-        done = subprocess.run(["curl", "-sS", "--fail-with-body", "--noproxy", "*", "--unix-socket", f"{self.data}/agent.sock",
-                               "-H", f"X-Nomad-Token: {token}", f"http://localhost{path}"],
+        done = subprocess.run(["curl", "-sS", "--fail-with-body", "--noproxy", "*", "-H", f"X-Nomad-Token: {token}",
+                               "--unix-socket", f"{self.data}/agent.sock", f"http://localhost{path}"],
                               capture_output=True, text=True, check=False)
         if done.returncode != 0:
             raise OSError(f"{self.name}: {path}: {done.stdout}{done.stderr}")
@@ -102,7 +102,7 @@ class Printed:
     """The output of `drover cluster init`."""
 
     def __init__(self, text: str) -> None:
-        self.join_server, self.join_client, self.connect = map(str, re.findall(r"^ +(drover cluster .*)$", text, re.MULTILINE))
+        self.join_server, self.join_client, self.connect = map(str, re.findall(r"\n +(drover cluster .*)", text))
         self.token: str = re.findall(r"Management token: (\S+)", text)[0]
 
 

@@ -44,7 +44,8 @@ def image(kernel: Any) -> Any:
     files.add_link(f"{SYSTEMD}/system/sysinit.target.wants/systemd-journald.service", "../systemd-journald.service")
     files.add_program("/opt/my drover/bin/drover", f"{BUILD}/bin/drover", strip=True)
     files.add("/opt/my drover/share/drover/drover.service", f"{SOURCE}/packaging/drover.service")
-    files.add("/etc/systemd/system/run-tests.service", TEST_UNIT.replace("systemctl --no-block poweroff", "poweroff -f").encode())
+    files.add("/etc/systemd/system/run-tests.service",
+              TEST_UNIT.replace("systemctl --no-block poweroff", "poweroff -f").encode())
     files.add("/etc/machine-id", b"0123456789abcdef0123456789abcdef\n")
     files.add("/run-tests", SCRIPT.encode())
     return files
