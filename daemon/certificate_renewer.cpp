@@ -111,9 +111,10 @@ std::vector<std::string> CertificateRenewer::server_addresses() const {
     const auto& config = options_.config;
     std::vector<std::string> addresses;
     const auto add = [&](const std::string& address) {
+        if (address == config.advertise().http() && !addresses.empty()) return;  // this agent again
         if (!address.empty() && std::ranges::count(addresses, address) == 0) addresses.push_back(address);
     };
-    if (options_.server) add(config.advertise().http());
+    if (options_.server) add(local_http_address(config));
     const auto saved = read_file(join_path(config.data_dir(), kEnrollmentServersFile), kCredentialBytesMax);
     for (const auto& line : split(saved.value_or(""), '\n')) add(std::string(trim(line)));
     // All servers may have been replaced since the last renewal. Heartbeats report only their RPC addresses.

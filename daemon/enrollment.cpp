@@ -46,6 +46,15 @@ std::vector<std::string> certificate_hosts(const agentconfig::AgentConfig& confi
     return hosts;
 }
 
+std::string local_http_address(const agentconfig::AgentConfig& config) {
+    const auto& all = config.addresses().http();
+    const auto host = all.substr(0, all.find(' '));
+    return join_host_port(host == "0.0.0.0" ? "127.0.0.1"
+                          : host == "::"    ? "::1"
+                                            : host,
+                          config.ports().http());
+}
+
 Status AgentEndpoint::call(std::string_view path, std::string body,
                            google::protobuf::Message* response) const {
     constexpr size_t kErrorBytesMax = 1000;

@@ -29,6 +29,8 @@ std::string client_state_dir(const agentconfig::AgentConfig& config);
 bool uses_enrolled_certificate(const agentconfig::AgentConfig& config);
 // Returns the hosts that a server's certificate should list. The configuration's addresses must be complete.
 std::vector<std::string> certificate_hosts(const agentconfig::AgentConfig& config);
+// Returns the HOST:PORT at which this machine reaches its own agent. The advertised one may be behind NAT.
+std::string local_http_address(const agentconfig::AgentConfig& config);
 
 // An agent's HTTP API. Unlike api::Client it is cancellable, and takes no settings from the environment.
 struct AgentEndpoint {

@@ -60,8 +60,11 @@ Status run_cluster_init(Invocation& in) {
     DROVER_TRY(const auto machine, open_machine(in, true));
     const bool repeated = machine->is_committed();
     auto known = api::ClientOptions::from_environment();
-    known.address = machine->profile("").address;
-    DROVER_CHECK(apply_profile(known));
+    for (const auto& address :
+         {local_http_address(machine->config()), machine->config().advertise().http()}) {
+        known.address = "https://" + address;
+        DROVER_CHECK(apply_profile(known));
+    }
     auto server = machine->service().socket();
     DROVER_TRY(server.acl_token, init_cluster(*machine, in.number("cert-ttl"), known.token));
     const auto join_token = [&](std::string_view role) {

@@ -105,7 +105,7 @@ Status MachineSetup::check_committed() const {
 }
 
 Profile MachineSetup::profile(const std::string& token) const {
-    return {"https://" + config_.advertise().http(), config_.tls().ca_file(),
+    return {"https://" + local_http_address(config_), config_.tls().ca_file(),
             fmt::format("{}.{}.nomad", settings_.server ? "server" : "client", config_.region()), token};
 }
 

@@ -55,10 +55,10 @@ std::optional<Owner> find_server_user() {
 }
 
 // Requires root.
-Status check_readable_by(Owner user, const std::string& path) {
+Status check_readable_by(Owner user, const std::string& path, int flags = O_RDONLY) {
     ::setfsgid(user.gid);
     ::setfsuid(user.uid);
-    const UniqueFd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    const UniqueFd fd(::open(path.c_str(), flags | O_CLOEXEC));
     const bool denied = !fd && errno == EACCES;
     ::setfsuid(::geteuid());
     ::setfsgid(::getegid());
@@ -128,7 +128,8 @@ Status AgentService::check() const {
     std::vector<std::string> needed{own_executable().string(), directory_.path};
     for (const auto& [file, layer] : directory_.files) needed.push_back(file);
     for (const auto& path : needed) DROVER_CHECK(check_readable_by(user.value_or(kNobody), path));
-    return {};
+    // The user will own the data directory, so only its parents matter.
+    return check_readable_by(user.value_or(kNobody), config_.data_dir(), O_PATH);
 }
 
 Result<Owner> AgentService::ensure_user() const {

@@ -48,6 +48,7 @@ class MachineSetup(MachinesTest):
         extra = new.config / "extra.hcl"
         for text, mode, message in (("acl { enabled = false }", 0o644, "extra.hcl sets acl.enabled"),
                                     (f'addresses {{ rpc = "{server.address}" }}', 0o644, "cannot listen"),
+                                    (f'data_dir = "{new.root}/a/b"', 0o644, "cannot read .*/a/b"),
                                     ("", 0o600, "cannot read /etc/drover.d/extra.hcl")):
             extra.write_text(text)
             extra.chmod(mode)
@@ -87,10 +88,10 @@ class MachineSetup(MachinesTest):
         server, = self.machines("server")
         printed = Printed(server.ok("drover cluster init -client"))
         self.assertEqual(server.profile.stat().st_mode & 0o077, 0)
-        self.assertIn("server", server.ok("drover node status", NOMAD_ADDR=f"https://{server.address}:4646/"))
+        self.assertIn("server", server.ok("drover node status", NOMAD_ADDR="https://127.0.0.1:4646/"))
         self.assertIn("403", server.error("drover node status", NOMAD_TOKEN=str(uuid.uuid4())))
         self.assertIn("/missing", server.error("drover node status", NOMAD_CACERT="/missing"))
-        elsewhere = "drover node status -address https://127.0.0.1:4646 -ca-cert /var/lib/drover/tls/ca.pem"
+        elsewhere = f"drover node status -address https://{server.address}:4646 -ca-cert /var/lib/drover/tls/ca.pem"
         self.assertIn("403", server.error(elsewhere))
         server.ok(printed.connect.removesuffix(printed.token))
         self.assertIn("403", server.error("drover node status"))
