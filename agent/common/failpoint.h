@@ -10,6 +10,8 @@
 //   CSI          csi_record (a step is recorded), csi_called (it has been performed)
 //   disks        disk_received (downloaded, but not yet installed)
 //   templates    template_written (the file is replaced, but its digests are not yet stored)
+//   cluster      setup_identity, setup_bootstrapped, setup_enrolled, setup_stored, setup_committed,
+//                setup_started (these kill `cluster init` or `cluster join`)
 //   hooks        "hook" is hit at every hook call, which it names on stderr; "hook/NAME" only for that hook
 #pragma once
 

@@ -20,7 +20,7 @@ struct Files {
 class Identity {
  public:
     // Loads the files. Fails if one is invalid or the certificate does not verify against the CA; the error
-    // names the file.
+    // names the file. A certificate from the cluster CA need not verify, since the agent renews it.
     static Result<std::shared_ptr<Identity>> read(const Files& files);
     Status reload(const Files& files);  // changes nothing on error
 
