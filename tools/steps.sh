@@ -20,9 +20,11 @@ step() {
     fi
 }
 
-# configure PRESET, when that is still to do.
+# configure PRESET, unless that was done since the presets last changed.
 configure() {
-    [ ! -f "build/$1/build.ninja" ] || return 0
+    if [ -f "build/$1/build.ninja" ] && [ -z "$(find CMakePresets.json -newer "build/$1/build.ninja" 2>/dev/null)" ]; then
+        return 0
+    fi
     mkdir -p build
     cmake --preset "$1" >"build/configure-$1.log" 2>&1 || { cat "build/configure-$1.log"; return 1; }
 }

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # Static and without exceptions, in every preset: its memory is a promise (docs/reference/performance.md).
 add_executable(drover-logd main.cpp common.cpp keeper.cpp stream.cpp worker.cpp)
-target_include_directories(drover-logd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/lib)
-target_compile_options(drover-logd PRIVATE -Wall -Wextra -Wconversion -Wno-sign-conversion -Werror -Os -g1
+target_include_directories(drover-logd PRIVATE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/lib)
+target_compile_options(drover-logd PRIVATE ${DROVER_WARNINGS} -Os -g1
   -fno-exceptions -fno-rtti -fno-asynchronous-unwind-tables -fno-threadsafe-statics -ffunction-sections
   -fdata-sections -fno-stack-protector)
 target_link_options(drover-logd PRIVATE -static -Wl,--gc-sections -Wl,--strip-all -Wl,--build-id=none)

@@ -1,10 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The pause program is carried inside the plugin (.incbin), as the shim is in plugin-sdk.
-add_executable(drover-pause pause.c)
-target_compile_options(drover-pause PRIVATE -Wall -Wextra -Werror -Os -ffreestanding -fno-stack-protector
-  -fno-asynchronous-unwind-tables)
-target_link_options(drover-pause PRIVATE -static -nostdlib -Wl,--strip-all -Wl,--build-id=none)
-set_target_properties(drover-pause PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
+include(${CMAKE_CURRENT_SOURCE_DIR}/pause.cmake)
 set(pause_file ${CMAKE_CURRENT_BINARY_DIR}/drover-pause)
 set_source_files_properties(pause_image.cpp PROPERTIES
   OBJECT_DEPENDS ${pause_file} COMPILE_DEFINITIONS DROVER_PAUSE_FILE="${pause_file}")

@@ -35,6 +35,7 @@ drover_test(NAME base DEPS base
     process_exit_test.cpp
     strings_test.cpp
     subprocess_test.cpp
+    sys/decimal_test.cpp
     thread_pool_test.cpp
 )
 drover_fuzz(NAME base_text SRCS text_fuzz.cpp DEPS base SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/base_text)

@@ -12,7 +12,7 @@ namespace drover::hcl {
 
 namespace {
 
-std::string quoted(std::string_view text) {
+std::string double_quoted(std::string_view text) {
     std::string out = "\"";
     for (size_t i = 0; i < text.size();) {
         CodePoint point = decode_utf8(text, i);
@@ -73,7 +73,7 @@ std::string scalar(const Value& value, size_t indent) {
     if (value.kind() == Kind::Number) return value.as_number().text();
     if (value.kind() == Kind::String) {
         return fits_literal(value.as_string()) ? literal_block(value.as_string(), indent + 2)
-                                               : quoted(value.as_string());
+                                               : double_quoted(value.as_string());
     }
     return value.type().is_sequence() ? "[]" : "{}";
 }
@@ -99,7 +99,7 @@ bool append_block(const Value& value, size_t indent, std::string& out) {
     }
     for (const auto& [name, element] : value.as_mapping()) {
         start_line();
-        out += quoted(name) + ":";
+        out += double_quoted(name) + ":";
         if (!is_block(element)) {
             out += " " + scalar(element, indent) + "\n";
             continue;

@@ -221,7 +221,7 @@ void await_room(const char* limit_file, const char* limit) {
     char digits[24];
     for (int i = 0; i < kRoomTries; ++i, sys::nap_ms(2)) {
         if (sys::read_small_at(AT_FDCWD, usage.c_str(), digits, sizeof digits) <= 0) return;
-        const int64_t excess = std::strtoll(digits, nullptr, 10) - std::strtoll(limit, nullptr, 10);
+        const int64_t excess = sys::leading_decimal<int64_t>(digits) - sys::leading_decimal<int64_t>(limit);
         if (excess <= 0) return;
         sys::write_small_at(AT_FDCWD, reclaim.c_str(), sys::Text<24>().add(excess).c_str());
     }
@@ -404,7 +404,7 @@ void launcher_done(Shim& shim, bool status_known, int wait_status) {
     char digits[32];
     pid_t pid = 0;
     if (sys::read_small_at(AT_FDCWD, shim.spec.pid_file, digits, sizeof digits) > 0)
-        pid = static_cast<pid_t>(std::strtol(digits, nullptr, 10));
+        pid = sys::leading_decimal<pid_t>(digits);
     const int pidfd = pid > 1 ? sys::pidfd_open(pid) : -1;
     const sys::ProcStat stat = pid > 1 ? sys::read_proc_stat(pid) : sys::ProcStat{};
     // A pid file of an earlier life, its number used again, would name a process older than the launcher.

@@ -76,7 +76,7 @@ void count_oom_kills(Shim& shim) {
         if (sys::read_small_at(AT_FDCWD, shim.spec.oom_files[i], text, sizeof text) <= 0) continue;
         for (const char* line = text; line; line = std::strchr(line, '\n')) {
             if (*line == '\n') ++line;
-            if (std::strncmp(line, "oom_kill ", 9) == 0) kills += std::strtoull(line + 9, nullptr, 10);
+            if (std::strncmp(line, "oom_kill ", 9) == 0) kills += sys::leading_decimal<uint64_t>(line + 9);
         }
     }
     shim.record.oom_kills = static_cast<uint32_t>(kills);

@@ -15,6 +15,8 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "base/sys/decimal.h"
+
 namespace drover::sys {
 
 // Text of a fixed size, always NUL-terminated; what does not fit is cut.
@@ -123,23 +125,14 @@ inline ProcStat read_proc_stat(pid_t pid) {
     if (!at || at[1] != ' ') return result;
     result.state = at[2];
     at += 3;
-    for (int field = 4; *at == ' '; ++field) {
-        char* end = nullptr;
-        if (field == 4)
-            result.parent = static_cast<int32_t>(std::strtol(at, &end, 10));
-        else if (field == 6)
-            result.session = static_cast<int32_t>(std::strtol(at, &end, 10));
-        else if (field == 52)
-            result.wait_status = static_cast<int32_t>(std::strtol(at, &end, 10));
-        else {
-            uint64_t value = std::strtoull(at, &end, 10);
-            if (field == 22) {
-                result.start_ticks = value;
-                result.found = true;
-            }
+    for (int field = 4; at && *at == ' '; ++field, at = std::strchr(at + 1, ' ')) {
+        if (field == 4) result.parent = leading_decimal<int32_t>(at);
+        if (field == 6) result.session = leading_decimal<int32_t>(at);
+        if (field == 52) result.wait_status = leading_decimal<int32_t>(at);
+        if (field == 22) {
+            result.start_ticks = leading_decimal<uint64_t>(at);
+            result.found = true;
         }
-        if (end == at) break;
-        at = end;
     }
     return result;
 }
