@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import NamedTuple, Optional
 
 from changes import BASE, ROOT, Lines, in_new_lines, new_lines, run
+from linters import require_linters
 
 # A unity build #includes its source files, so clang-tidy reports findings in them only with --header-filter.
 CLANG_TIDY = ("clang-tidy-16", "--quiet", "--header-filter=.*")
@@ -73,11 +74,27 @@ def units(build: str, new: Lines) -> list[Unit]:
     return found
 
 
-def check(build: str, new: Lines, unit: Unit) -> list[str]:
+def compilation_database(build: str) -> str:
+    """Returns the directory with the compile commands for clang-tidy. If the compiler is another version of Clang,
+    these omit its precompiled headers, which clang-tidy cannot read."""
+    entries = json.loads(Path(build, "compile_commands.json").read_text())
+    version = run(shlex.split(entries[0]["command"])[0], "-dumpversion").stdout.strip()
+    if f"version {version}" in run(CLANG_TIDY[0], "--version").stdout:
+        return build
+    for entry in entries:
+        command = re.sub(r" -Xclang -include-pch -Xclang \S+", "", entry["command"])
+        entry["command"] = f"{command} -Wno-unknown-warning-option"
+    directory = Path(build, "clang-tidy")
+    directory.mkdir(exist_ok=True)
+    (directory / "compile_commands.json").write_text(json.dumps(entries))
+    return str(directory)
+
+
+def check(database: str, new: Lines, unit: Unit) -> list[str]:
     if unit.key and (CACHE / unit.key).exists():
         (CACHE / unit.key).touch()
         return list(in_new_lines((CACHE / unit.key).read_text(), new))
-    done = run("env", HUGE_PAGES, *CLANG_TIDY, "-p", build, unit.file)
+    done = run("env", HUGE_PAGES, *CLANG_TIDY, "-p", database, unit.file)
     if done.returncode != 0:
         return [f"{unit.file}: clang-tidy failed:\n{done.stdout[:4000]}{done.stderr[-2000:]}"]
     warnings = "\n".join(line.removeprefix(ROOT + "/") for line in done.stdout.splitlines() if ": warning: " in line)
@@ -92,15 +109,17 @@ def main() -> int:
     build = os.path.abspath(sys.argv[1] if len(sys.argv) > 1 else os.path.join(ROOT, "build/dev"))
     if not os.path.exists(os.path.join(build, "compile_commands.json")):
         sys.exit(f"lint: {build} has no compile_commands.json (run ./run-tests build)")
+    require_linters(CLANG_TIDY[0])
     CACHE.mkdir(parents=True, exist_ok=True)
     for entry in CACHE.iterdir():
         if entry.stat().st_mtime < time.time() - CACHE_DAYS * 86400:
             entry.unlink()
     new = new_lines(BASE)
     todo = units(build, new)
+    database = compilation_database(build)
     findings: set[str] = set()
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        for count, found in enumerate(pool.map(functools.partial(check, build, new), todo), 1):
+        for count, found in enumerate(pool.map(functools.partial(check, database, new), todo), 1):
             findings.update(found)
             if count % 25 == 0:
                 print(f"    [{count}/{len(todo)}]", flush=True)
