@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-# Runs agents from this checkout's release build, as root and in the background. Sourced by drover-up and
-# examples/cluster, after steps.sh. Each agent has NAME.pid and NAME.log in $state.
-preset=release
+# Runs agents from this checkout's release build (or that of $DROVER_PRESET), as root and in the background. Sourced by
+# drover-up and examples/cluster, after steps.sh. Each agent has NAME.pid and NAME.log in $state.
+preset=${DROVER_PRESET:-release}
 drover=$PWD/build/$preset/bin/drover
 # Ignore any cluster address or token in the environment, so that commands reach only the local agents.
 for name in ADDR REGION NAMESPACE TOKEN HTTP_AUTH; do unset "NOMAD_$name" "DROVER_$name"; done

@@ -1,0 +1,58 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests which packages tools/setup asks for, and how CMake reports unsupported versions."""
+import os
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+from require import SOURCE, require  # noqa: E402
+
+
+class BuildRequirements(unittest.TestCase):
+    def setUp(self) -> None:
+        self.dir = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def requested_packages(self, installed: dict[str, str]) -> str:
+        """Runs tools/setup with a private package database, and an apt-get that only records its arguments."""
+        require(os.geteuid() == 0, "needs root, since sudo would run the real apt-get")
+        (self.dir / "status").write_text("".join(
+            f"Package: {name}\nStatus: install ok installed\nArchitecture: all\nVersion: {version}\n\n"
+            for name, version in installed.items()))
+        (self.dir / "apt-get").write_text(f'#!/bin/sh\necho "$@" >{self.dir}/arguments\n')
+        (self.dir / "apt-get").chmod(0o755)
+        subprocess.run([Path(SOURCE, "tools/setup")], check=True,
+                       env={"PATH": f"{self.dir}:/usr/bin:/bin", "DPKG_ADMINDIR": str(self.dir)})
+        return (self.dir / "arguments").read_text()
+
+    def check_versions(self, boost: str, clang: str = "16.0.6") -> tuple[int, str]:
+        (self.dir / "version.hpp").write_text(f'#define BOOST_LIB_VERSION "{boost}"\n')
+        done = subprocess.run(
+            ["cmake", f"-DDROVER_BOOST_VERSION_HEADER={self.dir}/version.hpp", "-DPKG_CONFIG_EXECUTABLE=pkg-config",
+             "-DCMAKE_CXX_COMPILER_ID=Clang", f"-DCMAKE_CXX_COMPILER_VERSION={clang}",
+             "-P", Path(SOURCE, "cmake/DroverVersions.cmake")], capture_output=True, text=True, check=False)
+        return done.returncode, " ".join(done.stderr.split())
+
+    def test_the_product_needs_no_test_packages(self) -> None:
+        requested = self.requested_packages({})
+        self.assertIn("cmake", requested)
+        self.assertNotRegex(requested, "docker|golang|jdk|qemu|chromium")
+
+    def test_any_installed_compiler_that_is_new_enough_is_used(self) -> None:
+        self.assertIn("clang-16", self.requested_packages({"clang": "1:14.0-55"}))
+        self.assertNotIn("clang", self.requested_packages({"clang": "1:18.0-59"}))
+        self.assertNotIn("clang", self.requested_packages({"clang": "1:14.0-55", "clang-16": "1:16.0.6-15"}))
+
+    def test_old_versions_fail_and_untested_versions_warn(self) -> None:
+        for (code, output), expected_code, message in (
+                (self.check_versions("1_75"), 1, "found Boost 1.75, expected 1.81 or later"),
+                (self.check_versions("1_81", clang="14.0.6"), 1, "found Clang 14.0.6, expected 16 or later"),
+                (self.check_versions("1_99"), 0, "found Boost 1.99, but the latest tested version is")):
+            self.assertEqual(code, expected_code, output)
+            self.assertIn(message, output)
+
+
+if __name__ == "__main__":
+    unittest.main()
