@@ -3,7 +3,8 @@
 # our own build and, installed, by whoever links the plugin SDK. Needs find_package(Threads) and (PkgConfig) before it.
 if(NOT TARGET drover_grpc)
   add_library(drover_grpc INTERFACE IMPORTED GLOBAL)
-  execute_process(COMMAND ${PKG_CONFIG_EXECUTABLE} --static --libs grpc++ protobuf
+  # gRPC names libre2 but not the Abseil libraries that newer versions of it need.
+  execute_process(COMMAND ${PKG_CONFIG_EXECUTABLE} --static --libs grpc++ protobuf re2
                   OUTPUT_VARIABLE grpc_static_libs OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
   separate_arguments(grpc_static_libs)
   set(grpc_link "")
