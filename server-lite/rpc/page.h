@@ -54,7 +54,8 @@ void each_by_key(const Table<V>& table, const std::string& prefix, const std::st
         items.emplace_back(key, &value);
         return true;
     });
-    std::all_of(items.rbegin(), items.rend(), [&](const auto& item) { return fn(item.first, *item.second); });
+    for (auto item = items.rbegin(); item != items.rend(); ++item)
+        if (!fn(item->first, *item->second)) return;
 }
 
 // An item's position in creation order. Its page token is "<zero-padded create index>.<id>".

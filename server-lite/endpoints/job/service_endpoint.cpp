@@ -187,16 +187,18 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
     for (const auto& service : found) in_order.emplace(service->namespace_() + "." + service->id(), service);
     found.clear();
     const auto& next = r.query().next_token();
-    auto take = [&](const auto& item) {
-        if (page.accepts([&](size_t) { return item.second; }, [&] { return item.first; }))
-            found.push_back(item.second);
-        return !page.full();
+    auto fill_page = [&](auto item, auto end) {
+        for (; item != end; ++item) {
+            if (page.accepts([&](size_t) { return item->second; }, [&] { return item->first; }))
+                found.push_back(item->second);
+            if (page.full()) return;
+        }
     };
     if (r.query().reverse())
-        std::all_of(std::make_reverse_iterator(next.empty() ? in_order.end() : in_order.upper_bound(next)),
-                    in_order.rend(), take);
+        fill_page(std::make_reverse_iterator(next.empty() ? in_order.end() : in_order.upper_bound(next)),
+                  in_order.rend());
     else
-        std::all_of(in_order.lower_bound(next), in_order.end(), take);
+        fill_page(in_order.lower_bound(next), in_order.end());
     DROVER_CHECK(page.status());
     if (!r.choose().empty()) DROVER_CHECK(choose(r.choose(), found));
     for (const auto& service : found) *out.add_services() = *service;
