@@ -9,6 +9,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/version.h"
+#include "fingerprint/architecture.h"
 #include "ui/page.h"
 
 namespace drover::cli {
@@ -97,7 +98,7 @@ std::string self_config_json(const AgentSettings& settings) {
 
 std::map<std::string, std::map<std::string, std::string>> runtime_stats() {
     std::map<std::string, std::string> runtime;
-    runtime["arch"] = "amd64";
+    runtime["arch"] = fingerprint::architecture();
     runtime["kernel.name"] = "linux";
     runtime["cpu_count"] = fmt::format("{}", std::thread::hardware_concurrency());
     runtime["version"] = fmt::format("drover {}", kVersion);

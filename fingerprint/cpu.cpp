@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The machine's topology (machine.h) in the node; speeds by sysfs and /proc/cpuinfo; what of it may be given
 // away by the configuration and the machine's cpuset.
-#include <sys/utsname.h>
-
 #include <cmath>
 #include <set>
 
 #include "base/strings.h"
+#include "fingerprint/architecture.h"
 #include "fingerprint/detector.h"
 #include "fingerprint/machine.h"
 
@@ -40,13 +39,6 @@ void read_speeds(const Input& input, double cpuinfo_mhz, Machine* machine) {
         if (core.mhz() == 0)
             core.base_mhz = 1000;  // neither tells (some ARM machines): better than no capacity at all
     }
-}
-
-std::string go_arch(std::string machine) {
-    if (machine == "x86_64") return "amd64";
-    if (machine == "aarch64") return "arm64";
-    if (machine == "i686" || machine == "i386") return "386";
-    return machine;
 }
 
 // The cores that tasks may reserve: those of the machine's cpuset, of reservable_cores, less reserved.cores.
@@ -127,9 +119,7 @@ void describe_speeds(const Machine& machine, model::Node& node) {
 }  // namespace
 
 Status detect_cpu(const Input& input, model::Node& node) {
-    utsname system{};
-    ::uname(&system);
-    set_attribute(node, "cpu.arch", go_arch(system.machine));
+    set_attribute(node, "cpu.arch", architecture());
     const CpuInfo info = read_cpuinfo(input);
     if (!info.model.empty()) set_attribute(node, "cpu.modelname", info.model);
 
