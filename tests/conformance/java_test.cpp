@@ -56,7 +56,7 @@ class JavaTest : public DriverTest {
         if (run("command -v javac") != 0) {
             if (const char* ci = std::getenv("CI"); ci && std::string(ci) == "true")
                 FAIL() << "javac is missing";
-            GTEST_SKIP() << "needs a JDK (openjdk-17-jdk-headless)";
+            GTEST_SKIP() << "needs a JDK (default-jdk-headless)";
         }
         DriverTest::SetUp();
         if (dir_.empty()) return;

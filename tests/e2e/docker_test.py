@@ -5,7 +5,6 @@ while a container counts, and the log has each line once; images are pulled with
 wrong is told by task events. Skipped where no dockerd can run, but not on CI.
 """
 import base64
-import crypt
 import json
 import os
 import re
@@ -203,7 +202,7 @@ class Registry:
     path: {self.folder}/htpasswd
 """ if user else ""
         with open(os.path.join(self.folder, "htpasswd"), "w") as f:
-            f.write(f"{user}:" + crypt.crypt("sesame", crypt.mksalt(crypt.METHOD_BLOWFISH, rounds=16)) + "\n")
+            f.write(f"{user}:$2b$04$vwm9TjmFy.LUXDMABo3OxO00hqqq2pdjIrQFjh9nMZ6e1F8zJoKFy\n")  # bcrypt of "sesame"
         with open(os.path.join(self.folder, "config.yml"), "w") as f:
             f.write(f"""version: 0.1
 storage:

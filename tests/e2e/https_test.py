@@ -41,6 +41,7 @@ class Https(unittest.TestCase):
         cls.cli_files = [f"{cls.folder}/{name}" for name in
                          ("nomad-agent-ca.pem", "global-cli-nomad.pem", "global-cli-nomad-key.pem")]
         context = ssl.create_default_context(cafile=cls.cli_files[0])
+        context.verify_flags |= ssl.VERIFY_X509_STRICT  # the default since Python 3.13
         context.load_cert_chain(*cls.cli_files[1:])
         urllib.request.install_opener(urllib.request.build_opener(urllib.request.HTTPSHandler(context=context)))
         cls.server = SecureServer("a")

@@ -288,7 +288,7 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
         self.purge()
 
     def test_tasks_of_a_group_share_it(self):
-        self.assertTrue(shutil.which("javac"), "needs openjdk-17-jdk-headless")
+        self.assertTrue(shutil.which("javac"), "needs default-jdk-headless")
         wait_for("java healthy", lambda: self.agent.driver_healthy(self.agent.get("/v1/nodes")[0], "java"), 60)
         classes = os.path.join(self.agent.dir, "classes")
         with open(os.path.join(self.agent.dir, "Main.java"), "w") as f:

@@ -52,7 +52,7 @@ class FiveDrivers(unittest.TestCase):
         self.passes("exec")
 
     def test_java(self):
-        self.needs(None if shutil.which("java") else "needs java (Debian: openjdk-17-jre-headless)")
+        self.needs(None if shutil.which("java") else "needs java (Debian: default-jre-headless)")
         self.passes("java")
 
     def test_docker(self):

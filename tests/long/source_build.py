@@ -21,12 +21,13 @@ from steps import SOURCE, announce, run  # noqa: E402
 
 SUITE = "trixie"
 LOCAL_CERTIFICATES = "usr/local/share/ca-certificates"
+NO_CLOUD = " ".join(f"{cloud}_ENV_URL=http://127.0.0.1:1" for cloud in ("AWS", "GCE", "AZURE", "DO"))
 # drover-up uses the dev preset, so that one build serves both commands. Its agent runs in the launcher's sandbox, which
 # has no network access, so the steps that download come first.
 STEPS = {
     "packages": "tools/setup",
     "build": ". tools/steps.sh && build dev drover_product",
-    "example job": "DROVER_PRESET=dev tests/launcher/launch.py --timeout 900 drover_up -- "
+    "example job": f"{NO_CLOUD} DROVER_PRESET=dev tests/launcher/launch.py --timeout 900 drover_up -- "
                    "sh -c './drover-up && ./drover-up down'",
     "quick tests": "./run-tests quick",
 }

@@ -65,7 +65,7 @@ class DriverSurvival(unittest.TestCase):
         try:
             cls.kernel, cls.initrd = driver_guest.make(os.path.join(BUILD, "driver-guest"))
             if not shutil.which("javac"):
-                raise guest.Missing("javac (package openjdk-17-jdk-headless)")
+                raise guest.Missing("javac (package default-jdk-headless)")
             if reason := dockerd.missing():
                 raise guest.Missing(reason)
         except guest.Missing as reason:

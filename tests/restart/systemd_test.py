@@ -18,6 +18,8 @@ UNITS = ["basic.target", "sysinit.target", "local-fs.target", "swap.target", "so
          "systemd-journald-dev-log.socket"]
 PROGRAMS = [f"{SYSTEMD}/systemd", f"{SYSTEMD}/systemd-journald", "/bin/systemctl", "/bin/journalctl", "/usr/sbin/runc",
             "/bin/rm"]
+if os.path.exists(f"{SYSTEMD}/systemd-executor"):  # starts the services since systemd 255
+    PROGRAMS.append(f"/usr{SYSTEMD}/systemd-executor")
 
 TEST_UNIT = """[Unit]
 After=basic.target

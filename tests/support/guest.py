@@ -14,6 +14,7 @@ Packages: qemu-system-x86, busybox-static, and apt-get to download the kernel's 
 import fcntl
 import functools
 import glob
+import lzma
 import os
 import re
 import shutil
@@ -45,6 +46,12 @@ class Missing(Exception):
     """A part that the guest needs is not on this machine; the text names it."""
 
 
+def read_module(path: str) -> bytes:
+    """Reads a kernel module by its .ko path. Debian 13 ships modules compressed."""
+    with open(path, "rb") if os.path.exists(path) else lzma.open(path + ".xz") as file:
+        return file.read()
+
+
 class Kernel:
     """The kernel of linux-image-cloud-amd64: .image is its vmlinuz, .modules its directory of modules."""
 
@@ -63,7 +70,9 @@ class Kernel:
         if images:
             self.image = images[0]
             self.version = os.path.basename(images[0]).removeprefix("vmlinuz-")
-            self.modules = os.path.join(self.folder, "root/lib/modules", self.version)
+            self.modules = os.path.join(self.folder, "root/usr/lib/modules", self.version)
+            if not os.path.isdir(self.modules):  # before Debian 13
+                self.modules = os.path.join(self.folder, "root/lib/modules", self.version)
         return bool(images)
 
     def _unpack(self):
@@ -92,8 +101,7 @@ class Kernel:
             path = by_name.get(name.replace("-", "_"))
             if not path or path in needs:
                 return
-            with open(os.path.join(self.modules, path), "rb") as f:
-                depends = re.search(rb"\0depends=([^\0]*)\0", f.read())
+            depends = re.search(rb"\0depends=([^\0]*)\0", read_module(os.path.join(self.modules, path)))
             for other in filter(None, (depends.group(1).decode() if depends else "").split(",")):
                 visit(other)
             needs[path] = True
@@ -171,7 +179,7 @@ class Initramfs:
         for source in self.kernel.module_files(*names):
             there = f"/lib/modules/{os.path.basename(source)}"
             if there not in self.modules:
-                self.add(there, source)
+                self.add(there, read_module(source))
                 self.modules.append(there)
 
     def write(self, path, init, as_pid1=False):
