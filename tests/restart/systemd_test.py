@@ -10,7 +10,9 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import guest  # noqa: E402
 
 SOURCE = os.environ.get("DROVER_SOURCE_DIR") or os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-SYSTEMD = "/lib/systemd"
+# Since version 255, systemd starts services through this program, and no longer looks for units in /lib.
+EXECUTOR = "/usr/lib/systemd/systemd-executor"
+SYSTEMD = "/usr/lib/systemd" if os.path.exists(EXECUTOR) else "/lib/systemd"
 UNITS = ["basic.target", "sysinit.target", "local-fs.target", "swap.target", "sockets.target", "timers.target",
          "paths.target", "slices.target", "shutdown.target", "multi-user.target", "network.target",
          "network-online.target", "poweroff.target", "umount.target", "final.target", "systemd-poweroff.service",
@@ -18,8 +20,8 @@ UNITS = ["basic.target", "sysinit.target", "local-fs.target", "swap.target", "so
          "systemd-journald-dev-log.socket"]
 PROGRAMS = [f"{SYSTEMD}/systemd", f"{SYSTEMD}/systemd-journald", "/bin/systemctl", "/bin/journalctl", "/usr/sbin/runc",
             "/bin/rm"]
-if os.path.exists(f"{SYSTEMD}/systemd-executor"):  # starts the services since systemd 255
-    PROGRAMS.append(f"/usr{SYSTEMD}/systemd-executor")
+if os.path.exists(EXECUTOR):
+    PROGRAMS.append(EXECUTOR)
 
 TEST_UNIT = """[Unit]
 After=basic.target
