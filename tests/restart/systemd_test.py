@@ -30,7 +30,7 @@ Type=oneshot
 Environment=HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin
 StandardOutput=file:/dev/ttyS0
 ExecStart=/bin/sh -c 'sh /run-tests 2>&1 | cat'
-ExecStartPost=systemctl --no-block poweroff
+ExecStartPost=/bin/systemctl --no-block poweroff
 """
 
 # Stopped after the agent when the machine goes down.
@@ -40,7 +40,8 @@ Before=drover.service
 Type=oneshot
 RemainAfterExit=yes
 StandardOutput=file:/dev/ttyS0
-ExecStart=true
+Environment=PATH=/usr/sbin:/usr/bin:/sbin:/bin
+ExecStart=/bin/sh -c true
 ExecStop=/bin/sh -c '(sh /at-the-end; echo "guest-init: status $?") 2>&1 | cat; poweroff -f'
 """
 
