@@ -10,7 +10,9 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import guest  # noqa: E402
 
 SOURCE = os.environ.get("DROVER_SOURCE_DIR") or os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-SYSTEMD = "/lib/systemd"
+# Since version 255, systemd starts services through this program, and no longer looks for units in /lib.
+EXECUTOR = "/usr/lib/systemd/systemd-executor"
+SYSTEMD = "/usr/lib/systemd" if os.path.exists(EXECUTOR) else "/lib/systemd"
 UNITS = ["basic.target", "sysinit.target", "local-fs.target", "swap.target", "sockets.target", "timers.target",
          "paths.target", "slices.target", "shutdown.target", "multi-user.target", "network.target",
          "network-online.target", "poweroff.target", "umount.target", "final.target", "systemd-poweroff.service",
@@ -18,6 +20,8 @@ UNITS = ["basic.target", "sysinit.target", "local-fs.target", "swap.target", "so
          "systemd-journald-dev-log.socket"]
 PROGRAMS = [f"{SYSTEMD}/systemd", f"{SYSTEMD}/systemd-journald", "/bin/systemctl", "/bin/journalctl", "/usr/sbin/runc",
             "/bin/rm"]
+if os.path.exists(EXECUTOR):
+    PROGRAMS.append(EXECUTOR)
 
 TEST_UNIT = """[Unit]
 After=basic.target
@@ -26,7 +30,7 @@ Type=oneshot
 Environment=HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin
 StandardOutput=file:/dev/ttyS0
 ExecStart=/bin/sh -c 'sh /run-tests 2>&1 | cat'
-ExecStartPost=systemctl --no-block poweroff
+ExecStartPost=/bin/systemctl --no-block poweroff
 """
 
 # Stopped after the agent when the machine goes down.
@@ -36,7 +40,8 @@ Before=drover.service
 Type=oneshot
 RemainAfterExit=yes
 StandardOutput=file:/dev/ttyS0
-ExecStart=true
+Environment=PATH=/usr/sbin:/usr/bin:/sbin:/bin
+ExecStart=/bin/sh -c true
 ExecStop=/bin/sh -c '(sh /at-the-end; echo "guest-init: status $?") 2>&1 | cat; poweroff -f'
 """
 
