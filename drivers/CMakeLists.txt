@@ -5,7 +5,6 @@ drover_room(NAME drivers_common ROOM drivers DEPS base cgroup plugin-sdk
     common/alloc_files.cpp
     common/command_path.cpp
     common/limits.cpp
-    common/resolv_conf.cpp
     common/run_dir.cpp
     common/users.cpp
 )

@@ -14,10 +14,10 @@
 #include "base/uuid.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
-#include "drivers/common/resolv_conf.h"
 #include "drivers/common/run_dir.h"
 #include "drivers/common/users.h"
 #include "drover/process_driver.h"
+#include "drover/resolv_conf.h"
 #include "drover/signals.h"
 #include "drover/usage.h"
 
@@ -119,33 +119,33 @@ TEST(ResolvConf, WhatIsNotGivenIsTheMachines) {
     ASSERT_TRUE(make_dirs(root + "/run/systemd/resolve"));
     ASSERT_TRUE(make_dirs(root + "/run/NetworkManager"));
     auto made = [&](const sdk::DnsConfig& dns) {
-        return resolv_conf(dns, Loopback::Own, root).value_or("none");
+        return sdk::resolv_conf(dns, sdk::Loopback::Own, root).value_or("none");
     };
     // Of a task that says nothing.
-    auto plain = [&](Loopback loopback) {
-        return resolv_conf(std::nullopt, loopback, root).value_or("the machine's");
+    auto plain = [&](sdk::Loopback loopback) {
+        return sdk::resolv_conf(std::nullopt, loopback, root).value_or("the machine's");
     };
     ASSERT_TRUE(write_file(root + "/etc/resolv.conf", "# a\nnameserver\t192.0.2.1\nsearch a b\noptions ndots:2\n"));
     EXPECT_EQ(made({.servers = {}, .searches = {"corp"}, .options = {}}),
               "nameserver 192.0.2.1\nsearch corp\noptions ndots:2\n");
     EXPECT_EQ(made({.servers = {"192.0.2.9"}, .searches = {}, .options = {"x"}}),
               "nameserver 192.0.2.9\nsearch a b\noptions x\n");
-    EXPECT_EQ(plain(Loopback::Own), "the machine's");
+    EXPECT_EQ(plain(sdk::Loopback::Own), "the machine's");
 
     // A resolver on the machine's loopback is no use in another network.
     ASSERT_TRUE(write_file(root + "/etc/resolv.conf", "nameserver 127.0.0.1\nnameserver ::1\nsearch a\n"));
-    EXPECT_EQ(plain(Loopback::Own), "the machine's");  // nobody knows a better one
+    EXPECT_EQ(plain(sdk::Loopback::Own), "the machine's");  // nobody knows a better one
     ASSERT_TRUE(write_file(root + "/run/NetworkManager/no-stub-resolv.conf", "nameserver 192.0.2.7\n"));
-    EXPECT_EQ(plain(Loopback::Own), "nameserver 192.0.2.7\n");
+    EXPECT_EQ(plain(sdk::Loopback::Own), "nameserver 192.0.2.7\n");
     ASSERT_TRUE(write_file(root + "/etc/resolv.conf", "nameserver 127.0.0.53\noptions edns0\n"));
     ASSERT_TRUE(write_file(root + "/run/systemd/resolve/resolv.conf", "nameserver 192.0.2.5\nnameserver 192.0.2.6\n"));
-    EXPECT_EQ(plain(Loopback::Own), "nameserver 192.0.2.5\nnameserver 192.0.2.6\n");
+    EXPECT_EQ(plain(sdk::Loopback::Own), "nameserver 192.0.2.5\nnameserver 192.0.2.6\n");
     EXPECT_EQ(made({.servers = {}, .searches = {}, .options = {"x"}}),
               "nameserver 192.0.2.5\nnameserver 192.0.2.6\noptions x\n");
-    EXPECT_EQ(plain(Loopback::Machines), "the machine's");
+    EXPECT_EQ(plain(sdk::Loopback::Machines), "the machine's");
     ASSERT_TRUE(
         write_file(root + "/etc/resolv.conf", "nameserver 127.0.0.1\nnameserver 192.0.2.1\nsearch a\n"));
-    EXPECT_EQ(plain(Loopback::Own), "nameserver 192.0.2.1\nsearch a\n");
+    EXPECT_EQ(plain(sdk::Loopback::Own), "nameserver 192.0.2.1\nsearch a\n");
     EXPECT_TRUE(remove_tree(root));
 }
 

@@ -11,9 +11,9 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
-#include "drivers/common/resolv_conf.h"
 #include "drivers/docker/container_spec.h"
 #include "drivers/docker/docker_driver.h"
+#include "drover/resolv_conf.h"
 #include "plugin-sdk/process/memory_dir.h"
 
 namespace drover::drivers {
@@ -72,7 +72,8 @@ Status write_network_files(const sdk::TaskConfig& task, const DockerTaskConfig& 
     if (!config.dns_options.empty()) dns.options = config.dns_options;
     if (!(dns.servers.empty() && dns.searches.empty() && dns.options.empty())) {
         facts.resolv_conf = dir + "/resolv.conf";
-        DROVER_CHECK(write_file(facts.resolv_conf, resolv_conf(dns, Loopback::Own).value_or(""), 0644));
+        DROVER_CHECK(
+            write_file(facts.resolv_conf, sdk::resolv_conf(dns, sdk::Loopback::Own).value_or(""), 0644));
     }
     std::string hosts;
     if (task.network_isolation->hosts)

@@ -18,12 +18,12 @@
 #include "base/uuid.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
-#include "drivers/common/resolv_conf.h"
 #include "drivers/common/run_dir.h"
 #include "drivers/common/users.h"
 #include "drivers/oci/bundle_files.h"
 #include "drivers/oci/root_guards.h"
 #include "drivers/oci/seccomp.h"
+#include "drover/resolv_conf.h"
 #include "plugin-sdk/process/memory_dir.h"
 
 namespace drover::drivers::oci {
@@ -348,7 +348,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     const auto& network = task.network_isolation;
     const bool own_network = network && network->mode == sdk::NetworkMode::Group;
     if (own_network) spec.network_namespace = network->path;
-    if (auto text = resolv_conf(task.dns, own_network ? Loopback::Own : Loopback::Machines);
+    if (auto text = sdk::resolv_conf(task.dns, own_network ? sdk::Loopback::Own : sdk::Loopback::Machines);
         text && (task.dns || sees_resolv_conf(view))) {
         DROVER_CHECK(add_etc_file(dir, "resolv.conf", *text, bundle));
     }

@@ -9,6 +9,7 @@ drover_room(NAME sdk_process ROOM plugin-sdk DEPS base cgroup LIBS Threads::Thre
     process_host.cpp
     process_task.cpp
     process_watch.cpp
+    resolv_conf.cpp
     shim_client.cpp
     signals.cpp
     spec_writer.cpp

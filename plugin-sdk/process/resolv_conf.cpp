@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "drivers/common/resolv_conf.h"
+#include "drover/resolv_conf.h"
 
 #include "base/files.h"
 #include "base/strings.h"
 
-namespace drover::drivers {
+namespace drover::sdk {
 namespace {
 
-sdk::DnsConfig read(const std::string& path) {
-    sdk::DnsConfig out;
+DnsConfig read_dns_config(const std::string& path) {
+    DnsConfig out;
     for (const std::string& line : split(read_file(path, 1 << 20).value_or(""), '\n')) {
         std::vector<std::string> words;
         for (const std::string& word : split(replace_all(line, "\t", " "), ' '))
@@ -27,12 +27,12 @@ bool is_loopback(const std::string& server) {
 }
 
 // As `own` for who does not see the machine's loopback.
-sdk::DnsConfig behind_loopback(const sdk::DnsConfig& own, const std::string& root) {
-    sdk::DnsConfig found = own;
+DnsConfig behind_loopback(const DnsConfig& own, const std::string& root) {
+    DnsConfig found = own;
     for (const char* file : {"/run/systemd/resolve/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf"}) {
         std::erase_if(found.servers, is_loopback);
         if (!found.servers.empty()) return found;
-        found = read(root + file);
+        found = read_dns_config(root + file);
     }
     std::erase_if(found.servers, is_loopback);
     return found.servers.empty() ? own : found;
@@ -40,12 +40,12 @@ sdk::DnsConfig behind_loopback(const sdk::DnsConfig& own, const std::string& roo
 
 }  // namespace
 
-std::optional<std::string> resolv_conf(const std::optional<sdk::DnsConfig>& dns, Loopback loopback,
+std::optional<std::string> resolv_conf(const std::optional<DnsConfig>& dns, Loopback loopback,
                                        const std::string& root) {
-    const sdk::DnsConfig machines = read(root + "/etc/resolv.conf");
-    const sdk::DnsConfig own = loopback == Loopback::Own ? behind_loopback(machines, root) : machines;
+    const DnsConfig machines = read_dns_config(root + "/etc/resolv.conf");
+    const DnsConfig own = loopback == Loopback::Own ? behind_loopback(machines, root) : machines;
     if (!dns && own.servers == machines.servers) return std::nullopt;
-    const sdk::DnsConfig given = dns.value_or(sdk::DnsConfig());
+    const DnsConfig given = dns.value_or(DnsConfig());
     std::string text;
     for (const std::string& server : given.servers.empty() ? own.servers : given.servers)
         text += "nameserver " + server + "\n";
@@ -56,4 +56,4 @@ std::optional<std::string> resolv_conf(const std::optional<sdk::DnsConfig>& dns,
     return text;
 }
 
-}  // namespace drover::drivers
+}  // namespace drover::sdk
