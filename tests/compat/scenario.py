@@ -74,14 +74,14 @@ def table(output: str) -> list[dict[str, str]]:
     return [dict(zip(header, row, strict=True)) for row in rows]
 
 
-def _nomad_cgroups() -> set[str]:
+def nomad_cgroups() -> set[str]:
     return {path for path, _, _ in os.walk("/sys/fs/cgroup") if {"nomad", "nomad.slice"} & set(Path(path).parts)}
 
 
-def _remove_nomad_cgroups(keep: set[str]) -> None:
+def remove_nomad_cgroups(keep: set[str]) -> None:
     """Removes the cgroups that Nomad leaves behind, since it ignores cgroup_parent."""
     def removed() -> bool:
-        for path in sorted(_nomad_cgroups() - keep, reverse=True):
+        for path in sorted(nomad_cgroups() - keep, reverse=True):
             os.rmdir(path)  # fails with EBUSY until the cgroup's last process has exited
         return True
     wait_for("the removal of Nomad's cgroups", removed)
@@ -96,7 +96,7 @@ class Scenario(unittest.TestCase):
         config = f'log_level = "info"\nacl {{ enabled = {json.dumps(self.acl)} }}'
         if TARGET == "nomad":
             program = require_program("nomad")
-            self.addCleanup(_remove_nomad_cgroups, _nomad_cgroups())
+            self.addCleanup(remove_nomad_cgroups, nomad_cgroups())
             self.agent = TokenAgent(NO_CONSUL + config, dev=True)
             self.agent.program = program
         else:

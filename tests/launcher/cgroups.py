@@ -9,7 +9,7 @@ import linux
 
 ROOT = Path("/sys/fs/cgroup")
 # The child cgroup in which the test runs, since cgroup v2 allows no processes in a group that delegates controllers.
-LEAF = "test"
+LEAF = "init.scope"  # systemd's name for the cgroup of PID 1, which LXC relies on
 
 
 class Hierarchy(NamedTuple):
