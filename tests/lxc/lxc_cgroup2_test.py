@@ -9,7 +9,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
 import guest  # noqa: E402
 from drover import DROVER  # noqa: E402
-from lxc_example import EXAMPLE, PLUGIN, build_example  # noqa: E402
+from lxc_example import EXAMPLE, PLUGIN, assert_conforms, build_example  # noqa: E402
 from require import require_program  # noqa: E402
 
 SCRIPT = b"""
@@ -19,7 +19,7 @@ mount -t cgroup2 cgroup2 /sys/fs/cgroup
 mount -t devtmpfs dev /dev
 mount -t devpts devpts /dev/pts
 mount -t tmpfs tmp /tmp
-drover plugin check -config /check.hcl /bin/drover-driver-lxc
+drover plugin check -config /check.hcl /bin/drover-driver-lxc | cat
 echo "cgroups left: $(find /sys/fs/cgroup -mindepth 1 -type d)"
 """
 
@@ -41,7 +41,7 @@ class CgroupV2(unittest.TestCase):
         files.add("/check", SCRIPT)
         files.write(work / "initramfs", guest.ON_A_MOUNTED_ROOT + "/bin/sh /check")
         boot = guest.boot(kernel, work / "initramfs", on_line=print, timeout=1500)
-        self.assertRegex("\n".join(boot.lines), r"passed, 0 failed, 0 skipped")
+        assert_conforms("\n".join(boot.lines))
         self.assertIn("cgroups left: ", boot.lines)
 
 

@@ -14,7 +14,7 @@ from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("support", "compat")]
 from drover import DEADLINE, DROVER, QUIET, job, task, wait_for  # noqa: E402
-from lxc_example import EXAMPLE, PLUGIN, build_example  # noqa: E402
+from lxc_example import EXAMPLE, PLUGIN, assert_conforms, build_example  # noqa: E402
 from require import require_program  # noqa: E402
 from scenario import CLIENT_OPTIONS, NO_CONSUL, nomad_cgroups, remove_nomad_cgroups  # noqa: E402
 from token_agent import TokenAgent  # noqa: E402
@@ -38,8 +38,11 @@ class Conformance(unittest.TestCase):
         return subprocess.run(command, stdout=subprocess.PIPE, text=True).stdout
 
     def test_passes_every_check(self) -> None:
-        output = self.check((WORK / "check.hcl").read_text())
-        self.assertRegex(output, r"passed, 0 failed, 0 skipped", output)
+        assert_conforms(self.check((WORK / "check.hcl").read_text()))
+
+    def test_needs_only_glibc(self) -> None:
+        dynamic = subprocess.check_output(["readelf", "--dynamic", WORK / PLUGIN], text=True)
+        self.assertEqual(set(re.findall(r"NEEDED.*\[(lib.*)\.so", dynamic)) - {"libm"}, {"libc"})
 
     def test_fingerprint_names_the_problem(self) -> None:
         good = (WORK / "check.hcl").read_text()
@@ -201,7 +204,7 @@ class Isolation(AgentCase):
         cases = [(self.submit("", {"image": name}), "image: expected")
                  for name in ("..", "../images/busybox", str(IMAGE), "busybox\nlxc.uts.name = x")]
         cases += [(self.submit("", User=user), "allow_root") for user in ("root", "00", "1200:0")]
-        cases += [(self.submit("", User=user), "user: expected") for user in ("daemon", "4294967295")]
+        cases += [(self.submit("", User=user), "user: expected") for user in ("bin", "4294967295")]
         cases += [(self.submit("", {"image": "missing"}), "images/missing: No such file"),
                   (self.submit("", {"command": "missing"}), "run missing: No such file"),
                   (self.submit("", {"work_dir": "/missing"}), "work_dir /missing: No such file")]

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Builds the example LXC driver and its image, as the tutorial does."""
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -30,3 +31,10 @@ def build_example(directory: Path) -> None:
     subprocess.run([EXAMPLE / "make-image", directory / "images/busybox"], check=True)
     config = (EXAMPLE / "check.hcl").read_text()
     (directory / "check.hcl").write_text(config.replace("/srv/lxc-images", f"{directory}/images"))
+
+
+def assert_conforms(report: str) -> None:
+    """Asserts that `plugin check` passed, and skipped only features that the driver does not declare."""
+    assert " passed, 0 failed" in report, report
+    for reason in re.findall(r"^skip .*", report, re.M):
+        assert re.search("runtime/(dynamic-user|create-network)|needs two CPUs", reason), report
