@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Drover::PluginSDK, from the library and the headers below drover_sdk_prefix. Needs drover_grpc, fmt and Threads.
+# A plugin needs only glibc at run time, unless its target sets the property DROVER_SHARED_RUNTIME.
 if(NOT TARGET Drover::PluginSDK)
   add_library(Drover::PluginSDK STATIC IMPORTED GLOBAL)
   set_target_properties(Drover::PluginSDK PROPERTIES
@@ -8,5 +9,6 @@ if(NOT TARGET Drover::PluginSDK)
     INTERFACE_COMPILE_FEATURES cxx_std_20
     # The SDK's values are filled in by name, {.id = x}, and what is not named is empty: no mistake, as g++ -Wextra thinks.
     INTERFACE_COMPILE_OPTIONS "$<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-missing-field-initializers>"
-    INTERFACE_LINK_LIBRARIES "fmt::fmt;drover_grpc;Threads::Threads")
+    INTERFACE_LINK_LIBRARIES
+      "fmt::fmt;$<IF:$<BOOL:$<TARGET_PROPERTY:DROVER_SHARED_RUNTIME>>,drover_grpc,drover_grpc_static>;Threads::Threads")
 endif()

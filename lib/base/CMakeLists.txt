@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME base LIBS fmt::fmt
+drover_room(NAME base LIBS drover_fmt
   SRCS
     clock.cpp
     directory.cpp

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# OpenSSL is linked statically through drover_grpc, so that plugins start quickly.
+# OpenSSL is linked through drover_grpc.
 drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
   SRCS
     async.cpp

@@ -15,6 +15,7 @@ import unittest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
 from go_host import run_go_host  # noqa: E402
+from linkage import libraries_beyond_glibc  # noqa: E402
 
 SOURCE = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
 BUILD_DIR = os.path.abspath(BUILD)
@@ -94,6 +95,7 @@ class Sdk(unittest.TestCase):
                     f"-DCMAKE_CXX_COMPILER={compiler}", "-DCMAKE_BUILD_TYPE=Debug",
                     "-DCMAKE_CXX_FLAGS=-Wall -Wextra -Werror")
         self.run_ok("cmake", "--build", out, "-j2")
+        self.assertEqual(libraries_beyond_glibc(os.path.join(out, "drover-driver-script")), set())
 
     def test_3_under_another_host(self):
         by_gcc = os.path.join(self.dir, "out-g++")
@@ -180,6 +182,9 @@ FetchContent_Declare(drover SOURCE_DIR "${DROVER}")
 FetchContent_MakeAvailable(drover)
 add_executable(drover-device-slots slots_device.cpp)
 target_link_libraries(drover-device-slots PRIVATE Drover::PluginSDK)
+add_executable(shared $<TARGET_OBJECTS:drover-device-slots>)
+target_link_libraries(shared PRIVATE Drover::PluginSDK)
+set_target_properties(shared PROPERTIES DROVER_SHARED_RUNTIME ON LINKER_LANGUAGE CXX)
 """)
         out = os.path.join(self.dir, "fetching-out")
         # As drover itself is built here, so that most of it comes from the compiler's cache.
@@ -189,7 +194,9 @@ target_link_libraries(drover-device-slots PRIVATE Drover::PluginSDK)
         steps = self.run_ok("ninja", "-C", out, "-n")
         self.assertIn("drover_plugin-sdk", steps)
         self.assertNotRegex(steps, r"server-lite|agent/|proto/model|_test")
-        self.run_ok("ninja", "-C", out, "drover-device-slots")
+        self.run_ok("ninja", "-C", out, "drover-device-slots", "shared")
+        self.assertEqual(libraries_beyond_glibc(os.path.join(out, "drover-device-slots")), set())
+        self.assertLessEqual({"libssl", "libstdc++"}, libraries_beyond_glibc(os.path.join(out, "shared")))
         self.assertIn("No tests were found", subprocess.run(
             ["ctest", "--test-dir", out], capture_output=True, text=True, check=False).stderr)
 
@@ -199,13 +206,11 @@ target_link_libraries(drover-device-slots PRIVATE Drover::PluginSDK)
         plugin = os.path.join(self.dir, "by-hand")
         source = os.path.join(SOURCE, "examples", "plugins", "slots_device.cpp")
         self.run_ok("g++", "-std=c++20", source, "-o", plugin, *flags)
-        libraries = set(re.findall(r"(?m)^\s+(lib[\w+]+)\.so", self.run_ok("ldd", plugin)))
-        self.assertIn("libfmt", libraries)
-        for library in libraries - {"libgcc_s", "libm", "libc"}:
-            self.assertRegex(DOCS, re.escape(library) + r"\d", "its package is needed on machines without drover")
+        self.assertEqual(libraries_beyond_glibc(plugin), set())
 
     def test_5_as_a_debian_package(self):
-        self.run_ok("cpack", "--config", os.path.join(BUILD_DIR, "CPackSdk.cmake"), "-B", os.path.join(self.dir, "deb"))
+        self.run_ok("cpack", "--config", os.path.join(BUILD_DIR, "CPackSdk.cmake"), "-B", os.path.join(self.dir, "deb"),
+                    "-D", "CPACK_DEBIAN_COMPRESSION_TYPE=none")
         package = glob.glob(os.path.join(self.dir, "deb", "libdrover-plugin-sdk-dev_*.deb"))
         self.assertIn("usr/lib/pkgconfig/drover-plugin-sdk.pc", self.run_ok("dpkg-deb", "-c", *package))
 

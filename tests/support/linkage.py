@@ -1,0 +1,17 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reads the dynamic section of a program."""
+import re
+import subprocess
+from pathlib import Path
+
+GLIBC = re.compile(r"(ld-linux.*|lib(c|m|dl|rt|pthread))\.so\.\d+")
+
+
+def dynamic_entries(program: str | Path, tag: str) -> list[str]:
+    section = subprocess.check_output(["readelf", "--dynamic", program], text=True)
+    return re.findall(rf"\((?:{tag})\).*\[(.*)\]", section)
+
+
+def libraries_beyond_glibc(program: str | Path) -> set[str]:
+    """Returns the program's direct dependencies without their suffixes, such as "libssl"."""
+    return {name.partition(".so")[0] for name in dynamic_entries(program, "NEEDED") if not GLIBC.fullmatch(name)}
