@@ -1,18 +1,62 @@
 # SPDX-License-Identifier: Apache-2.0
-# The Debian package: cmake --build --preset release --target package. What the programs are linked with is found by
-# dpkg-shlibdeps; what they call is named here.
-install(FILES ${CMAKE_SOURCE_DIR}/packaging/drover.service DESTINATION /lib/systemd/system
-  COMPONENT debian EXCLUDE_FROM_ALL)
-install(FILES ${CMAKE_SOURCE_DIR}/packaging/agent.hcl DESTINATION /etc/drover.d COMPONENT debian EXCLUDE_FROM_ALL)
-install(FILES ${CMAKE_SOURCE_DIR}/packaging/doc/copyright DESTINATION share/doc/drover COMPONENT debian EXCLUDE_FROM_ALL)
-install(FILES ${CMAKE_SOURCE_DIR}/packaging/doc/lintian-overrides DESTINATION share/lintian/overrides RENAME drover
-  COMPONENT debian EXCLUDE_FROM_ALL)
-install(FILES ${CMAKE_SOURCE_DIR}/packaging/prometheus-rules.yml ${CMAKE_SOURCE_DIR}/packaging/grafana-dashboard.json
-  DESTINATION share/drover COMPONENT debian EXCLUDE_FROM_ALL)
+# The Debian package and the relocatable archive: cmake --build --preset release --target package archive.
+# packaging/README.md explains how each library is shipped.
+set(packaging ${CMAKE_SOURCE_DIR}/packaging)
+
+# Programs find bundled libraries in PREFIX/lib/drover. DT_RPATH, unlike DT_RUNPATH, also covers indirect dependencies.
+get_property(plugins GLOBAL PROPERTY DROVER_PLUGINS)
+set_target_properties(drover PROPERTIES INSTALL_RPATH $ORIGIN/../lib/drover)
+set_target_properties(drover-confined PROPERTIES INSTALL_RPATH $ORIGIN/../../lib/drover)
+set_target_properties(${plugins} PROPERTIES INSTALL_RPATH $ORIGIN/..)
+foreach(program drover drover-confined ${plugins})
+  # Otherwise CMake pads the build tree's search path with empty entries, which mean the working directory.
+  set_target_properties(${program} PROPERTIES BUILD_WITH_INSTALL_RPATH ON INSTALL_RPATH_USE_LINK_PATH ON)
+  if(program STREQUAL "drover-device-amd" AND NOT DROVER_SANITIZE)
+    # It loads the host's AMD SMI library, which may need a newer C++ runtime than the bundled one.
+    target_link_options(${program} PRIVATE -static-libstdc++ -static-libgcc -Wl,--enable-new-dtags)
+  else()
+    target_link_options(${program} PRIVATE -Wl,--disable-new-dtags)
+  endif()
+endforeach()
+
+# Every installation has these. The manual links to the examples.
+install(FILES ${packaging}/agent.hcl ${packaging}/drover.service ${packaging}/grafana-dashboard.json
+  ${packaging}/prometheus-rules.yml DESTINATION share/drover)
+install(FILES ${CMAKE_SOURCE_DIR}/LICENSE ${CMAKE_SOURCE_DIR}/README.md ${packaging}/doc/copyright
+  DESTINATION share/doc/drover)
+install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs ${CMAKE_SOURCE_DIR}/examples DESTINATION share/doc/drover)
+
 install(CODE "set(DROVER_PROGRAM \"${CMAKE_BINARY_DIR}/bin/drover\")
   set(DROVER_SOURCE \"${CMAKE_SOURCE_DIR}\")
   string(TIMESTAMP DROVER_DATE %Y-%m-%d UTC)
-  include(\"${CMAKE_SOURCE_DIR}/cmake/install_manuals.cmake\")" COMPONENT debian EXCLUDE_FROM_ALL)
+  include(\"${CMAKE_SOURCE_DIR}/cmake/install_manuals.cmake\")" COMPONENT manuals EXCLUDE_FROM_ALL)
+
+get_target_property(static_libraries drover_grpc INTERFACE_LINK_LIBRARIES)
+list(FILTER static_libraries INCLUDE REGEX "^/.*\\.a$")
+find_library(DROVER_STATIC_LIBSTDCXX libstdc++.a PATHS ${CMAKE_CXX_IMPLICIT_LINK_DIRECTORIES})
+list(APPEND static_libraries ${DROVER_STATIC_LIBSTDCXX})
+
+# The archive's files belong to root, whoever builds it, because tar restores owners when root unpacks it.
+set(archive drover-${PROJECT_VERSION}-linux-${CMAKE_SYSTEM_PROCESSOR})
+set(staged ${CMAKE_BINARY_DIR}/${archive})
+add_custom_target(archive
+  COMMAND ${CMAKE_COMMAND} -E rm -rf ${staged}
+  COMMAND ${CMAKE_COMMAND} --install . --prefix ${staged} --component Unspecified --strip > /dev/null
+  COMMAND ${CMAKE_COMMAND} --install . --prefix ${staged} --component manuals > /dev/null
+  COMMAND ${packaging}/bundle_libraries.py archive ${staged} ${static_libraries}
+  COMMAND tar --create --gzip --sort=name --owner=0 --group=0 --mode=go=rX --file ${archive}.tar.gz ${archive}
+  COMMAND ${CMAKE_COMMAND} -E rm -rf ${staged}
+  COMMENT "Creating ${archive}.tar.gz" VERBATIM)
+add_dependencies(archive drover_product)
+
+# The Debian package. dpkg-shlibdeps finds the libraries that it depends on; the programs that it runs are listed below.
+install(FILES ${packaging}/drover.service DESTINATION /lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
+install(DIRECTORY DESTINATION /etc/drover.d COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES ${packaging}/container.hcl DESTINATION share/drover COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES ${packaging}/doc/lintian-overrides DESTINATION share/lintian/overrides RENAME drover
+  COMPONENT debian EXCLUDE_FROM_ALL)
+install(CODE "execute_process(COMMAND \"${packaging}/bundle_libraries.py\" deb \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}\"
+  ${static_libraries} COMMAND_ERROR_IS_FATAL ANY)" COMPONENT debian EXCLUDE_FROM_ALL)
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_CONTACT "The drover authors <drover@example.org>")
@@ -27,7 +71,7 @@ set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "containernetworking-plugins, iptables, runc, tzdata")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "containernetworking-plugins, iptables, passwd, runc, tzdata")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "docker.io, git, default-jre-headless, pci.ids, qemu-system-x86")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 file(GLOB CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/packaging/debian/*)
@@ -35,5 +79,5 @@ set(CPACK_DEBIAN_COMPRESSION_TYPE xz)
 set(CPACK_STRIP_FILES ON)
 # Not the SDK: plugins' authors install that from the sources.
 set(CPACK_INSTALL_CMAKE_PROJECTS
-  "${CMAKE_BINARY_DIR};drover;Unspecified;/" "${CMAKE_BINARY_DIR};drover;debian;/")
+  "${CMAKE_BINARY_DIR};drover;Unspecified;/" "${CMAKE_BINARY_DIR};drover;manuals;/" "${CMAKE_BINARY_DIR};drover;debian;/")
 include(CPack)

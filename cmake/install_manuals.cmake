@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Run while the Debian package is made: the program just built writes its man pages and its completions, so that they
+# Run while a package is made: the program just built writes its man pages and its completions, so that they
 # cannot differ from its help. DROVER_PROGRAM, DROVER_SOURCE and DROVER_DATE come from DroverPackage.cmake.
 set(share "$ENV{DESTDIR}${CMAKE_INSTALL_PREFIX}/share")
 
@@ -15,15 +15,6 @@ drover_put(bash-completion/completions/drover ${DROVER_PROGRAM} completion bash)
 drover_put(zsh/vendor-completions/_drover ${DROVER_PROGRAM} completion zsh)
 drover_put(fish/vendor_completions.d/drover.fish ${DROVER_PROGRAM} completion fish)
 drover_put(doc/drover/changelog.gz gzip -9nc ${DROVER_SOURCE}/packaging/doc/changelog)
-# What is compiled into the programs, as the packages that they were built with tell it.
-foreach(package IN ITEMS musl libc6 libgrpc-dev libprotobuf-dev libabsl-dev libre2-dev libc-ares-dev libssl-dev zlib1g-dev
-                         nlohmann-json3-dev libexpected-dev)
-  if(EXISTS /usr/share/doc/${package}/copyright)
-    drover_put(doc/drover/notices/${package}.gz gzip -9nc /usr/share/doc/${package}/copyright)
-  else()
-    message(WARNING "/usr/share/doc/${package}/copyright is missing here, and so from the package")
-  endif()
-endforeach()
 
 execute_process(COMMAND ${DROVER_PROGRAM} __man ${share}/man/man1 ${DROVER_DATE} COMMAND_ERROR_IS_FATAL ANY)
 file(GLOB pages ${share}/man/man1/drover*.1)

@@ -1,24 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-# /etc/drover.d/agent.hcl: a server and client in one, for a first machine. See docs/operating/agent.md for the keys.
+# The base configuration of the agent. Package upgrades never change /etc/drover.d.
+#
+# To make this machine a server or a client, run `drover cluster init` or `drover cluster join`. They write cluster.hcl,
+# which overrides this file. See /usr/share/doc/drover/docs/start/first-cluster.md.
 data_dir = "/var/lib/drover"
 
-# Whoever reaches port 4646 or 4647 of this address runs programs on the machine, as root, until the cluster has
-# certificates and tokens: ten commands, in docs/operating/acls.md. Before that, let only machines that you trust
-# reach them, by a firewall or by binding the address of a private network.
-bind_addr = "0.0.0.0"
+# Enable TLS and ACLs before you bind another address. Without them, anyone who reaches the agent can run programs as root.
+bind_addr = "127.0.0.1"
 
-# On a worker, remove this block and add servers = ["SERVER:4647"] to the client block. Otherwise the machine starts a
-# cluster of its own.
-server {
-  enabled          = true
-  bootstrap_expect = 1
-}
-
-client {
-  enabled = true
-}
-
-# raw_exec runs commands as root without isolation, so it is off unless an operator says so.
+# raw_exec runs commands as root without isolation, so it is disabled by default.
 # plugin "raw_exec" {
 #   config {
 #     enabled = true

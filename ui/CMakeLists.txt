@@ -19,10 +19,11 @@ else()
     DEPENDS package.json package-lock.json
     COMMENT "Installing the page's packages (-DDROVER_PAGE=OFF builds without them)" VERBATIM)
   file(GLOB_RECURSE page_sources CONFIGURE_DEPENDS ${here}/src/*)
-  add_custom_command(OUTPUT ${page_source}
+  add_custom_command(OUTPUT ${page_source} BYPRODUCTS licences.txt
     COMMAND ${DROVER_NODE} ${here}/build.mjs
     DEPENDS ${CMAKE_CURRENT_BINARY_DIR}/installed build.mjs ${page_sources}
     COMMENT "Bundling the page" VERBATIM)
+  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/licences.txt DESTINATION share/doc/drover/notices RENAME web-ui.txt)
 endif()
 add_library(drover_ui STATIC EXCLUDE_FROM_ALL ${page_source})
 target_link_libraries(drover_ui PRIVATE drover_flags)

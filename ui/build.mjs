@@ -52,6 +52,8 @@ function index() {
     .replace('{style}', `/ui/${cssBundle}`);
 }
 
+fs.writeFileSync('licences.txt', licences()); // for the package and the archive
+
 const pack = (bytes) => zlib.gzipSync(bytes, { level: 9 });
 const files = [
   ['index.html', Buffer.from(index())],

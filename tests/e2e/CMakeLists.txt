@@ -21,6 +21,7 @@ drover_python_test(NAME bad_input LABEL e2e SCRIPT bad_input_test.py TIMEOUT 600
 drover_python_test(NAME events LABEL e2e SCRIPT events_test.py TIMEOUT 600)
 drover_python_test(NAME agent_life LABEL e2e SCRIPT agent_life_test.py TIMEOUT 600)
 drover_python_test(NAME plugins LABEL e2e SCRIPT plugin_test.py TIMEOUT 600)
+drover_python_test(NAME linkage LABEL e2e SCRIPT linkage_test.py)
 drover_python_test(NAME sdk LABEL compiling PROCESSORS 2 SCRIPT sdk_test.py TIMEOUT 1200)
 drover_python_test(NAME devices LABEL e2e SCRIPT device_test.py TIMEOUT 600)
 drover_python_test(NAME plugin_check LABEL e2e SCRIPT plugin_check_test.py TIMEOUT 600)

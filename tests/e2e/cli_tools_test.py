@@ -58,7 +58,7 @@ class Files(InFolder):
                          ["a  = = 1\n", TIDY, UNTIDY])
 
     def test_packaged_completions_and_man_pages(self) -> None:
-        subprocess.run(["cmake", "--install", BUILD, "--component", "debian", "--prefix", "/usr"], check=True,
+        subprocess.run(["cmake", "--install", BUILD, "--component", "manuals", "--prefix", "/usr"], check=True,
                        env=dict(os.environ, DESTDIR=str(self.dir)), stdout=subprocess.DEVNULL)
         share = self.dir / "usr/share"
         for path, shell in (("bash-completion/completions/drover", "bash"), ("zsh/vendor-completions/_drover", "zsh"),

@@ -1,40 +1,206 @@
 # SPDX-License-Identifier: Apache-2.0
-"""installed_test.py ROOT: checks that the drover package installed in the root file system ROOT can run jobs.
-distributions.py starts this test."""
+"""installed_test.py ROOT CLASS...: tests drover as installed in the root file system ROOT.
+distributions.py prepares the root for each class, and starts this test."""
+import functools
+import http.server
+import os
+import re
+import shutil
+import subprocess
 import sys
+import tempfile
+import threading
 import unittest
 import uuid
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "support"))
+from distributions import ARCHIVE_PREFIX, PACKAGE, PLUGIN_DIR  # noqa: E402
 from drover import Agent, job, task, wait_for  # noqa: E402
+from linkage import GLIBC  # noqa: E402
+from releases import RELEASES  # noqa: E402
+from steps import SOURCE  # noqa: E402
+
+CONFIG = "etc/drover.d/agent.hcl"
 
 
-class Installed(unittest.TestCase):
+class InRoot(unittest.TestCase):
     root: Path
 
-    def run_job(self, driver: str) -> None:
+    def inside(self, *command: str | Path, code: int = 0) -> str:
+        done = subprocess.run([HERE / "enter-root", self.root, *command], stdin=subprocess.DEVNULL,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        self.assertEqual(done.returncode, code, done.stdout)
+        return done.stdout
+
+    def scratch(self) -> Path:
+        """Returns a directory that has the same path inside the root."""
+        return Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+
+class Installation(InRoot):
+    """The tests that the package and the archive share."""
+    prefix: str
+    bundled_sources: set[str]
+
+    def output_of(self, spec: dict[str, Any], config: str = "") -> str:
+        """Runs a task to completion under a new agent, and returns its standard output."""
+        agent = Agent(config, host=SimpleNamespace(address="127.0.0.1", enter=[HERE / "enter-root", self.root]))
+        agent.program = f"/{self.prefix}/bin/drover"
+        self.addCleanup(agent.destroy)
+        try:
+            agent.start(ready=False)
+            wait_for("the driver", lambda: any(agent.driver_healthy(node, spec["Driver"])
+                                               for node in agent.get("/v1/nodes")))
+            agent.run_job(job("once", [spec], kind="batch"))
+            alloc = agent.wait_status("once", "complete")[0]
+        except AssertionError:
+            print(agent.log())
+            raise
+        log = f"/v1/client/fs/cat/{alloc['ID']}?path=alloc/logs/{spec['Name']}.stdout.0"
+        return str(wait_for("the task's output", lambda: agent.get(log)).decode())
+
+    def check_driver(self, driver: str) -> None:
         # A task that can read this marker sees the test's root file system rather than the host's.
         marker = str(uuid.uuid4())
         (self.root / "etc/test-marker").write_text(marker)
         (self.root / "etc/test-marker").chmod(0o644)
-        agent = Agent(host=SimpleNamespace(address="127.0.0.1", enter=[HERE / "enter-root", self.root]))
-        agent.program = "/usr/bin/drover"
-        with agent:
-            agent.run_job(job("read", [task("cat", driver, "/bin/cat", ["/etc/test-marker"])], kind="batch"))
-            alloc = agent.wait_status("read", "complete")[0]
-            log = f"/v1/client/fs/cat/{alloc['ID']}?path=alloc/logs/cat.stdout.0"
-            self.assertEqual(wait_for("the task's output", lambda: agent.get(log)).decode(), marker)
+        script = "echo $(cat /etc/test-marker; env | grep ^LD_)"
+        self.assertEqual(self.output_of(task("cat", driver, "/bin/sh", ["-c", script])), marker + "\n")
+
+    def host_libraries(self) -> set[str]:
+        """Returns the libraries that the programs load from outside the installation."""
+        listing = self.inside("sh", "-c", 'cd "/$0" && ldd bin/drover libexec/drover/*confined lib/drover/plugins/*',
+                              self.prefix)
+        self.assertNotIn("not found", listing)
+        return {name for name, path in re.findall(r"(\S+) => (.+) \(0x", listing)
+                if os.path.dirname(os.path.normpath(path)) != f"/{self.prefix}/lib/drover"}
 
     def test_a_raw_exec_job_completes(self) -> None:
-        self.run_job("raw_exec")
+        self.check_driver("raw_exec")
+
+    def test_the_confined_helper_unpacks_an_artifact(self) -> None:
+        served = self.scratch()
+        (served / "file").write_text("unpacked")
+        shutil.make_archive(str(served / "files"), "xztar", served, "file")
+        handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=str(served))
+        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), handler))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        artifact = {"GetterSource": f"http://127.0.0.1:{server.server_port}/files.tar.xz"}
+        spec = task(command="/bin/cat", args=["local/file"], Artifacts=[artifact])
+        self.assertEqual(self.output_of(spec), "unpacked")
+
+    def test_the_manual_and_the_licences_are_included(self) -> None:
+        share = self.root / self.prefix / "share"
+        pages = [f"doc/drover/{page.relative_to(SOURCE)}" for page in SOURCE.glob("docs/**/*.md")]
+        for name in (*pages, "doc/drover/LICENSE", "drover/drover.service", "man/man1/drover.1.gz"):
+            self.assertTrue((share / name).is_file(), name)
+        notices = share / "doc/drover/notices"
+        sources = {line.partition("=")[0] for line in (notices / "SOURCES").read_text().splitlines()}
+        self.assertLessEqual({"abseil", "fmtlib", "glibc", "grpc", "musl", "protobuf", "re2", *self.bundled_sources},
+                             sources)
+        for source in sources:
+            self.assertIn(b"copyright", (notices / f"{source}.txt").read_bytes().lower())
+        self.assertIn("== preact ", (notices / "web-ui.txt").read_text())
+        self.assertIn("LESSER GENERAL PUBLIC", (notices / "common-licenses/LGPL-2.1").read_text())
+
+
+class Archive(Installation):
+    prefix = ARCHIVE_PREFIX
+    bundled_sources = {"c-ares", "icu", "libcgroup", "nettle", "openssl", "zlib"}
+
+    def test_only_glibc_comes_from_the_host(self) -> None:
+        libraries = self.host_libraries()
+        self.assertIn("libc.so.6", libraries)
+        self.assertEqual([name for name in libraries if not GLIBC.fullmatch(name)], [])
+
+    def test_a_plugin_built_with_the_sdk_runs_a_task(self) -> None:
+        spec = task(driver="script", Config={"script": "echo portable"})
+        config = f'plugin_dir = "/{PLUGIN_DIR}"\nplugin "drover-driver-script" {{}}'
+        self.assertEqual(self.output_of(spec, config), "portable\n")
+
+
+class Package(Installation):
+    prefix = "usr"
+    bundled_sources = {"libcgroup"}
 
     def test_an_exec_job_completes(self) -> None:
-        self.run_job("exec")
+        self.check_driver("exec")
+
+    def test_network_libraries_come_from_the_system(self) -> None:
+        self.assertLessEqual({"libcares.so.2", "libcrypto.so.3", "libssl.so.3", "libz.so.1"}, self.host_libraries())
+
+    def test_a_fresh_installation_starts_no_cluster(self) -> None:
+        self.assertEqual(list(self.root.glob("etc/systemd/**/drover.service")), [])
+        self.assertRegex(self.inside("drover", "agent", "-config", "/etc/drover.d", code=1), "server.*client")
+
+    def test_a_server_runs_as_the_drover_user_and_listens_on_loopback(self) -> None:
+        advertise = "\n".join(f'{name} = "127.0.0.1"' for name in ("http", "rpc", "serf"))
+        (self.root / "server.hcl").write_text(f"advertise {{\n{advertise}\n}}\n")
+        self.inside("install", "--directory", "--owner=drover", "/var/lib/drover")
+        server = self.enterContext(subprocess.Popen([
+            HERE / "enter-root", self.root, "setpriv", "--reuid=drover", "--regid=drover", "--clear-groups",
+            "drover", "agent", "-server", "-bootstrap-expect=1", "-config=/etc/drover.d", "-config=/server.hcl"]))
+        self.addCleanup(server.kill)
+        wait_for("a leader", lambda: "leader" in self.inside("sh", "-c", "drover operator raft list-peers 2>&- || :"))
+        sockets = subprocess.check_output(["ss", "-H", "--listening", "--numeric", "--tcp", "--udp"], text=True)
+        addresses = {re.sub(r"\[::ffff:(.*)\]", r"\1", row.split()[4]) for row in sockets.splitlines()}
+        self.assertEqual(addresses, {f"127.0.0.1:{port}" for port in (4646, 4647, 4648)})
+
+    def test_the_container_configuration_is_valid(self) -> None:
+        self.inside("drover", "config", "validate", "/usr/share/drover/container.hcl")
+
+
+class Upgrade(InRoot):
+    """dpkg has no standard input here, so a prompt about a configuration file fails the test."""
+
+    def install_released(self, commit: str) -> None:
+        """Installs a package that has the release's configuration and maintainer scripts, but not its programs."""
+        work = self.scratch()
+        files = subprocess.check_output(["git", "-C", SOURCE, "archive", f"{commit}:packaging"])
+        subprocess.run(["tar", "-C", work, "--no-same-permissions", "-x"], input=files, umask=0o022, check=True)
+        for name, target in (("debian", "DEBIAN"), ("agent.hcl", CONFIG),
+                             ("drover.service", "lib/systemd/system/drover.service")):
+            os.renames(work / name, work / "package" / target)
+        (work / "package/DEBIAN/control").write_text(
+            "Package: drover\nVersion: 0.1.0\nArchitecture: all\nMaintainer: nobody\nDescription: released layout\n")
+        self.inside("dpkg-deb", "--build", work / "package")
+        self.inside("dpkg", "--purge", "drover")
+        self.inside("dpkg", "--install", work / "package.deb")
+
+    def check_install_keeps_configuration(self) -> None:
+        def configuration() -> dict[Path, str]:
+            return {path: path.read_text() for path in (self.root / CONFIG).parent.iterdir()}
+        before = configuration()
+        self.inside("dpkg", "--install", f"/{PACKAGE}")
+        self.assertEqual(configuration(), before)
+
+    def test_an_unmodified_configuration_is_kept(self) -> None:
+        for commit in RELEASES:
+            self.install_released(commit)
+            self.check_install_keeps_configuration()
+
+    def test_an_edited_configuration_is_kept_until_a_purge(self) -> None:
+        self.install_released("e55347d7")
+        (self.root / CONFIG).write_text('data_dir = "/srv/drover"\n')
+        self.check_install_keeps_configuration()
+        (self.root / CONFIG).with_name("cluster.hcl").touch()
+        self.inside("dpkg", "--remove", "drover")
+        self.assertTrue((self.root / CONFIG).exists())
+        self.check_install_keeps_configuration()
+        self.inside("dpkg", "--purge", "drover")
+        self.assertFalse((self.root / CONFIG).parent.exists())
+
+    def test_a_deleted_configuration_stays_deleted(self) -> None:
+        self.install_released("e55347d7")
+        (self.root / CONFIG).unlink()
+        self.check_install_keeps_configuration()
 
 
 if __name__ == "__main__":
-    Installed.root = Path(sys.argv.pop(1))
+    InRoot.root = Path(sys.argv.pop(1))
     unittest.main(verbosity=2)

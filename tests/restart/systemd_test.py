@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The agent under a real systemd: packaging/drover.service and packaging/agent.hcl as they are, in a qemu guest with
+"""The agent under a real systemd: packaging/drover.service and container.hcl as they are, in a qemu guest with
 cgroup v2. However the unit is restarted, stopped or killed, the task keeps its pid and each of its lines; with the
 machine, or with the package when that is purged, it ends in order."""
 import os
@@ -203,7 +203,7 @@ def image(kernel):
                     "libexec/drover/drover-confined", "lib/drover/plugins/drover-driver-exec"):
         files.add_program(f"/usr/{program}", os.path.join(guest.BUILD, program), strip=True)
     files.add("/etc/systemd/system/drover.service", os.path.join(SOURCE, "packaging/drover.service"))
-    files.add("/etc/drover.d/agent.hcl", os.path.join(SOURCE, "packaging/agent.hcl"))
+    files.add("/etc/drover.d/container.hcl", os.path.join(SOURCE, "packaging/container.hcl"))
     for unit in ("systemd-journald.socket", "systemd-journald-dev-log.socket", "systemd-journald.service"):
         files.add_link(f"{SYSTEMD}/system/sysinit.target.wants/{unit}", f"../{unit}")
     files.add("/etc/systemd/system/run-tests.service", TEST_UNIT.encode())
