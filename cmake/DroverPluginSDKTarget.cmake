@@ -9,6 +9,7 @@ if(NOT TARGET Drover::PluginSDK)
     INTERFACE_COMPILE_FEATURES cxx_std_20
     # The SDK's values are filled in by name, {.id = x}, and what is not named is empty: no mistake, as g++ -Wextra thinks.
     INTERFACE_COMPILE_OPTIONS "$<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-missing-field-initializers>"
+    INTERFACE_LINK_OPTIONS -Wl,--as-needed  # drops fmt's shared library, since the SDK contains its code
     INTERFACE_LINK_LIBRARIES
       "fmt::fmt;$<IF:$<BOOL:$<TARGET_PROPERTY:DROVER_SHARED_RUNTIME>>,drover_grpc,drover_grpc_static>;Threads::Threads")
 endif()
