@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Processes that outlive the plugin. The shim's binary is carried inside this library (.incbin), so that a plugin brings
 # it along under any host.
-drover_room(NAME sdk_process ROOM plugin-sdk DEPS base cgroup LIBS Threads::Threads
+drover_room(NAME sdk_process ROOM plugin-sdk DEPS base cgroup LIBS drover_grpc Threads::Threads
   SRCS
+    crash_handler.cpp
     exec_process.cpp
     exec_spawn.cpp
     memory_dir.cpp

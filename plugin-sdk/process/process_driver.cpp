@@ -15,6 +15,7 @@
 #include "base/uuid.h"
 #include "drover/config.h"
 #include "drover/signals.h"
+#include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/process/memory_dir.h"
 
 namespace drover::sdk {
@@ -142,7 +143,7 @@ Result<std::string> ProcessDriver::memory_file(const TaskConfig& config, std::st
 }
 
 Status ProcessDriver::remove_files(const std::string& task_id) {
-    Status cleaned = cleanup(task_id);
+    Status cleaned = guarded("cleanup()", task_id, [&] { return cleanup(task_id); });
     DROVER_CHECK(remove_memory_dir(memory_dir(task_id)));
     return cleaned;
 }
@@ -200,7 +201,7 @@ Result<StartedTask> ProcessDriver::start_task(const TaskConfig& config) {
         if (tasks_.contains(config.id) || !starting_.insert(config.id).second)
             return make_error(Code::AlreadyExists, "task {} exists already", config.id);
     }
-    auto started = start(config);
+    auto started = guarded("StartTask", config.id, [&] { return start(config); });
     std::lock_guard lock(mutex_);
     starting_.erase(config.id);
     start_over_.notify_all();
@@ -222,7 +223,7 @@ Result<StartedTask> ProcessDriver::start(const TaskConfig& config) {
     DROVER_CHECK(check_output(config.stdout_path, "stdout"));
     DROVER_CHECK(check_output(config.stderr_path, "stderr"));
     DROVER_TRY(ProcessHost * host, this->host());
-    auto prepared = complete_spec(config);
+    auto prepared = guarded("prepare()", config.id, [&] { return complete_spec(config); });
     if (!prepared) {
         if (Status cleaned = remove_files(config.id); !cleaned)
             log::warn(name(), "cannot clean up", {{"task", config.id}, {"error", cleaned.error().message()}});
@@ -240,7 +241,12 @@ Result<StartedTask> ProcessDriver::start(const TaskConfig& config) {
         }
     }
     if (!process) {
-        Error error = explain(std::move(process).error(), config.id);
+        Error error = std::move(process).error();
+        Status explained = guarded("explain()", config.id, [&]() -> Status {
+            error = explain(error, config.id);
+            return {};
+        });
+        if (!explained) error = std::move(explained).error().context(error.message());
         if (Status cleaned = remove_files(config.id); !cleaned)
             log::warn(name(), "cannot clean up", {{"task", config.id}, {"error", cleaned.error().message()}});
         return error;

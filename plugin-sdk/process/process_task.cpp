@@ -6,7 +6,10 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/log.h"
 #include "base/sys/proc.h"
+#include "plugin-sdk/process/crash_format.h"
+#include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/process/process_impl.h"
 #include "plugin-sdk/process/shim_client.h"
 #include "plugin-sdk/process/spec_writer.h"
@@ -64,7 +67,15 @@ void ProcessTask::Impl::finish(const shim::Record& record) {
         waiting.swap(callbacks);
     }
     changed.notify_all();
-    for (auto& callback : waiting) callback(told);
+    for (auto& callback : waiting) {
+        const Status called = guarded(crash_format::kMonitoring, id, [&]() -> Status {
+            callback(told);
+            return {};
+        });
+        if (!called)
+            log::error("process", "an exit callback failed",
+                       {{"task", id}, {"error", called.error().message()}});
+    }
 }
 
 bool ProcessTask::Impl::ended() const {

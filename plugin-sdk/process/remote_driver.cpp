@@ -17,6 +17,8 @@
 #include "drover/config.h"
 #include "drover/process_task.h"
 #include "drover/signals.h"
+#include "plugin-sdk/process/crash_format.h"
+#include "plugin-sdk/process/guard.h"
 
 namespace drover::sdk {
 namespace {
@@ -50,6 +52,16 @@ const Schema<Record>& record_schema() {
                                    .optional("oom_killed", &Record::oom_killed)
                                    .optional("error", &Record::error);
     return schema;
+}
+
+// Logs an exception, because the polling thread has no caller to return it to.
+void run_in_background(const std::string& task_id, const std::function<void()>& step) {
+    const Status status = guarded(crash_format::kMonitoring, task_id, [&]() -> Status {
+        step();
+        return {};
+    });
+    if (!status)
+        log::error("remote", "polling failed", {{"task", task_id}, {"error", status.error().message()}});
 }
 
 }  // namespace
@@ -135,16 +147,18 @@ void RemoteDriver::add(const TaskPtr& task) {
 
 void RemoteDriver::watch() {
     for (;;) {
-        std::vector<TaskPtr> running;
+        std::map<std::string, TaskPtr> running;
         {
             std::unique_lock lock(table_->mutex);
             for (const auto& [id, task] : table_->tasks)
-                if (task && !task->ended()) running.push_back(task);
+                if (task && !task->ended()) running.emplace(id, task);
             table_->watching = !running.empty();
             if (!table_->watching) return;
         }
-        for (const TaskPtr& task : running) look_at(task);
-        std::this_thread::sleep_for(std::chrono::nanoseconds(look_period_ns()));
+        for (const auto& entry : running) run_in_background(entry.first, [&] { look_at(entry.second); });
+        int64_t period_ns = RemoteDriver::look_period_ns();
+        run_in_background("", [&] { period_ns = look_period_ns(); });
+        std::this_thread::sleep_for(std::chrono::nanoseconds(period_ns));
     }
 }
 
@@ -155,7 +169,7 @@ void RemoteDriver::look_at(const TaskPtr& task) {
         if (task->ended()) return;
         record = task->record;
     }
-    auto now = look(record.remote_id);
+    auto now = guarded("look()", record.task_id, [&] { return look(record.remote_id); });
     if (!now && now.error().code() == Code::NotFound) {
         now = RemoteStatus{.ended = true,
                            .exit = {.error = "how it ended is unknown: " + now.error().message()}};
@@ -208,7 +222,19 @@ Result<StartedTask> RemoteDriver::start_task(const TaskConfig& config) {
         if (!table_->tasks.emplace(config.id, nullptr).second)
             return make_error(Code::AlreadyExists, "task {} exists already", config.id);
     }
-    auto started = start(config);
+    bool threw = true;
+    auto started = guarded("StartTask", config.id, [&] {
+        auto result = start(config);
+        threw = false;
+        return result;
+    });
+    if (threw) {  // submit() may have created the task before it threw
+        const Status removed = guarded("DestroyTask", config.id,
+                                       [&] { return RemoteDriver::destroy_task(config.id, Force::Yes); });
+        if (!removed)
+            log::warn("remote", "cannot clean up",
+                      {{"task", config.id}, {"error", removed.error().message()}});
+    }
     if (!started) {
         std::lock_guard lock(table_->mutex);
         table_->tasks.erase(config.id);
@@ -277,7 +303,8 @@ Status RemoteDriver::recover_task(const TaskHandle& handle) {
     // If the external system lost the task, as after a reboot, return NotFound so that the agent starts it
     // again.
     if (!task->ended())
-        if (auto now = look(task->record.remote_id); !now && now.error().code() == Code::NotFound)
+        if (auto now = guarded("look()", id, [&] { return look(task->record.remote_id); });
+            !now && now.error().code() == Code::NotFound)
             return task_not_found(id);
     add(task);
     return {};

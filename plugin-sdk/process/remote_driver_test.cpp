@@ -18,6 +18,7 @@ namespace {
 struct Queue {
     std::mutex mutex;
     bool reachable = true;
+    bool throws = false;  // an outage is an exception instead of an error
     int submitted = 0, refused = 0;
     std::map<std::string, RemoteStatus> jobs;
 
@@ -25,6 +26,7 @@ struct Queue {
     Result<RemoteStatus*> ask(const std::string& job) {
         if (!reachable) {
             ++refused;
+            if (throws) throw std::runtime_error("outage");
             return make_error(Code::Unavailable, "the queue does not answer");
         }
         const auto found = jobs.find(job);
@@ -50,6 +52,7 @@ class QueueDriver final : public RemoteDriver {
         ++queue_.submitted;
         if (!crashed.empty())
             std::filesystem::copy(state_dir(), crashed, std::filesystem::copy_options::recursive);
+        if (config.name == "throws") throw std::runtime_error("bad response");
         return config.id;
     }
     Result<std::string> find(const std::string& task_id) override {
@@ -116,6 +119,36 @@ TEST_F(RemoteDriverTest, AFailedSubmissionLeavesNoRecord) {
     reach(false);
     EXPECT_EQ(driver.start_task(config_).error().code(), Code::Unavailable);
     EXPECT_EQ(list_dir(dir_ + "/tasks").value(), std::vector<std::string>());
+}
+
+TEST_F(RemoteDriverTest, AnExceptionAfterSubmissionRemovesTheTask) {
+    QueueDriver driver(queue_, dir_);
+    config_.name = "throws";
+    for (int attempt = 0; attempt < 2; ++attempt)
+        EXPECT_EQ(driver.start_task(config_).error().message(),
+                  "StartTask threw std::runtime_error: bad response");
+    EXPECT_TRUE(queue_.jobs.empty());
+    EXPECT_EQ(list_dir(dir_ + "/tasks").value(), std::vector<std::string>());
+}
+
+TEST_F(RemoteDriverTest, PollingContinuesAfterAnException) {
+    queue_.throws = true;
+    QueueDriver driver(queue_, dir_);
+    ASSERT_TRUE(driver.start_task(config_));
+    std::promise<void> exited;
+    ASSERT_TRUE(driver.wait_task(config_.id, [&](const ExitResult&) { exited.set_value(); }));
+    reach(false);
+    EXPECT_TRUE(test_support::eventually([&] {
+        std::lock_guard lock(queue_.mutex);
+        return queue_.refused >= 3;
+    }));
+    {
+        std::lock_guard lock(queue_.mutex);
+        queue_.jobs.at(config_.id).ended = true;
+        queue_.reachable = true;
+    }
+    exited.get_future().get();
+    EXPECT_TRUE(driver.destroy_task(config_.id, Force::No));
 }
 
 TEST_F(RemoteDriverTest, ATaskRunsUntilTheQueueReportsItsExit) {

@@ -14,7 +14,7 @@ grpc::ServerWriteReactor<devicepb::FingerprintResponse>* DeviceService::Fingerpr
     grpc::CallbackServerContext*, const devicepb::FingerprintRequest*) {
     using Stream = PeriodicStream<devicepb::FingerprintResponse>;
     auto sample = [this, last = std::optional<std::vector<DeviceGroup>>()]() mutable -> Stream::Sample {
-        auto now = device_.fingerprint();
+        auto now = guarded("Fingerprint", "", [&] { return device_.fingerprint(); });
         if (!now) return wire::to_status(now.error());
         if (Status sound = wire::check_groups(*now); !sound) return wire::to_status(sound.error());
         if (last == *now) return Stream::Skip{};
@@ -23,14 +23,17 @@ grpc::ServerWriteReactor<devicepb::FingerprintResponse>* DeviceService::Fingerpr
         last = std::move(*now);
         return message;
     };
-    const std::chrono::nanoseconds period(device_.fingerprint_period_ns());
+    const auto period_ns =
+        guarded("Fingerprint", "", [&]() -> Result<int64_t> { return device_.fingerprint_period_ns(); });
+    if (!period_ns) return Stream::failed(rounds_, period_ns.error());
+    const std::chrono::nanoseconds period(*period_ns);
     return new Stream(rounds_, std::max<std::chrono::nanoseconds>(period, kFingerprintPeriodMin), std::move(sample));
 }
 
 grpc::ServerUnaryReactor* DeviceService::Reserve(grpc::CallbackServerContext* context,
                                                  const devicepb::ReserveRequest* request,
                                                  devicepb::ReserveResponse* response) {
-    return run_call(pool_, context, [this, request, response]() -> Status {
+    return run_call(pool_, context, "Reserve", "", [this, request, response]() -> Status {
         std::vector<std::string> ids(request->device_ids().begin(), request->device_ids().end());
         if (ids.empty()) return make_error(Code::InvalidArgument, "Reserve: device_ids is empty");
         const DeviceShare share{request->share(), request->share_memory_mb()};
@@ -48,7 +51,7 @@ grpc::ServerWriteReactor<devicepb::StatsResponse>* DeviceService::Stats(grpc::Ca
                                                                         const devicepb::StatsRequest* request) {
     using Stream = PeriodicStream<devicepb::StatsResponse>;
     auto sample = [this]() -> Stream::Sample {
-        auto now = device_.stats();
+        auto now = guarded("Stats", "", [&] { return device_.stats(); });
         if (!now) return wire::to_status(now.error());
         devicepb::StatsResponse message;
         wire::to_proto(*now, &message);

@@ -6,23 +6,24 @@
 #include "plugin-sdk/wire/driver_wire.h"
 
 namespace drover::sdk {
-DriverService::Reactor* DriverService::run(Context* context, std::function<Status()> call) {
-    return run_call(pool_, context, std::move(call));
+DriverService::Reactor* DriverService::run(Context* context, std::string_view name, std::string_view task_id,
+                                           std::function<Status()> call) {
+    return run_call(pool_, context, name, task_id, std::move(call));
 }
 
 DriverService::Reactor* DriverService::Init(Context* context, const driverpb::InitRequest*, driverpb::InitResponse*) {
-    return run(context, [] { return Status(); });
+    return run(context, "Init", "", [] { return Status(); });
 }
 
 // The agent stops, the tasks do not: nothing to do.
 DriverService::Reactor* DriverService::Shutdown(Context* context, const driverpb::ShutdownRequest*,
                                                 driverpb::ShutdownResponse*) {
-    return run(context, [] { return Status(); });
+    return run(context, "Shutdown", "", [] { return Status(); });
 }
 
 DriverService::Reactor* DriverService::TaskConfigSchema(Context* context, const driverpb::TaskConfigSchemaRequest*,
                                                         driverpb::TaskConfigSchemaResponse* response) {
-    return run(context, [this, response]() -> Status {
+    return run(context, "TaskConfigSchema", "", [this, response]() -> Status {
         wire::to_proto(driver_.task_config_schema(), response->mutable_spec());
         return {};
     });
@@ -30,7 +31,7 @@ DriverService::Reactor* DriverService::TaskConfigSchema(Context* context, const 
 
 DriverService::Reactor* DriverService::Capabilities(Context* context, const driverpb::CapabilitiesRequest*,
                                                     driverpb::CapabilitiesResponse* response) {
-    return run(context, [this, response]() -> Status {
+    return run(context, "Capabilities", "", [this, response]() -> Status {
         wire::to_proto(driver_.capabilities(), response->mutable_capabilities());
         return {};
     });
@@ -40,19 +41,29 @@ grpc::ServerWriteReactor<driverpb::FingerprintResponse>* DriverService::Fingerpr
     Context*, const driverpb::FingerprintRequest*) {
     using Stream = PeriodicStream<driverpb::FingerprintResponse>;
     auto sample = [this, last = std::optional<sdk::Fingerprint>()]() mutable -> Stream::Sample {
-        sdk::Fingerprint now = driver_.fingerprint();
+        const auto result =
+            guarded("Fingerprint", "", [&]() -> Result<sdk::Fingerprint> { return driver_.fingerprint(); });
+        sdk::Fingerprint now = result.value_or(sdk::Fingerprint());
+        if (!result) {  // the stream stays open, so that the driver can become healthy again
+            now.health = Health::Unhealthy;
+            now.description = result.error().message();
+        }
         if (last == now) return Stream::Skip{};
         driverpb::FingerprintResponse message;
         wire::to_proto(now, &message);
         last = std::move(now);
         return message;
     };
-    return new Stream(rounds_, std::chrono::nanoseconds(driver_.fingerprint_period_ns()), std::move(sample));
+    const auto period_ns =
+        guarded("Fingerprint", "", [&]() -> Result<int64_t> { return driver_.fingerprint_period_ns(); });
+    if (!period_ns) return Stream::failed(rounds_, period_ns.error());
+    return new Stream(rounds_, std::chrono::nanoseconds(*period_ns), std::move(sample));
 }
 
 DriverService::Reactor* DriverService::RecoverTask(Context* context, const driverpb::RecoverTaskRequest* request,
                                                    driverpb::RecoverTaskResponse*) {
-    return run(context, [this, request]() -> Status {
+    const std::string& id = request->task_id().empty() ? request->handle().config().id() : request->task_id();
+    return run(context, "RecoverTask", id, [this, request]() -> Status {
         TaskHandle handle = wire::from_proto(request->handle());
         if (handle.config.id.empty()) handle.config.id = request->task_id();
         if (handle.config.id.empty())
@@ -63,15 +74,17 @@ DriverService::Reactor* DriverService::RecoverTask(Context* context, const drive
 
 DriverService::Reactor* DriverService::StartTask(Context* context, const driverpb::StartTaskRequest* request,
                                                  driverpb::StartTaskResponse* response) {
-    return run_call(starts_, context, [this, context, request, response]() -> Status {
-        // It may have waited for its turn. An agent that has died meanwhile left nobody who knows of this task, and the
-        // next one starts it under another id.
-        if (context->IsCancelled()) return make_error(Code::Cancelled, "whoever asked has gone");
-        if (request->task().id().empty()) return make_error(Code::InvalidArgument, "StartTask: task.id is not set");
-        DROVER_TRY(StartedTask started, driver_.start_task(wire::from_proto(request->task())));
-        wire::to_proto(started, response);
-        return {};
-    });
+    return run_call(
+        starts_, context, "StartTask", request->task().id(), [this, context, request, response]() -> Status {
+            // It may have waited for its turn. An agent that has died meanwhile left nobody who knows of this
+            // task, and the next one starts it under another id.
+            if (context->IsCancelled()) return make_error(Code::Cancelled, "whoever asked has gone");
+            if (request->task().id().empty())
+                return make_error(Code::InvalidArgument, "StartTask: task.id is not set");
+            DROVER_TRY(StartedTask started, driver_.start_task(wire::from_proto(request->task())));
+            wire::to_proto(started, response);
+            return {};
+        });
 }
 
 DriverService::Reactor* DriverService::WaitTask(Context*, const driverpb::WaitTaskRequest* request,
@@ -81,21 +94,21 @@ DriverService::Reactor* DriverService::WaitTask(Context*, const driverpb::WaitTa
 
 DriverService::Reactor* DriverService::StopTask(Context* context, const driverpb::StopTaskRequest* request,
                                                 driverpb::StopTaskResponse*) {
-    return run(context, [this, request] {
+    return run(context, "StopTask", request->task_id(), [this, request] {
         return driver_.stop_task(request->task_id(), wire::duration_from_proto(request->timeout()), request->signal());
     });
 }
 
 DriverService::Reactor* DriverService::DestroyTask(Context* context, const driverpb::DestroyTaskRequest* request,
                                                    driverpb::DestroyTaskResponse*) {
-    return run(context, [this, request] {
+    return run(context, "DestroyTask", request->task_id(), [this, request] {
         return driver_.destroy_task(request->task_id(), request->force() ? Force::Yes : Force::No);
     });
 }
 
 DriverService::Reactor* DriverService::InspectTask(Context* context, const driverpb::InspectTaskRequest* request,
                                                    driverpb::InspectTaskResponse* response) {
-    return run(context, [this, request, response]() -> Status {
+    return run(context, "InspectTask", request->task_id(), [this, request, response]() -> Status {
         DROVER_TRY(TaskStatus status, driver_.inspect_task(request->task_id()));
         wire::to_proto(status, response);
         return {};
@@ -108,7 +121,7 @@ grpc::ServerWriteReactor<driverpb::TaskStatsResponse>* DriverService::TaskStats(
     const auto period = stats_period(wire::duration_from_proto(request->collection_interval()));
     // The request does not outlive this call.
     auto sample = [this, task_id = request->task_id()]() -> Stream::Sample {
-        auto stats = driver_.task_stats(task_id);
+        auto stats = guarded("TaskStats", task_id, [&] { return driver_.task_stats(task_id); });
         if (!stats) {
             // An error would be logged by the host once an interval, for ever.
             if (stats.error().code() == Code::Unimplemented) return Stream::Skip{};
@@ -131,18 +144,19 @@ grpc::ServerWriteReactor<driverpb::DriverTaskEvent>* DriverService::TaskEvents(C
 DriverService::Reactor* DriverService::ConfineTask(Context* context,
                                                    const driverpb::ConfineTaskRequest* request,
                                                    driverpb::ConfineTaskResponse*) {
-    return run(context,
+    return run(context, "ConfineTask", request->task_id(),
                [this, request] { return driver_.confine_task(request->task_id(), request->shared_cpus()); });
 }
 
 DriverService::Reactor* DriverService::SignalTask(Context* context, const driverpb::SignalTaskRequest* request,
                                                   driverpb::SignalTaskResponse*) {
-    return run(context, [this, request] { return driver_.signal_task(request->task_id(), request->signal()); });
+    return run(context, "SignalTask", request->task_id(),
+               [this, request] { return driver_.signal_task(request->task_id(), request->signal()); });
 }
 
 DriverService::Reactor* DriverService::ExecTask(Context* context, const driverpb::ExecTaskRequest* request,
                                                 driverpb::ExecTaskResponse* response) {
-    return run(context, [this, request, response]() -> Status {
+    return run(context, "ExecTask", request->task_id(), [this, request, response]() -> Status {
         std::vector<std::string> command(request->command().begin(), request->command().end());
         DROVER_TRY(ExecOutput output,
                    driver_.exec_task(request->task_id(), command, wire::duration_from_proto(request->timeout())));
@@ -158,7 +172,7 @@ DriverService::ExecTaskStreaming(Context*) {
 
 DriverService::Reactor* DriverService::CreateNetwork(Context* context, const driverpb::CreateNetworkRequest* request,
                                                      driverpb::CreateNetworkResponse* response) {
-    return run(context, [this, request, response]() -> Status {
+    return run(context, "CreateNetwork", request->alloc_id(), [this, request, response]() -> Status {
         DROVER_TRY(CreatedNetwork network, driver_.create_network(request->alloc_id(), request->hostname()));
         wire::to_proto(network, response);
         return {};
@@ -167,7 +181,7 @@ DriverService::Reactor* DriverService::CreateNetwork(Context* context, const dri
 
 DriverService::Reactor* DriverService::DestroyNetwork(Context* context, const driverpb::DestroyNetworkRequest* request,
                                                       driverpb::DestroyNetworkResponse*) {
-    return run(context, [this, request] {
+    return run(context, "DestroyNetwork", request->alloc_id(), [this, request] {
         return driver_.destroy_network(request->alloc_id(), wire::from_proto(request->isolation_spec()));
     });
 }

@@ -49,7 +49,8 @@ class DriverService final : public driverpb::Driver::CallbackService {
 
  private:
     // Runs `call` on the pool and finishes with what it returns. The messages live until then.
-    Reactor* run(Context* context, std::function<Status()> call);
+    Reactor* run(Context* context, std::string_view name, std::string_view task_id,
+                 std::function<Status()> call);
 
     sdk::Driver& driver_;
     ThreadPool& pool_;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "plugin-sdk/server/exec_call.h"
 
+#include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/wire/driver_wire.h"
 
 namespace drover::sdk {
@@ -166,7 +167,8 @@ grpc::Status ExecCall::say_end(const ExitResult& exit) {
 }
 
 void ExecCall::run() {
-    Result<ExitResult> exit = driver_.exec_task_streaming(task_id_, request_, *this);
+    Result<ExitResult> exit = guarded("ExecTaskStreaming", task_id_,
+                                      [&] { return driver_.exec_task_streaming(task_id_, request_, *this); });
     grpc::Status end;
     std::optional<Error> broken;
     {

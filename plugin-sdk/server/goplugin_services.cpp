@@ -3,6 +3,7 @@
 
 #include <mutex>
 
+#include "plugin-sdk/server/streams.h"
 #include "plugin-sdk/wire/driver_wire.h"
 
 namespace drover::sdk {
@@ -12,19 +13,25 @@ namespace drover::sdk {
 grpc::ServerUnaryReactor* BaseService::PluginInfo(grpc::CallbackServerContext* context,
                                                   const basepb::PluginInfoRequest*,
                                                   basepb::PluginInfoResponse* response) {
-    wire::to_proto(sdk::PluginInfo{plugin_.type, plugin_.name(), plugin_.version(), {wire::kApiVersion}},
-                   response);
+    const Status status = guarded("PluginInfo", "", [&]() -> Status {
+        wire::to_proto(sdk::PluginInfo{plugin_.type, plugin_.name(), plugin_.version(), {wire::kApiVersion}},
+                       response);
+        return {};
+    });
     auto* reactor = context->DefaultReactor();
-    reactor->Finish(grpc::Status::OK);
+    finish_call(reactor, status);
     return reactor;
 }
 
 grpc::ServerUnaryReactor* BaseService::ConfigSchema(grpc::CallbackServerContext* context,
                                                     const basepb::ConfigSchemaRequest*,
                                                     basepb::ConfigSchemaResponse* response) {
-    if (auto spec = plugin_.config_schema()) wire::to_proto(*spec, response->mutable_spec());
+    const Status status = guarded("ConfigSchema", "", [&]() -> Status {
+        if (auto spec = plugin_.config_schema()) wire::to_proto(*spec, response->mutable_spec());
+        return {};
+    });
     auto* reactor = context->DefaultReactor();
-    reactor->Finish(grpc::Status::OK);
+    finish_call(reactor, status);
     return reactor;
 }
 
@@ -39,7 +46,7 @@ grpc::ServerUnaryReactor* BaseService::SetConfig(grpc::CallbackServerContext* co
             }
             return plugin_.set_config(request->msgpack_config(), agent);
         };
-        Status status = set().context("SetConfig failed");
+        Status status = guarded("SetConfig", "", set).context("SetConfig failed");
         reactor->Finish(status ? grpc::Status::OK : wire::to_status(status.error()));
     });
     return reactor;

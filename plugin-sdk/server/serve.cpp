@@ -21,6 +21,7 @@
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/server/device_service.h"
 #include "plugin-sdk/server/driver_service.h"
 #include "plugin-sdk/server/goplugin_services.h"
@@ -70,10 +71,16 @@ void log_grpc(gpr_log_func_args* args) {
     if (log::enabled(level)) log::write(level, "grpc", args->message, {{"file", args->file}, {"line", args->line}});
 }
 
+bool has_debugger() {
+    const auto status = read_file("/proc/self/status");
+    return status && status->find("TracerPid:\t0\n") == std::string::npos;
+}
+
 // Most of what the program touched was for its start (static initialisers, descriptors, gRPC's set-up), or for tasks
 // that came and went. Lets go of the code and constants mapped by that, which come back from the page cache when they
 // are used again, and of memory that nobody holds. An idle plugin is 3 to 6 MB smaller for it.
 void release_pages() {
+    if (has_debugger()) return;  // dropping code pages would remove its breakpoints
     auto release = [](struct dl_phdr_info* info, size_t, void*) -> int {
         const auto page = static_cast<uintptr_t>(::sysconf(_SC_PAGESIZE));
         for (int i = 0; i < info->dlpi_phnum; ++i) {
@@ -98,6 +105,7 @@ struct Plugin {
 
 int serve_until_end(const Plugin& plugin, const HandshakeRequest& request) {
     const std::string name = plugin.identity.name();
+    const std::string version = plugin.identity.version();
     auto socket = SocketDir::create(request);
     if (!socket) {
         log::error(name, "cannot make a socket", {{"error", socket.error().message()}});
@@ -137,8 +145,9 @@ int serve_until_end(const Plugin& plugin, const HandshakeRequest& request) {
         log::error(name, "the host does not listen", {{"error", said.error().message()}});
         return 1;
     }
+    ::setlinebuf(stdout);  // nothing flushes the buffer when the plugin exits
     release_pages();
-    log::debug(name, "plugin serves", {{"socket", socket->socket_path()}, {"version", plugin.identity.version()}});
+    log::debug(name, "plugin serves", {{"socket", socket->socket_path()}, {"version", version}});
 
     uint64_t count = 0;
     while (::read(g_end_fd, &count, sizeof count) < 0 && errno == EINTR) {
@@ -147,7 +156,7 @@ int serve_until_end(const Plugin& plugin, const HandshakeRequest& request) {
     return 0;
 }
 
-int serve_plugin(const Plugin& plugin) {
+int handshake_and_serve(const Plugin& plugin) {
     const char* kind = plugin.identity.type == PluginType::Driver ? "driver" : "device";
     auto request = read_handshake_request(kind, plugin.identity.name(), environment);
     if (!request) {
@@ -162,13 +171,24 @@ int serve_plugin(const Plugin& plugin) {
     gpr_set_log_function(log_grpc);
     // Debian builds Abseil with a search for deadlocks in each lock that gRPC takes.
     absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
-    int status = serve_until_end(plugin, *request);
+    int status = detail::run_main([&] { return serve_until_end(plugin, *request); });
     // No destructors, no waiting: calls in progress may take as long as a task takes to stop. What must survive a kill
     // at any instruction survives this as well.
     ::_exit(status);
 }
 
+int serve_plugin(const Plugin& plugin) {
+    return detail::run_main([&] { return handshake_and_serve(plugin); });
+}
+
 }  // namespace
+
+int detail::run_main(const std::function<int()>& body) {
+    install_crash_handler();
+    const auto status = guarded("the main thread", "", [&]() -> Result<int> { return body(); });
+    if (!status) fmt::print(stderr, "[ERROR] the plugin cannot start: {}\n", status.error().message());
+    return status.value_or(1);
+}
 
 int serve_driver(int, char**, std::unique_ptr<Driver> owned) {
     Driver* driver = owned.release();

@@ -7,8 +7,7 @@
 
 namespace drover::sdk {
 
-void finish_call(grpc::ServerUnaryReactor* reactor, const std::function<Status()>& call) {
-    Status status = call();
+void finish_call(grpc::ServerUnaryReactor* reactor, const Status& status) {
     reactor->Finish(status ? grpc::Status::OK : wire::to_status(status.error()));
 }
 
@@ -110,8 +109,10 @@ grpc::ServerUnaryReactor* WaitRegistry::wait(const std::string& task_id, driverp
     }
     if (first) {
         pool_.post([this, task_id] {
-            Status asked =
-                driver_.wait_task(task_id, [this, task_id](const ExitResult& exit) { finish(task_id, exit); });
+            Status asked = guarded("WaitTask", task_id, [&] {
+                return driver_.wait_task(task_id,
+                                         [this, task_id](const ExitResult& exit) { finish(task_id, exit); });
+            });
             if (!asked) finish(task_id, asked.error());
         });
     }

@@ -18,7 +18,9 @@
 
 #include "base/thread_pool.h"
 #include "drover/driver.h"
+#include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/server/sample_rounds.h"
+#include "plugin-sdk/wire/driver_wire.h"
 #include "proto/plugin/driver.pb.h"
 
 namespace drover::sdk {
@@ -36,6 +38,11 @@ class PeriodicStream final : public grpc::ServerWriteReactor<Message>, private S
  public:
     struct Skip {};  // nothing new
     using Sample = std::variant<Message, Skip, grpc::Status>;
+
+    // Returns a stream that ends at once with `error`.
+    static PeriodicStream* failed(SampleRounds& rounds, const Error& error) {
+        return new PeriodicStream(rounds, {}, [status = wire::to_status(error)] { return Sample(status); });
+    }
 
     PeriodicStream(SampleRounds& rounds, std::chrono::nanoseconds period, std::function<Sample()> sample)
         : rounds_(rounds), period_(period), sample_(std::move(sample)) {
@@ -85,14 +92,18 @@ class PeriodicStream final : public grpc::ServerWriteReactor<Message>, private S
     bool cancelled_ = false;
 };
 
-void finish_call(grpc::ServerUnaryReactor* reactor, const std::function<Status()>& call);
+void finish_call(grpc::ServerUnaryReactor* reactor, const Status& status);
 
 // A unary call on the pool or in a lane: finishes with what `call` returns. The messages live until then.
+// `name` and `task_id` are passed to guarded(), and must live as long.
 template <class Workers>
 grpc::ServerUnaryReactor* run_call(Workers& workers, grpc::CallbackServerContext* context,
+                                   std::string_view name, std::string_view task_id,
                                    std::function<Status()> call) {
     grpc::ServerUnaryReactor* reactor = context->DefaultReactor();
-    workers.post([reactor, call = std::move(call)] { finish_call(reactor, call); });
+    workers.post([reactor, name, task_id, call = std::move(call)] {
+        finish_call(reactor, guarded(name, task_id, call));
+    });
     return reactor;
 }
 

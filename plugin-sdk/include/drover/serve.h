@@ -8,6 +8,7 @@
 // SIGPIPE do not end a plugin) and the log. Errors are told on stderr and give the status 1. Being killed is no error:
 // nothing is kept in this process that its successor cannot find.
 #pragma once
+#include <functional>
 #include <memory>
 #include <type_traits>
 
@@ -20,13 +21,20 @@ namespace drover::sdk {
 int serve_driver(int argc, char** argv, std::unique_ptr<Driver> driver);
 int serve_device(int argc, char** argv, std::unique_ptr<DevicePlugin> device);
 
+namespace detail {
+// Installs the crash handler and calls `body`. If that throws, prints the exception and returns 1.
+int run_main(const std::function<int()>& body);
+}  // namespace detail
+
 template <class P>
 int serve(int argc, char** argv) {
-    if constexpr (std::is_base_of_v<DevicePlugin, P>) {
-        return serve_device(argc, argv, std::make_unique<P>());
-    } else {
-        return serve_driver(argc, argv, std::make_unique<P>());
-    }
+    return detail::run_main([&] {
+        if constexpr (std::is_base_of_v<DevicePlugin, P>) {
+            return serve_device(argc, argv, std::make_unique<P>());
+        } else {
+            return serve_driver(argc, argv, std::make_unique<P>());
+        }
+    });
 }
 
 }  // namespace drover::sdk
