@@ -2,6 +2,8 @@
 # What has no other room in it, apart: the handshake, records, the search for plugins, the start of a process.
 drover_room(NAME agent_launch ROOM agent PCH STD DEPS base LIBS drover_grpc nlohmann_json::nlohmann_json
   SRCS
+    crash_policy.cpp
+    crash_report.cpp
     discover.cpp
     handshake.cpp
     plugin_log.cpp
@@ -10,6 +12,7 @@ drover_room(NAME agent_launch ROOM agent PCH STD DEPS base LIBS drover_grpc nloh
 )
 drover_test(NAME agent_launch DEPS agent_launch
   SRCS
+    crash_policy_test.cpp
     discover_test.cpp
     handshake_test.cpp
     plugin_log_test.cpp

@@ -7,6 +7,7 @@
 
 #include "agent/common/strand.h"
 #include "base/clock.h"
+#include "plugin-sdk/process/crash_format.h"
 
 namespace drover::agent {
 
@@ -49,6 +50,13 @@ class NothingOpen : public OpenCall {
     void cancel() override {}
 };
 
+// Dispatched and periodic jobs count as their parent.
+std::string workload_of(const sdk::TaskConfig& task) {
+    return fmt::format("{:?}{:?}{:?}{:?}", task.namespace_name,
+                       task.parent_job_id.empty() ? task.job_id : task.parent_job_id, task.task_group_name,
+                       task.name);
+}
+
 }  // namespace
 
 DriverClient::DriverClient(std::string name, const HostLimits& limits, boost::asio::io_context& io,
@@ -79,6 +87,7 @@ void DriverClient::attach(std::shared_ptr<PluginRpc> rpc, ConfigSchema schema, s
         tasks_.clear();
         recoveries_->begin(instance->generation);
         status_.generation = instance->generation;
+        if (status_.build != build) crashes_ = {};  // a new executable may have fixed them
         status_.build = std::move(build);
         status_.task_config_schema = instance->schema.serialized();
         attributes_outdated_ = true;
@@ -101,6 +110,11 @@ void DriverClient::detach(const PluginRpc& rpc) {
         status_.generation = 0;
     }
     recoveries_->end();
+}
+
+CrashPolicy::Verdict DriverClient::record_crash(const CrashReport& crash) {
+    std::lock_guard lock(mutex_);
+    return crashes_.record(crash, tasks_, mono_now());
 }
 
 void DriverClient::update(const std::function<void(DriverStatus&)>& change) {
@@ -193,12 +207,24 @@ void DriverClient::with_instance(Need need, std::function<void(Result<InstancePt
             if (std::erase(self->waiters_, waiter) == 0) return;  // attach() or give_up() was faster
             why = self->status_.description;
         }
+        why = why.substr(0, why.find(" (last output: "));  // it may contain another job's data
         waiter->use(make_error(Code::Unavailable, "driver \"{}\" is not available{}{}", self->name_,
                                why.empty() ? "" : ": ", why));
     });
 }
 
-Result<DriverClient::InstancePtr> DriverClient::holding(const std::string& task_id) const {
+Status DriverClient::admit(std::string_view call, const std::string& task_id) const {
+    std::lock_guard lock(mutex_);
+    return crashes_.admit(call, task_id);
+}
+
+Status DriverClient::admit_start(const sdk::TaskConfig& config) {
+    std::lock_guard lock(mutex_);
+    return crashes_.admit_start(workload_of(config), mono_now());
+}
+
+Result<DriverClient::InstancePtr> DriverClient::holding(std::string_view call,
+                                                        const std::string& task_id) const {
     std::lock_guard lock(mutex_);
     if (!live_) return make_error(Code::Unavailable, "the plugin of driver \"{}\" is not running", name_);
     if (tasks_.count(task_id) == 0) {
@@ -206,20 +232,22 @@ Result<DriverClient::InstancePtr> DriverClient::holding(const std::string& task_
                           "this instance of driver \"{}\" does not hold task {}: it must be recovered first",
                           name_, task_id);
     }
+    DROVER_CHECK(crashes_.admit(call, task_id));
     return live_;
 }
 
-Result<DriverClient::InstancePtr> DriverClient::exec_instance(const std::string& task_id) const {
-    DROVER_TRY(auto instance, holding(task_id));
+Result<DriverClient::InstancePtr> DriverClient::exec_instance(std::string_view call,
+                                                              const std::string& task_id) const {
+    DROVER_TRY(auto instance, holding(call, task_id));
     if (!instance->capabilities.exec) {
         return make_error(Code::Unimplemented, "driver \"{}\" does not support exec", name_);
     }
     return instance;
 }
 
-void DriverClient::remember(const InstancePtr& instance, const std::string& task_id) {
+void DriverClient::remember(const InstancePtr& instance, const std::string& task_id, std::string workload) {
     std::lock_guard lock(mutex_);
-    if (live_ == instance) tasks_.insert(task_id);
+    if (live_ == instance) tasks_.emplace(task_id, std::move(workload));
 }
 
 void DriverClient::forget(const std::string& task_id) {
@@ -275,7 +303,9 @@ void DriverClient::start_task(sdk::TaskConfig config, Done<sdk::StartedTask> don
     with_instance(Need::Live, [self = shared_from_this(), config = std::move(config),
                                done](Result<InstancePtr> instance) {
         if (!instance) return done(std::move(instance).error());
-        self->remember(*instance, config.id);  // already now: the start may take long, and can be stopped
+        if (Status admitted = self->admit_start(config); !admitted) return done(std::move(admitted).error());
+        // already now: the start may take long, and can be stopped
+        self->remember(*instance, config.id, workload_of(config));
         (*instance)->rpc->start_task(config, done);
     });
 }
@@ -286,18 +316,23 @@ void DriverClient::recover_task(sdk::TaskHandle handle, Done<void> done) {
         if (!instance) return done(std::move(instance).error());
         const uint64_t generation = (*instance)->generation;
         const std::string id = handle.config.id;
+        // Recovering a task resumes its monitoring. The task runner limits crashes in RecoverTask itself.
+        if (Status admitted = self->admit(sdk::crash_format::kMonitoring, id); !admitted)
+            return done(std::move(admitted).error());
         auto send = [self, instance = *instance, handle](Done<void> answered) {
-            instance->rpc->recover_task(handle, [self, instance, id = handle.config.id, answered](Status recovered) {
-                if (recovered) self->remember(instance, id);
-                answered(std::move(recovered));
-            });
+            instance->rpc->recover_task(
+                handle, [self, instance, id = handle.config.id, workload = workload_of(handle.config),
+                         answered](Status recovered) {
+                    if (recovered) self->remember(instance, id, workload);
+                    answered(std::move(recovered));
+                });
         };
         self->recoveries_->offer(generation, id, std::move(send), done);
     });
 }
 
 std::unique_ptr<OpenCall> DriverClient::wait_task(const std::string& task_id, Done<sdk::ExitResult> done) {
-    auto instance = holding(task_id);
+    auto instance = holding("WaitTask", task_id);
     if (!instance) {
         fail(done, std::move(instance).error());
         return std::make_unique<NothingOpen>();
@@ -307,7 +342,7 @@ std::unique_ptr<OpenCall> DriverClient::wait_task(const std::string& task_id, Do
 
 void DriverClient::stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal,
                              Done<void> done) {
-    auto instance = holding(task_id);
+    auto instance = holding("StopTask", task_id);
     if (!instance) return fail(done, std::move(instance).error());
     (*instance)->rpc->stop_task(task_id, timeout_ns, signal, std::move(done));
 }
@@ -320,6 +355,10 @@ void DriverClient::destroy_task(const std::string& task_id, Destroy how, Done<vo
     }
     if (!instance)
         return fail(done, make_error(Code::Unavailable, "the plugin of driver \"{}\" is not running", name_));
+    if (Status admitted = admit("DestroyTask", task_id); !admitted) {
+        forget(task_id);
+        return fail(done, std::move(admitted).error());
+    }
     instance->rpc->destroy_task(task_id, how == Destroy::Force,
                                 [self = shared_from_this(), task_id, done](Status destroyed) {
                                     if (destroyed || destroyed.error().code() == Code::NotFound)
@@ -329,7 +368,7 @@ void DriverClient::destroy_task(const std::string& task_id, Destroy how, Done<vo
 }
 
 void DriverClient::signal_task(const std::string& task_id, const std::string& signal, Done<void> done) {
-    auto instance = holding(task_id);
+    auto instance = holding("SignalTask", task_id);
     if (!instance) return fail(done, std::move(instance).error());
     if (!(*instance)->capabilities.send_signals)
         return fail(done, make_error(Code::Unimplemented, "driver \"{}\" does not support signals", name_));
@@ -337,13 +376,13 @@ void DriverClient::signal_task(const std::string& task_id, const std::string& si
 }
 
 void DriverClient::confine_task(const std::string& task_id, const std::string& shared_cpus, Done<void> done) {
-    auto instance = holding(task_id);
+    auto instance = holding("ConfineTask", task_id);
     if (!instance) return fail(done, std::move(instance).error());
     (*instance)->rpc->confine_task(task_id, shared_cpus, std::move(done));
 }
 
 void DriverClient::inspect_task(const std::string& task_id, Done<sdk::TaskStatus> done) {
-    auto instance = holding(task_id);
+    auto instance = holding("InspectTask", task_id);
     if (!instance) return fail(done, std::move(instance).error());
     (*instance)->rpc->inspect_task(task_id, std::move(done));
 }
@@ -351,7 +390,7 @@ void DriverClient::inspect_task(const std::string& task_id, Done<sdk::TaskStatus
 std::unique_ptr<OpenCall> DriverClient::stream_stats(const std::string& task_id, int64_t interval_ns,
                                                      std::function<void(sdk::TaskStats)> sample,
                                                      Done<void> done) {
-    auto instance = holding(task_id);
+    auto instance = holding("TaskStats", task_id);
     if (!instance) {
         fail(done, std::move(instance).error());
         return std::make_unique<NothingOpen>();
@@ -361,30 +400,36 @@ std::unique_ptr<OpenCall> DriverClient::stream_stats(const std::string& task_id,
 
 void DriverClient::create_network(const std::string& alloc_id, const std::string& hostname,
                                   Done<sdk::CreatedNetwork> done) {
-    with_instance(Need::Live, [alloc_id, hostname, done](Result<InstancePtr> instance) {
-        if (!instance) return done(std::move(instance).error());
-        (*instance)->rpc->create_network(alloc_id, hostname, done);
-    });
+    with_instance(Need::Live,
+                  [self = shared_from_this(), alloc_id, hostname, done](Result<InstancePtr> instance) {
+                      if (!instance) return done(std::move(instance).error());
+                      if (Status admitted = self->admit("CreateNetwork", alloc_id); !admitted)
+                          return done(std::move(admitted).error());
+                      (*instance)->rpc->create_network(alloc_id, hostname, done);
+                  });
 }
 
 void DriverClient::destroy_network(const std::string& alloc_id, sdk::NetworkIsolation network,
                                    Done<void> done) {
-    with_instance(Need::Live, [alloc_id, network = std::move(network), done](Result<InstancePtr> instance) {
+    with_instance(Need::Live, [self = shared_from_this(), alloc_id, network = std::move(network),
+                               done](Result<InstancePtr> instance) {
         if (!instance) return done(std::move(instance).error());
+        if (Status admitted = self->admit("DestroyNetwork", alloc_id); !admitted)
+            return done(std::move(admitted).error());
         (*instance)->rpc->destroy_network(alloc_id, network, done);
     });
 }
 
 void DriverClient::exec_task(const std::string& task_id, std::vector<std::string> command, int64_t timeout_ns,
                              Done<sdk::ExecOutput> done) {
-    auto instance = exec_instance(task_id);
+    auto instance = exec_instance("ExecTask", task_id);
     if (!instance) return fail(done, std::move(instance).error());
     (*instance)->rpc->exec_task(task_id, command, timeout_ns, std::move(done));
 }
 
 Result<std::unique_ptr<ports::ExecSession>> DriverClient::exec_streaming(const std::string& task_id,
                                                                          const sdk::ExecRequest& request) {
-    DROVER_TRY(const auto instance, exec_instance(task_id));
+    DROVER_TRY(const auto instance, exec_instance("ExecTaskStreaming", task_id));
     return instance->rpc->exec_streaming(task_id, request);
 }
 

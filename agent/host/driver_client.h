@@ -8,11 +8,11 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <set>
 #include <string>
 #include <vector>
 
 #include "agent/host/config_schema.h"
+#include "agent/host/crash_policy.h"
 #include "agent/host/driver.h"
 #include "agent/host/limits.h"
 #include "agent/host/plugin_rpc.h"
@@ -34,6 +34,8 @@ class DriverClient : public Driver, public std::enable_shared_from_this<DriverCl
     // The instance behind this connection is gone (another one may be attached already). Status and schema
     // stay as they are.
     void detach(const PluginRpc& rpc);
+    // Records a crash of the attached instance. Call it before detach().
+    CrashPolicy::Verdict record_crash(const CrashReport& crash);
     void set_fingerprint(const sdk::Fingerprint& fingerprint);
     // Not usable for longer than a moment, or not at all.
     void set_unhealthy(const std::string& description);
@@ -88,11 +90,14 @@ class DriverClient : public Driver, public std::enable_shared_from_this<DriverCl
     // is gone.
     enum class Need { Live, Any };
     void with_instance(Need need, std::function<void(Result<InstancePtr>)> use);
-    // The live instance, if it holds the task.
-    Result<InstancePtr> holding(const std::string& task_id) const;
+    // These apply the CrashPolicy.
+    Status admit(std::string_view call, const std::string& task_id) const;
+    Status admit_start(const sdk::TaskConfig& config);
+    // The live instance, if it holds the task and the call is admitted.
+    Result<InstancePtr> holding(std::string_view call, const std::string& task_id) const;
     // The same, if the driver has exec.
-    Result<InstancePtr> exec_instance(const std::string& task_id) const;
-    void remember(const InstancePtr& instance, const std::string& task_id);
+    Result<InstancePtr> exec_instance(std::string_view call, const std::string& task_id) const;
+    void remember(const InstancePtr& instance, const std::string& task_id, std::string workload);
     void forget(const std::string& task_id);
     template <class T>
     void fail(const Done<T>& done, Error error);
@@ -108,7 +113,8 @@ class DriverClient : public Driver, public std::enable_shared_from_this<DriverCl
     InstancePtr live_;  // null: none now
     InstancePtr last_;
     uint64_t generations_ = 0;
-    std::set<std::string> tasks_;  // held by live_, or being started
+    CrashPolicy crashes_;
+    CrashPolicy::Tasks tasks_;  // held by live_, or being started
     DriverStatus status_;
     bool attributes_outdated_ = false;  // they are those of an earlier instance
     std::optional<Error> gone_;

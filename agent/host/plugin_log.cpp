@@ -110,6 +110,7 @@ PluginLogLine PluginLog::parse(std::string_view line) {
             if (starts_with(line, tag)) out.level = level;
         }
         out.message = printable(line);
+        crash_.parse_line(out.message);
     }
     constexpr size_t kTailLines = 3, kTailBytes = 300;
     tail_.push_back(valid_utf8(out.message.substr(0, kTailBytes)));

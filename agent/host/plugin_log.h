@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "agent/host/crash_report.h"
 #include "base/log.h"
 
 namespace drover::agent {
@@ -27,11 +28,13 @@ class PluginLog {
     std::vector<PluginLogLine> finish();
     // The last few lines, for "why did it exit": newest last, joined by "; ", bounded.
     std::string tail() const;
+    const CrashReport& crash() const { return crash_; }
 
  private:
     PluginLogLine parse(std::string_view line);
     std::string partial_;
     std::vector<std::string> tail_;
+    CrashReport crash_;
     bool panicking_ = false;
 };
 

@@ -11,5 +11,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     for (auto& line : log.feed(text.substr(size / 2))) lines.push_back(std::move(line));
     for (auto& line : log.finish()) lines.push_back(std::move(line));
     for (const auto& line : lines) DROVER_ASSERT(line.message.find('\n') == std::string::npos);
+    DROVER_ASSERT(log.crash().trace().size() < 4096);
     return 0;
 }

@@ -9,12 +9,13 @@
 
 #include "agent/host/limits.h"
 #include "base/process_exit.h"
+#include "plugin-sdk/process/crash_format.h"
 
 namespace drover::agent {
 namespace {
 
 // How a child ended, as text; only that it did for a process that was not ours (its parent was told, not we).
-std::string exit_text(int pidfd, pid_t pid) {
+std::string exit_text(int pidfd, pid_t pid, int& signal) {
     constexpr auto kPidfd = static_cast<idtype_t>(3);  // P_PIDFD, missing in older headers
     siginfo_t info{};
     int got = ::waitid(kPidfd, static_cast<id_t>(pidfd), &info, WEXITED | WNOHANG);
@@ -22,6 +23,7 @@ std::string exit_text(int pidfd, pid_t pid) {
         got = ::waitid(P_PID, static_cast<id_t>(pid), &info, WEXITED | WNOHANG);
     if (got != 0 || info.si_pid == 0) return "exited";
     if (info.si_code == CLD_EXITED) return fmt::format("exited with code {}", info.si_status);
+    signal = info.si_status;
     return fmt::format("killed by signal {}", info.si_status);
 }
 
@@ -132,17 +134,26 @@ void PluginProcess::on_exit() {
 void PluginProcess::tell_exit() {
     if (reads_ > 0) return;
     const auto keep = shared_from_this();
-    std::string reason = exit_text(pidfd_.native_handle(), pid_);
+    std::string reason = exit_text(pidfd_.native_handle(), pid_, signal_);
     drain(stdout_, &PluginProcess::take_stdout);
     drain(stderr_, &PluginProcess::take_stderr);
     for (auto& line : stderr_log_.finish()) write_plugin_log(log_name_, line);
     const std::string tail = !stderr_log_.tail().empty() ? stderr_log_.tail()
                              : !line_.empty()            ? line_
                                                          : stdout_log_.tail();
-    if (!tail.empty()) reason += fmt::format(" (last output: {})", tail);
+    if (!stderr_log_.crash().signal.empty())
+        reason = stderr_log_.crash().summary();
+    else if (!tail.empty())
+        reason += fmt::format(" (last output: {})", tail);
     boost::system::error_code ignored;
     pidfd_.close(ignored);
     if (auto exited = std::exchange(on_exited_, nullptr)) exited(std::move(reason));
+}
+
+CrashReport PluginProcess::crash() const {
+    CrashReport report = stderr_log_.crash();
+    if (report.signal.empty()) report.signal = sdk::crash_format::signal_name(signal_);
+    return report;
 }
 
 void PluginProcess::served_by(pid_t peer) {

@@ -43,6 +43,8 @@ class PluginProcess : public std::enable_shared_from_this<PluginProcess> {
 
     pid_t pid() const { return pid_; }
     bool exited() const { return exited_; }
+    // Returns the report from stderr, or only the signal if the plugin crashed without writing one.
+    CrashReport crash() const;
     enum class Reach { Process, Group };
     void kill(Reach reach = Reach::Process);
     // No more callbacks and no more reading.
@@ -75,6 +77,7 @@ class PluginProcess : public std::enable_shared_from_this<PluginProcess> {
     std::function<void(std::string)> first_line_;
     std::function<void(std::string)> on_exited_;
     int reads_ = 0;  // whose handlers are still to come
+    int signal_ = 0;  // that killed the process
     bool exited_ = false;
     bool detached_ = false;
 };

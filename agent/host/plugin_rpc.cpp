@@ -110,6 +110,11 @@ void PluginRpc::close() {
     impl_->cancel_calls([](Impl::Shape) { return true; });
 }
 
+void PluginRpc::set_crash(Error error) {
+    std::lock_guard lock(impl_->mutex);
+    impl_->crash = std::move(error);
+}
+
 void PluginRpc::wait_idle() {
     std::unique_lock lock(impl_->mutex);
     impl_->idle.wait(lock, [&] { return impl_->calls.empty(); });
@@ -337,6 +342,7 @@ std::unique_ptr<OpenCall> PluginRpc::task_stats(const std::string& task_id, int6
 
 void PluginRpc::create_network(const std::string& alloc_id, const std::string& hostname,
                                Done<sdk::CreatedNetwork> done) {
+    done = impl_->with_crash(std::move(done));
     driverpb::CreateNetworkRequest request;
     request.set_alloc_id(alloc_id);
     request.set_hostname(hostname);

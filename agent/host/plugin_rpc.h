@@ -46,6 +46,8 @@ class PluginRpc {
     void drop_calls();
     // Ends every call; later ones answer Unavailable. Idempotent.
     void close();
+    // Sets the error for Reserve and CreateNetwork calls that a crash interrupted. Call it before close().
+    void set_crash(Error error);
     // Blocks until no callback of this connection is running or will run any more; after close().
     void wait_idle();
     bool idle() const;

@@ -17,6 +17,7 @@ std::unique_ptr<OpenCall> PluginRpc::device_fingerprint(
 
 void PluginRpc::device_reserve(const std::vector<std::string>& ids, const sdk::DeviceShare& share,
                                Done<sdk::DeviceReservation> done) {
+    done = impl_->with_crash(std::move(done));
     devicepb::ReserveRequest request;
     wire::to_proto(ids, share, &request);
     impl_->unary<devicepb::ReserveResponse>(

@@ -114,19 +114,37 @@ struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
         pollfd ends{socket.get(), POLLRDHUP, 0};
         return ::poll(&ends, 1, 0) != 0;
     }
-    // Tells whether the plugin is lost, as soon as it is, or when one that was about to go has had the time for it.
-    void when_certain(std::function<void(bool lost)> then) {
+    // Tells whether the plugin is lost, as soon as it is, or when one that was about to go has had the time
+    // for it. Until::Closed also waits for the supervisor to close a broken connection.
+    enum class Until { Broken, Closed };
+    void when_certain(std::function<void(bool lost)> then, Until until = Until::Broken) {
         auto timer = std::make_shared<boost::asio::steady_timer>(boost::asio::make_strand(io));
         const auto on_strand = [timer](auto f) { run_on(timer->get_executor(), std::move(f)); };
         const uint64_t id = admit(Shape::Unary, [timer, on_strand] { on_strand([timer] { timer->cancel(); }); });
         if (id == 0) return run_on(io, [then = std::move(then)] { then(true); });
-        on_strand([self = shared_from_this(), timer, id, then = std::move(then)]() mutable {
-            timer->expires_after(std::chrono::nanoseconds(self->over() ? 0 : self->limits.verdict_ns));
+        on_strand([self = shared_from_this(), timer, id, until, then = std::move(then)]() mutable {
+            const bool certain = until == Until::Broken ? self->over() : self->is_ending();
+            timer->expires_after(std::chrono::nanoseconds(certain ? 0 : self->limits.verdict_ns));
             timer->async_wait([self, timer, id, then = std::move(then)](const boost::system::error_code&) {
                 then(self->over());
                 self->leave(id);
             });
         });
+    }
+    // Adds the crash report to the error of a call during which the plugin died. This is for calls that
+    // precede StartTask, whose task the supervisor cannot send an event to.
+    template <class T>
+    Done<T> with_crash(Done<T> done) {
+        return [self = shared_from_this(), done = std::move(done)](Result<T> result) {
+            if (result || !outcome_unknown(result.error()) || !self->over()) return done(std::move(result));
+            auto finish = [self, done, error = result.error()](bool) {
+                std::unique_lock lock(self->mutex);
+                Error reported = self->crash.value_or(error);
+                lock.unlock();
+                done(std::move(reported));
+            };
+            self->when_certain(std::move(finish), Until::Closed);
+        };
     }
     void cancel_calls(std::function<bool(Shape)> which) {
         std::vector<std::function<void()>> open;
@@ -259,6 +277,7 @@ struct PluginRpc::Impl : std::enable_shared_from_this<PluginRpc::Impl> {
     bool closed = false;
     bool ending = false;  // calls were cancelled
     std::atomic<bool> remote_tasks = false;
+    std::optional<Error> crash;
     uint64_t last_call = 0;
     struct Open {
         Shape shape;

@@ -183,6 +183,29 @@ void PluginSupervisor::kill_process(bool worked) {
     process_->kill(worked || status().reattached ? PluginProcess::Reach::Process : PluginProcess::Reach::Group);
 }
 
+// Must run before the connection is closed, while the driver's tasks and calls are still known.
+void PluginSupervisor::report_crash() {
+    if (!process_ || !rpc_) return;
+    const CrashReport crash = process_->crash();
+    if (crash.signal.empty()) return;
+    // An aborted Reserve is repeated at once, which would crash the plugin again.
+    const Code code = crash.call == "Reserve" ? Code::Internal : Code::Aborted;
+    rpc_->set_crash(Error(code, "the plugin " + crash.summary() + crash.trace(), drover::Retry::Yes));
+    if (!client_) return;
+    const auto verdict = client_->record_crash(crash);
+    if (verdict.caused_by_task) backoff_.reset();
+    for (const auto& [task_id, message] : verdict.events) {
+        const auto parts = split(task_id, '/');  // "<alloc id>/<task>/<suffix>"
+        if (parts.size() != 3) continue;
+        host_.task_event({.task_id = task_id,
+                          .alloc_id = parts[0],
+                          .task_name = parts[1],
+                          .timestamp_unix_ns = unix_now(),
+                          .message = message,
+                          .annotations = {}});
+    }
+}
+
 // Anything that makes this instance useless: it exited, hangs, or was refused. Ends in a relaunch or in
 // Failed.
 void PluginSupervisor::lost(std::string reason, Retry retry) {
@@ -193,6 +216,7 @@ void PluginSupervisor::lost(std::string reason, Retry retry) {
     fingerprint_timer_.cancel();
     events_timer_.cancel();
     const bool was_healthy = std::exchange(healthy_since_ns_, 0) != 0;
+    if (was_healthy) report_crash();
     let_go_of_connection();
     if (process_) kill_process(was_healthy);  // reaped by its own watch, which lives on
     forget_process();

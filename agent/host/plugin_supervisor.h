@@ -137,6 +137,7 @@ class PluginSupervisor : public std::enable_shared_from_this<PluginSupervisor> {
     void schedule_health_check();
     void check_health();
     void lost(std::string reason, Retry retry = Retry::Yes);
+    void report_crash();
     void replace_now(Spec spec, Done<void> done);
     void answer_replacement(Status status);
     void set_unhealthy(const std::string& description);

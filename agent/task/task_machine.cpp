@@ -220,7 +220,10 @@ void TaskMachine::on(const task_event::RecoverFailed& failed) {
         const bool again = ++lost_starts_ < kLostStartsMax;
         if (!again) {
             lost_starts_ = 0;
-            show(events::driver_failure(tick_.now_ns, failed.error));
+            const auto message = fmt::format(
+                "the driver plugin died during {} attempts to start this task (see the agent's log): {}",
+                kLostStartsMax, failed.error);
+            show(events::driver_failure(tick_.now_ns, message));
         }
         record_.set_restart_requested(again);
         record_.set_start_failed(true);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // alloc status: one allocation with its tasks, their resources and their recent events.
 #include "base/clock.h"
+#include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/hardware_text.h"
@@ -320,12 +321,16 @@ void AllocView::show_events(const model::TaskState& state) {
     for (int i = state.events_size() - 1; i >= oldest; --i) {
         const auto& event = state.events(i);
         auto text = event.display_message().empty() ? event.message() : event.display_message();
-        std::replace(text.begin(), text.end(), '\n', ' ');
-        rows.push_back({format_time(event.time()), event.type(), text});
+        // Each frame of a plugin's stack trace gets its own row.
+        const auto trace = text.begin() + std::min(text.find("\n  #0 "), text.size());
+        std::replace(text.begin(), trace, '\n', ' ');
+        const auto lines = split(trim(text).empty() ? "<none>" : text, '\n');
+        rows.push_back({format_time(event.time()), event.type(), lines[0]});
+        for (size_t line = 1; line < lines.size(); ++line) rows.push_back({"", "", lines[line]});
     }
     if (rows.size() == 1) return;
     in_.io.line("\nRecent Events:");
-    in_.io.line(table(rows));
+    in_.io.line(table(rows, Empty::Keep));
 }
 
 int list_allocs(Invocation& in, api::Client& client) {
