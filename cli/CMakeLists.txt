@@ -62,6 +62,11 @@ drover_room(NAME cli PCH FULL
     plugin/plugin_check_config.cpp
     plugin/plugin_new.cpp
     plugin/plugin_verbs.cpp
+    plugin/run/local_task.cpp
+    plugin/run/plugin_run.cpp
+    plugin/run/plugin_session.cpp
+    plugin/run/rpc_trace.cpp
+    plugin/run/transcript.cpp
     service/service_commands.cpp
     tools/fmt_files.cpp
     tools/simulate.cpp
@@ -74,7 +79,7 @@ drover_room(NAME cli PCH FULL
     volume/csi_commands.cpp
     volume/volume_commands.cpp
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls
-  LIBS re2 drover_daemon_config drover_simulation drover_agent_host drover_sdk_testing)
+  LIBS re2 drover_daemon_config drover_simulation drover_agent_host drover_agent_task drover_sdk_testing)
 
 if(TARGET drover_agent AND TARGET drover_server-lite)
   add_executable(drover main.cpp)

@@ -43,6 +43,7 @@ std::vector<Command> node_status_commands();
 std::vector<Command> plugin_check_commands();
 std::vector<Command> plugin_commands();
 std::vector<Command> plugin_new_commands();
+std::vector<Command> plugin_run_commands();
 std::vector<Command> quota_commands();
 std::vector<Command> raft_commands();
 std::vector<Command> service_commands();
@@ -69,10 +70,11 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     login_commands,         man_page_commands,     misc_commands,
     namespace_commands,     node_access_commands,  node_commands,
     node_shutdown_commands, node_status_commands,  plugin_check_commands,
-    plugin_commands,        plugin_new_commands,   quota_commands,
-    raft_commands,          service_commands,      simulate_commands,
-    snapshot_commands,      tls_commands,          top_commands,
-    var_commands,           var_lock_commands,     volume_commands,
+    plugin_commands,        plugin_new_commands,   plugin_run_commands,
+    quota_commands,         raft_commands,         service_commands,
+    simulate_commands,      snapshot_commands,     tls_commands,
+    top_commands,           var_commands,          var_lock_commands,
+    volume_commands,
 };
 
 struct CommandGroup {

@@ -5,6 +5,7 @@
 # NAME=REGEX, matched against the start of the path; the first match wins. Add a row when a group passes about 40 files.
 set(DROVER_UNITY_GROUPS
   "hooks=agent/task/hooks/"
+  "plugin_run=cli/plugin/run/"
   "routes=api/routes/"
   "workloads=cli/(alloc|job)/"
   "commands=cli/(acl|namespace|operator|service|var|volume)/")

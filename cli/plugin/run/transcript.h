@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// The output of `plugin run`: RPCs and the plugin's and task's output, each line labelled with its source.
+#pragma once
+#include <list>
+#include <mutex>
+#include <optional>
+#include <string>
+
+#include "base/fd.h"
+#include "base/result.h"
+#include "cli/framework/command.h"
+
+namespace drover::cli {
+
+// Thread-safe.
+class Transcript {
+ public:
+    explicit Transcript(Streams io);
+    ~Transcript();
+
+    // Creates a FIFO and prints what is written to it.
+    Status follow(const std::string& path, std::string label);
+    std::optional<std::string> first_line(const std::string& path);
+    // Waits briefly for output from the FIFOs, and prints it.
+    void poll();
+    // Prints pending output first, so that it precedes the response to the RPC that caused it.
+    void print(std::string_view label, std::string_view text);
+
+ private:
+    struct Source {
+        std::string path, label;
+        UniqueFd fifo;
+        std::string partial = {};
+        int64_t read_at_ns = 0;
+        std::optional<std::string> first_line = {};
+    };
+    void drain();
+    void end_line(Source& source);
+    void write(std::string_view label, std::string_view line);
+
+    Streams io_;
+    std::mutex mutex_;
+    std::list<Source> sources_;
+};
+
+}  // namespace drover::cli
