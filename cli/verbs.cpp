@@ -45,6 +45,7 @@ std::vector<Command> node_status_commands();
 std::vector<Command> plugin_check_commands();
 std::vector<Command> plugin_commands();
 std::vector<Command> plugin_new_commands();
+std::vector<Command> plugin_run_commands();
 std::vector<Command> quota_commands();
 std::vector<Command> raft_commands();
 std::vector<Command> service_commands();
@@ -76,6 +77,23 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     snapshot_commands,      tls_commands,           top_commands,
     var_commands,           var_lock_commands,      volume_commands,
     enrollment_commands,    cluster_setup_commands,
+    acl_commands,           alloc_commands,        alloc_copy_commands,
+    alloc_exec_commands,    alloc_file_commands,   alloc_port_forward_commands,
+    alloc_status_commands,  auth_method_commands,  autopilot_commands,
+    complete_commands,      completion_commands,   config_validate_commands,
+    csi_commands,           debug_commands,        deployment_commands,
+    eval_commands,          fmt_commands,          gossip_commands,
+    job_commands,           job_dispatch_commands, job_init_commands,
+    job_restart_commands,   job_run_commands,      job_scale_commands,
+    job_status_commands,    job_version_commands,  keyring_commands,
+    login_commands,         man_page_commands,     misc_commands,
+    namespace_commands,     node_access_commands,  node_commands,
+    node_shutdown_commands, node_status_commands,  plugin_check_commands,
+    plugin_commands,        plugin_new_commands,   plugin_run_commands,
+    quota_commands,         raft_commands,         service_commands,
+    simulate_commands,      snapshot_commands,     tls_commands,
+    top_commands,           var_commands,          var_lock_commands,
+    volume_commands,
 };
 
 struct CommandGroup {
