@@ -57,7 +57,7 @@ std::string coloured(const Streams& io, Outcome outcome) {
 // Lines as the checks end, so that a long run shows where it is.
 class Printer {
  public:
-    explicit Printer(Streams& io) : io_(io) {
+    Printer(Streams& io, bool verbose) : io_(io), verbose_(verbose) {
         for (const CheckInfo& check : sdk::testing::suite_checks())
             width_ = std::max(width_, check.name.size());
     }
@@ -74,6 +74,9 @@ class Printer {
             fmt::format("{}  {:{}}  {:>7}  {}", coloured(io_, result.outcome), result.name, width_,
                         fmt::format("{} ms", result.duration_ns / kMillisecond), result.detail);
         io_.line(text.substr(0, text.find_last_not_of(' ') + 1));
+        if (!verbose_ && !result.plugin_died) return;
+        for (const std::string& line : split(result.plugin_stderr, '\n'))
+            if (!line.empty()) io_.line("      | " + line);
     }
     void clear() {
         if (shown_) io_.out("\r\033[K");
@@ -82,6 +85,7 @@ class Printer {
 
  private:
     Streams& io_;
+    bool verbose_;
     size_t width_ = 0;
     bool shown_ = false;
 };
@@ -108,7 +112,14 @@ std::string to_json(const SuiteReport& report) {
         field(out, "Name", result.name);
         field(out += ",", "Result", json_word(result.outcome));
         field(out += ",", "Detail", result.detail);
+        field(out += ",", "Stderr", result.plugin_stderr);
         out += fmt::format(",\"DurationNs\":{}}}", result.duration_ns);
+    }
+    out += "],\"NotTested\":[";
+    for (const auto& [feature, reason] : report.not_tested) {
+        field(out += out.back() == '[' ? "{" : ",{", "Feature", feature);
+        field(out += ",", "Reason", reason);
+        out += "}";
     }
     return out + "]}";
 }
@@ -130,7 +141,7 @@ int plugin_check(Invocation& in) {
         if (!config) return fail(in, "Error reading the configuration: {}", config.error().message());
         options.config = std::move(*config);
     }
-    Printer printer(in.io);
+    Printer printer(in.io, in.on("verbose"));
     if (!in.on("json")) {
         options.on_begin = [&](const CheckInfo& check) { printer.begin(check); };
         options.on_progress = [&](const CheckInfo& check, int done, int all) {
@@ -149,6 +160,8 @@ int plugin_check(Invocation& in) {
         in.io.line(to_json(*report));
     } else {
         in.io.line("");
+        for (const auto& [feature, reason] : report->not_tested)
+            in.io.line(fmt::format("Not tested: {} ({})", feature, reason));
         in.io.line(summary(*report));
     }
     if (g_stop) return fail(in, "Interrupted: the remaining checks were not made");
@@ -164,15 +177,19 @@ std::vector<Command> plugin_check_commands() {
          .usage = "[options] <binary>",
          .description = "Starts a driver or device plugin as an agent would, and tests its handshake, "
                         "schemas, configuration errors, fingerprint, task lifecycle, recovery after kill -9, "
-                        "and leaks over up to 200 tasks. Prints one line per check and exits with 1 if any "
-                        "fails. No agent is needed, and everything that the plugin started is cleaned up.",
+                        "and leaks over up to 200 tasks. As root, it also tests that tasks get their "
+                        "environment, user, limits, mounts, devices, network and output streams. Prints one "
+                        "line per check, with the reason if it was skipped, and exits with 1 if any "
+                        "fails. No agent is needed, and the plugin's tasks are cleaned up.",
          .general = General::None,
          .flags = {{"config", kText,
                     "An HCL file with the test settings. Its plugin block configures the plugin. The blocks "
                     "task \"running\" and task \"ending\" hold the config of a long-running task and of one "
                     "that exits (with exit_code, stdout and user). The exec block names a command to run in "
-                    "the running task. The bundled raw_exec, exec and java drivers need no file."},
+                    "the running task. A skip block disables a check. "
+                    "The bundled raw_exec, exec and java drivers need no file."},
                    {"run", kText, "Run only the checks whose name contains this string."},
+                   {"verbose", kBool, "Print the plugin's stderr after each check, not only if it dies."},
                    {"json", kBool, "Print the report as JSON."}},
          .args = one_argument("<binary>"),
          .run = plugin_check},

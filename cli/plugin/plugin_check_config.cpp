@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/plugin_check_config.h"
 
+#include <algorithm>
+
 #include "agent/host/config_schema.h"
 #include "base/files.h"
 #include "hcl/convert.h"
@@ -30,13 +32,17 @@ class Reader {
 
     SuiteConfig read(const hcl::Body& body) {
         SuiteConfig out;
-        const auto content = body.content(
-            {.attributes = {}, .blocks = {{"plugin", {}}, {"task", {"name"}}, {"exec", {}}}}, diagnostics_);
+        const auto content =
+            body.content({.attributes = {},
+                          .blocks = {{"plugin", {}}, {"task", {"name"}}, {"exec", {}}, {"skip", {"check"}}}},
+                         diagnostics_);
         for (const hcl::Block& block : content.blocks) {
             if (block.type == "plugin")
                 out.plugin = config(block);
             else if (block.type == "exec")
                 out.exec = exec(block);
+            else if (block.type == "skip")
+                out.skip[block.labels[0]] = skip_reason(block);
             else if (block.labels[0] == "running")
                 out.running = task(block);
             else if (block.labels[0] == "ending")
@@ -99,6 +105,18 @@ class Reader {
         out.stdout_text = text(content, "stdout");
         out.user = text(content, "user");
         return out;
+    }
+
+    std::string skip_reason(const hcl::Block& block) {
+        if (std::ranges::count(sdk::testing::suite_checks(), block.labels[0],
+                               &sdk::testing::CheckInfo::name) == 0)
+            diagnostics_.error(
+                "Unknown check",
+                fmt::format("Expected a check's full name, such as \"runtime/dns\", found {:?}.",
+                            block.labels[0]),
+                block.def_range);
+        return text(block.body->content({.attributes = {{"reason", true}}, .blocks = {}}, diagnostics_),
+                    "reason");
     }
 
     SuiteExec exec(const hcl::Block& block) {

@@ -7,6 +7,7 @@
 //                                                 commands can be run in it, if that takes a while
 //   task "ending" { config { ... } exit_code = 3 stdout = "hello" user = "nobody" }
 //   exec { command = ["/bin/echo", "hi"] stdout = "hi" }
+//   skip "runtime/dns" { reason = "tasks run in a virtual machine" }
 #pragma once
 #include <string>
 

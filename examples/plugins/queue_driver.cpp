@@ -58,6 +58,8 @@ class QueueDriver final : public sdk::RemoteDriver {
     // Adds the task to the queue, and returns the queue's job number.
     Result<std::string> submit(const sdk::TaskConfig& task) override {
         DROVER_TRY(const TaskConfig config, task_schema.decode(task.msgpack_driver_config));
+        if (!task.user.empty())
+            return make_error(Code::InvalidArgument, "user: not supported; tasks run as the queue's owner");
         // -L labels the queue's job with the task ID, so that find() can look it up.
         std::vector<std::string> args = {"-n", "-L", task.id, "/usr/bin/env", "-i"};
         for (const auto& [key, value] : task.env) args.push_back(key + "=" + value);

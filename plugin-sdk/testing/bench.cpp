@@ -22,6 +22,7 @@ namespace {
 
 constexpr int kPipeBytes = 1 << 20;  // what a task may print before it has to wait for us
 constexpr size_t kLastWordsMax = 400;
+constexpr off_t kStderrBytesMax = 64 << 10;  // per check
 
 // What an agent's own environment gives to a plugin, without what other hosts may have put there for
 // themselves.
@@ -80,7 +81,7 @@ Bench::~Bench() {
     if (!dir_.empty()) (void)remove_tree(dir_);
 }
 
-LaunchOptions Bench::launch_options() const {
+LaunchOptions Bench::launch_options() {
     LaunchOptions out;
     out.binary = options_.binary;
     out.env = inherited_environment();
@@ -91,6 +92,7 @@ LaunchOptions Bench::launch_options() const {
     out.env["DROVER_CGROUP_PARENT"] = cgroup_;
     out.stderr_path = dir_ + "/stderr";
     out.call_timeout_ns = options_.call_timeout_ns;
+    out.on_death = [this](int status) { death_ = death_.value_or(status); };
     return out;
 }
 
@@ -138,6 +140,24 @@ std::unique_ptr<PluginProcess> Bench::take() {
     return std::move(plugin_);
 }
 
+std::optional<int> Bench::take_death() {
+    if (plugin_ && !lives(plugin_->pid())) drop();
+    return std::exchange(death_, std::nullopt);
+}
+
+std::string Bench::take_stderr() {
+    const UniqueFd file(::open((dir_ + "/stderr").c_str(), O_RDONLY | O_CLOEXEC));
+    const off_t end = file ? ::lseek(file.get(), 0, SEEK_END) : 0;
+    const off_t taken = std::exchange(stderr_taken_, end);
+    if (end <= taken) return "";
+    const off_t begin = std::max(taken, end - kStderrBytesMax);
+    std::string text(static_cast<size_t>(end - begin), '\0');
+    text.resize(
+        static_cast<size_t>(std::max<ssize_t>(0, ::pread(file.get(), text.data(), text.size(), begin))));
+    return (begin > taken ? fmt::format("[{} bytes omitted]\n", begin - taken) : "") +
+           valid_utf8(std::move(text));
+}
+
 Result<Bench::Pipe> Bench::make_pipe(const std::string& path) {
     Pipe out;
     out.path = path;
@@ -148,13 +168,13 @@ Result<Bench::Pipe> Bench::make_pipe(const std::string& path) {
     return out;
 }
 
-Result<TaskConfig> Bench::make_task(const SuiteTask& task) {
+Result<TaskConfig> Bench::make_task(const SuiteTask& task, const std::string& alloc_id) {
     DROVER_TRY(PluginProcess * driver, plugin());
     DROVER_TRY(HclSpec schema, driver->task_config_schema());
     TaskConfig out;
     DROVER_TRY(out.msgpack_driver_config, task.config(schema).context("the task's config block"));
     const std::string suffix = short_id(new_uuid());
-    out.alloc_id = "5f0f6a3e-0000-4000-8000-drovercheck0";
+    out.alloc_id = alloc_id;
     out.id = fmt::format("{}/check/{}", out.alloc_id, suffix);
     out.name = "check";
     out.job_id = out.job_name = "drover-check";
@@ -229,6 +249,12 @@ std::string Bench::printed(const std::string& task_id) {
             pipe->text.append(bytes, static_cast<size_t>(n));
     }
     return found->second.out.text;
+}
+
+std::string Bench::printed_to_stderr(const std::string& task_id) {
+    printed(task_id);  // drains both FIFOs
+    const auto found = tasks_.find(task_id);
+    return found == tasks_.end() ? "" : found->second.err.text;
 }
 
 pid_t Bench::task_pid(const std::string& task_id) {

@@ -53,7 +53,7 @@ class Bench {
     ~Bench();  // kills what is left
 
     // --- the plugin
-    LaunchOptions launch_options() const;
+    LaunchOptions launch_options();
     // The live, configured instance; launches it when there is none or the last one has died.
     Result<PluginProcess*> plugin();
     Result<PluginProcess*> relaunch_after_kill();      // SIGKILL to the one, a successor configured
@@ -61,6 +61,10 @@ class Bench {
     Status configure(PluginProcess& plugin, bool with_agent);
     void drop();  // kills the live instance, if any
     std::unique_ptr<PluginProcess> take();
+    // Returns the exit status of the first instance that has died on its own since the last call.
+    std::optional<int> take_death();
+    // Returns what all instances have written to stderr since the last call, or the end of it if it is long.
+    std::string take_stderr();
 
     const SuiteOptions& options() const { return options_; }
     const SuiteConfig& config() const { return config_; }
@@ -69,19 +73,26 @@ class Bench {
     bool stopped() const { return options_.stop && options_.stop->load(); }
 
     // --- tasks
-    Result<TaskConfig> make_task(const SuiteTask& task);
+    Result<TaskConfig> make_task(const SuiteTask& task,
+                                 const std::string& alloc_id = "5f0f6a3e-0000-4000-8000-drovercheck0");
     Result<StartedTask> start(const SuiteTask& task);
     Status forget(const std::string& task_id);  // DestroyTask with force, and its pipes
     Status forget_all();
     std::string printed(const std::string& task_id);  // what the task has written to stdout so far
+    std::string printed_to_stderr(const std::string& task_id);
+    // The process name that Probe found for the running task; empty if the task has no local process.
+    std::optional<std::string>& workload_name() { return workload_name_; }
     // The task's process, when the driver tells its id in InspectTask's attributes.
     pid_t task_pid(const std::string& task_id);
     // Also of one that is no descendant of ours: a container is its daemon's.
     static bool lives(pid_t pid);
 
     // --- the machine
+    const std::string& dir() const { return dir_; }
+    const std::string& cgroup_parent() const { return cgroup_; }  // empty if cgroups are not available
+
     std::set<pid_t> processes() const;             // all below this process, zombies of no interest reaped
-    std::vector<std::string> left_behind() const;  // mounts and control groups
+    std::vector<std::string> left_behind() const;  // mounts and task state
     std::string last_words() const;  // the last line on the plugin's stderr that tells of trouble
 
  private:
@@ -100,6 +111,9 @@ class Bench {
     std::string dir_, cgroup_;
     int subreaper_before_ = 0;
     std::set<pid_t> before_;
+    std::optional<int> death_;
+    off_t stderr_taken_ = 0;
+    std::optional<std::string> workload_name_;
     std::unique_ptr<PluginProcess> plugin_;
     std::map<std::string, Pipes> tasks_;
     int tasks_made_ = 0;
@@ -123,6 +137,10 @@ struct Check {
 const std::vector<Check>& launch_checks();
 const std::vector<Check>& driver_checks();
 const std::vector<Check>& task_checks();
+const std::vector<Check>& process_checks();
+const std::vector<Check>& filesystem_checks();
+const std::vector<Check>& network_checks();
+const std::vector<Check>& cgroup_checks();
 const std::vector<Check>& recovery_checks();
 const std::vector<Check>& device_checks();
 

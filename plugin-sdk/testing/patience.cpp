@@ -13,9 +13,10 @@
 namespace drover::sdk::testing {
 namespace {
 
-constexpr int64_t kPauseNs = 5 * kMillisecond;
-// A longer one was not quiet: this process had no processor.
-constexpr int64_t kPauseMaxNs = 20 * kMillisecond;
+// Each poll scans /proc, so the pauses grow.
+constexpr int64_t kPauseMinNs = 2 * kMillisecond, kPauseMaxNs = 64 * kMillisecond;
+// If a pause overruns by more than this, the rest was spent waiting for a CPU and does not count.
+constexpr int64_t kOverrunMaxNs = 15 * kMillisecond;
 constexpr int64_t kBusyShare = 10;
 
 // Runs, waits for a processor, or for a disk.
@@ -39,16 +40,19 @@ bool anybody_has_work() {
 }  // namespace
 
 bool eventually(const std::function<bool()>& condition, int64_t timeout_ns) {
+    if (condition()) return true;
+    int64_t pause_ns = kPauseMinNs;
     for (int64_t left_ns = timeout_ns, seen_ns = mono_now(); left_ns > 0;) {
+        ::usleep(static_cast<useconds_t>(pause_ns / kMicrosecond));
+        const bool busy = anybody_has_work();  // first, because the condition may wake the plugin
         if (condition()) return true;
-        ::usleep(kPauseNs / kMicrosecond);
-        const bool busy = anybody_has_work();
         const int64_t now = mono_now();
-        const int64_t passed_ns = std::min(now - seen_ns, kPauseMaxNs);
+        const int64_t passed_ns = std::min(now - seen_ns, pause_ns + kOverrunMaxNs);
         left_ns -= busy ? passed_ns / kBusyShare : passed_ns;
         seen_ns = now;
+        pause_ns = std::min(2 * pause_ns, kPauseMaxNs);
     }
-    return condition();
+    return false;
 }
 
 }  // namespace drover::sdk::testing

@@ -5,7 +5,6 @@
 #include <grpcpp/create_channel.h>
 #include <poll.h>
 #include <signal.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <condition_variable>
@@ -18,6 +17,7 @@
 #include "base/strings.h"
 #include "base/sys/proc.h"
 #include "plugin-sdk/server/handshake.h"
+#include "plugin-sdk/testing/exit_status.h"
 #include "plugin-sdk/testing/patience.h"
 #include "plugin-sdk/wire/driver_wire.h"
 #include "proto/plugin/base.grpc.pb.h"
@@ -85,13 +85,6 @@ Result<std::string> read_line(int fd, int64_t timeout_ns) {
     }
 }
 
-int reap(pid_t pid) {
-    int status = 0;
-    while (::waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-    }
-    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
-}
-
 // By the process, not by the end of its output: what it started may hold that open.
 Result<int> wait_for_end(pid_t pid, int64_t timeout_ns) {
     UniqueFd process(sys::pidfd_open(pid));
@@ -114,6 +107,7 @@ Status to_result(const grpc::Status& status) {
 struct PluginProcess::Impl {
     pid_t pid = 0;
     bool running = false;
+    std::function<void(int)> on_death;
     UniqueFd out;
     std::string line;
     int64_t launch_ns = 0;
@@ -152,6 +146,7 @@ Result<std::unique_ptr<PluginProcess>> PluginProcess::launch(const LaunchOptions
     auto impl = std::make_unique<Impl>();
     impl->pid = spawned.pid;
     impl->running = true;
+    impl->on_death = options.on_death;
     impl->out = std::move(spawned.out);
     impl->call_ns = options.call_timeout_ns;
     if (auto dir = options.env.find("PLUGIN_UNIX_SOCKET_DIR"); dir != options.env.end()) impl->socket_dir = dir->second;
@@ -211,8 +206,7 @@ std::string PluginProcess::printed_after_handshake() {
 }
 
 void PluginProcess::kill() {
-    ::kill(impl_->pid, SIGKILL);
-    reap(impl_->pid);
+    if (const auto status = kill_and_reap(impl_->pid); status && impl_->on_death) impl_->on_death(*status);
     impl_->running = false;
 }
 
@@ -223,6 +217,7 @@ Result<int> PluginProcess::shutdown(int64_t timeout_ns) {
     (void)impl_->call(stub.get(), &plugin::GRPCController::Stub::Shutdown, empty, &reply, timeout_ns);
     DROVER_TRY(int status, wait_for_end(impl_->pid, timeout_ns));
     impl_->running = false;
+    if (is_signal_status(status) && impl_->on_death) impl_->on_death(status);
     return status;
 }
 

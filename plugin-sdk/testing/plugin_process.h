@@ -23,6 +23,8 @@ struct LaunchOptions {
     std::string stderr_path;  // a file; empty: /dev/null
     bool cookie = true;
     int64_t call_timeout_ns = 30'000'000'000;  // also how long the handshake may take
+    // Receives the exit status of a plugin that died on its own, at the latest in ~PluginProcess.
+    std::function<void(int)> on_death = {};
 };
 
 // A WaitTask in progress. One thread at a time.

@@ -8,6 +8,7 @@
 
 #include "base/strings.h"
 #include "plugin-sdk/testing/bench.h"
+#include "plugin-sdk/testing/exit_status.h"
 #include "plugin-sdk/wire/msgpack.h"
 
 namespace drover::sdk::testing {
@@ -18,9 +19,18 @@ constexpr int kLaunchFailuresMax = 3;  // of one after the other: then the rest 
 std::vector<Check> all_checks() {
     std::vector<Check> out;
     for (const auto* table :
-         {&launch_checks(), &driver_checks(), &task_checks(), &recovery_checks(), &device_checks()})
+         {&launch_checks(), &driver_checks(), &task_checks(), &process_checks(), &filesystem_checks(),
+          &network_checks(), &cgroup_checks(), &recovery_checks(), &device_checks()})
         out.insert(out.end(), table->begin(), table->end());
     return out;
+}
+
+StringMap untested_driver_features() {
+    return {{"ports, /etc/hosts, and network modes other than \"group\"",
+             "their effect depends on the driver's task config"},
+            {"mount propagation, SELinux labels and NUMA nodes", "they depend on the host's setup"},
+            {"CPU quotas, shared cores, soft memory limits, swap and OOM scores",
+             "each driver has its own policy"}};
 }
 
 Result<std::string> find_binary(const std::string& path) {
@@ -53,10 +63,18 @@ class Runner {
             Status cleaned = bench_.forget_all();
             if (verdict.outcome == Outcome::Pass && !cleaned)
                 verdict = failed("cleaning up: {}", cleaned.error().message());
-            if (verdict.outcome == Outcome::Fail) after_failure(check, verdict);
+            if (verdict.outcome == Outcome::Fail) after_failure(check);
         }
-        report_.results.push_back(
-            {std::string(check.name), verdict.outcome, verdict.detail, mono_now() - begun});
+        const std::optional<int> death = bench_.take_death();
+        if (death) {
+            verdict = failed("the plugin {}{}", describe_exit_status(*death),
+                             verdict.outcome == Outcome::Pass ? "" : ": " + verdict.detail);
+        } else if (verdict.outcome == Outcome::Fail) {
+            const std::string words = bench_.last_words();
+            if (!words.empty()) verdict.detail += "; the plugin said on stderr: " + words;
+        }
+        report_.results.push_back({std::string(check.name), verdict.outcome, verdict.detail,
+                                   mono_now() - begun, bench_.take_stderr(), death.has_value()});
         if (options.on_end) options.on_end(report_.results.back());
     }
 
@@ -68,7 +86,8 @@ class Runner {
         if (!info) return no_launch(info.error());
         report_.plugin = *info;
         SuiteConfig config = bench_.options().config;
-        SuiteConfig bundled = bundled_config(info->name).value_or(SuiteConfig{});
+        SuiteConfig bundled =
+            bundled_config(info->name, !bench_.cgroup_parent().empty()).value_or(SuiteConfig{});
         if (!config.plugin) config.plugin = bundled.plugin;
         if (!config.exec) config.exec = bundled.exec;
         if (!config.running && !config.ending) {
@@ -83,6 +102,9 @@ class Runner {
     void no_launch(const Error& error) { no_plugin_ = "the plugin does not answer: " + error.message(); }
 
     Verdict unmet(const Check& check) {
+        const StringMap& skip = bench_.config().skip;
+        if (const auto reason = skip.find(std::string(check.name)); reason != skip.end())
+            return skipped("disabled in the configuration: {}", reason->second);
         if (check.needs == Needs::Nothing) return {};
         if (!no_plugin_.empty()) return skipped("{}", no_plugin_);
         auto plugin = bench_.plugin();
@@ -99,9 +121,7 @@ class Runner {
     }
 
     // An instance that failed once is not trusted with the next check.
-    void after_failure(const Check& check, Verdict& verdict) {
-        const std::string words = bench_.last_words();
-        if (!words.empty()) verdict.detail += "; the plugin said on stderr: " + words;
+    void after_failure(const Check& check) {
         bench_.drop();
         if (check.name == "driver/fingerprint") no_tasks_ = "no task can run here: see driver/fingerprint";
         if (check.name == "driver/start") no_tasks_ = "no task starts: see driver/start";
@@ -121,7 +141,7 @@ ConfigSource plain_config(Value::Map config) {
     };
 }
 
-std::optional<SuiteConfig> bundled_config(const std::string& plugin) {
+std::optional<SuiteConfig> bundled_config(const std::string& plugin, bool has_cgroups) {
     const std::string said = "drover-check\n";
     SuiteConfig out;
     if (plugin == "mock_device") {
@@ -138,7 +158,9 @@ std::optional<SuiteConfig> bundled_config(const std::string& plugin) {
         out.ending = task({{"run_for", "300ms"}, {"exit_code", 3}, {"stdout_string", said}});
     } else if (plugin == "raw_exec" || plugin == "exec") {
         if (plugin == "raw_exec") out.plugin = plain_config({{"enabled", true}});
-        out.running = task({{"command", "/bin/sleep"}, {"args", Value::List{"3600"}}});
+        Value::Map sleep = {{"command", "/bin/sleep"}, {"args", Value::List{"3600"}}};
+        if (plugin == "raw_exec" && has_cgroups) sleep["enforce_limits"] = true;
+        out.running = task(std::move(sleep));
         out.ending = task(
             {{"command", "/bin/sh"}, {"args", Value::List{"-c", "echo drover-check; sleep 0.3; exit 3"}}});
     } else if (plugin == "java") {
@@ -194,6 +216,7 @@ Result<SuiteReport> run_suite(const SuiteOptions& given) {
         if (check.kind == (device ? CheckKind::Driver : CheckKind::Device)) continue;
         if (check.kind != CheckKind::Any && !report.plugin) continue;
         runner.run(check);
+        if (check.name.starts_with("runtime/")) report.not_tested = untested_driver_features();
     }
     return report;
 }

@@ -41,9 +41,10 @@ struct SuiteConfig {
     std::optional<SuiteTask> running;  // runs until it is stopped
     std::optional<SuiteTask> ending;   // ends by itself within seconds
     std::optional<SuiteExec> exec;     // run in the running task; none: /bin/sh
+    StringMap skip = {};               // check name -> why it does not apply to this plugin
 };
 // For plugins of drover's own whose tasks need nothing but this machine's programs; nullopt for others.
-std::optional<SuiteConfig> bundled_config(const std::string& plugin);
+std::optional<SuiteConfig> bundled_config(const std::string& plugin, bool has_cgroups = true);
 
 enum class Outcome { Pass, Fail, Skip };
 struct CheckResult {
@@ -51,6 +52,8 @@ struct CheckResult {
     Outcome outcome = Outcome::Pass;
     std::string detail;  // what was found and what was expected; why it was skipped; a figure
     int64_t duration_ns = 0;
+    std::string plugin_stderr = {};  // written during this check
+    bool plugin_died = false;
     friend bool operator==(const CheckResult&, const CheckResult&) = default;
 };
 
@@ -75,6 +78,7 @@ struct SuiteOptions {
 
 struct SuiteReport {
     std::optional<PluginInfo> plugin;  // none: it never told
+    StringMap not_tested;              // driver features that no check covers, each with the reason
     std::vector<CheckResult>
         results;          // in the table's order; checks of the other kind of plugin are not in it
     bool passed() const;  // nothing failed, and something passed

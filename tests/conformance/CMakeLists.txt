@@ -25,7 +25,10 @@ drover_use_pch(example_plugins_test STD PRIVATE)
 
 # The table of checks that `drover plugin check` prints, over good plugins and over bad ones.
 drover_test(NAME plugin_suite LABEL e2e SRCS suite_test.cpp DEPS sdk_testing TIMEOUT 1200)
-add_dependencies(plugin_suite_test drover-driver-mock drover-driver-raw_exec drover-driver-exec drover-device-mock)
+add_dependencies(plugin_suite_test drover-driver-mock drover-driver-raw_exec drover-driver-exec drover-device-mock
+  drover-driver-faulty)
+drover_plugin(NAME drover-driver-faulty ROOM drivers SRCS faulty_driver.cpp DEPS base cgroup plugin-sdk LIBS drover_drivers_oci
+  TEST_ONLY)
 # Real JVMs and virtual machines.
 drover_test(NAME java_conformance LABEL e2e DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 600
   SRCS

@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// The suite of `drover plugin check` over the bundled drivers, and over plugins that break one rule each:
+// The suite of `drover plugin check` over the mock plugins, and over plugins that break one rule each:
 // every check passes on a good plugin and fails on a bad one. Needs root; skipped without.
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 
 #include "base/files.h"
 #include "base/strings.h"
+#include "base/uuid.h"
+#include "cgroup/cgroup.h"
 #include "drover/value.h"
 #include "plugin-sdk/testing/suite.h"
 #include "plugin-sdk/testing/usage.h"
@@ -53,15 +56,17 @@ TEST_P(GoodPlugin, PassesEveryCheck) {
     options.tasks = 40;
     auto report = sdk::testing::run_suite(options);
     ASSERT_TRUE(report) << report.error().message();
-    for (const auto& result : report->results)
-        EXPECT_EQ(result.outcome, Outcome::Pass) << result.name << ": " << result.detail;
+    for (const auto& result : report->results) {
+        const bool needs_process = result.name.starts_with("runtime/") || result.name == "leaks/cgroups";
+        EXPECT_EQ(result.outcome, needs_process ? Outcome::Skip : Outcome::Pass)
+            << result.name << ": " << result.detail;
+    }
     EXPECT_TRUE(report->passed());
     EXPECT_TRUE(sdk::testing::descendants(::getpid()).empty());
 }
 
-INSTANTIATE_TEST_SUITE_P(Bundled, GoodPlugin,
-                         ::testing::Values(kMockBinary, "plugins/drover-driver-raw_exec",
-                                           "plugins/drover-driver-exec", kDeviceBinary),
+// tests/e2e/plugin_check_drivers_test.py runs every check on the real drivers.
+INSTANTIATE_TEST_SUITE_P(Bundled, GoodPlugin, ::testing::Values(kMockBinary, kDeviceBinary),
                          [](const auto& info) {
                              return replace_all(info.param.substr(info.param.rfind("drover-") + 7), "-", "_");
                          });
@@ -236,11 +241,99 @@ INSTANTIATE_TEST_SUITE_P(Mock, BadPlugin, ::testing::ValuesIn(kBad), [](const au
     return fmt::format("{}_{}", name, info.index);
 });
 
+// --- real tasks, under the driver in faulty_driver.cpp
+
+struct RuntimeCase {
+    std::string check;
+    std::string fault;
+    std::string says;
+    Outcome outcome = Outcome::Fail;
+    friend void PrintTo(const RuntimeCase& given, std::ostream* out) {
+        *out << replace_all(replace_all(given.check, "/", "_"), "-", "_") << "_" << given.fault;
+    }
+};
+
+const RuntimeCase kProcessCases[] = {
+    {"runtime/environment", "drops_environment", "found it unset"},
+    {"runtime/environment", "splits_variables", "found \"two\""},
+    {"runtime/environment", "aborts", "the plugin was killed by SIGABRT: StartTask"},
+    {"runtime/stdout", "drops_stdout", "in stdout_path, found nothing"},
+    {"runtime/stderr", "drops_stderr", "in stderr_path, found nothing"},
+    {"runtime/stderr", "merges_streams", "in the other FIFO"},
+    {"runtime/user", "drops_user", "expected user daemon"},
+    {"runtime/user", "rejects_user", "user is not supported", Outcome::Skip},
+    {"runtime/dynamic-user", "drops_user", "expected UID 89999"},
+    {"runtime/dynamic-user", "none", "", Outcome::Pass},
+    {"runtime/signals", "drops_signals", "found it running"},
+    {"runtime/fs-isolation", "exposes_host", "sees the host's"},
+    {"runtime/directories", "replaces_directories", "NOMAD_SECRETS_DIR"},
+    {"runtime/mount-writable", "drops_mounts", "found no volume"},
+    {"runtime/mount-writable", "inverts_read_only", "expected a writable volume"},
+    {"runtime/mount-read-only", "drops_mounts", "found no volume"},
+    {"runtime/mount-read-only", "inverts_read_only", "found it writable"},
+    {"runtime/devices", "drops_devices", "expected a device node"},
+    {"runtime/network", "drops_network", "found the host's"},
+    {"runtime/create-network", "recreates_network", "found a new one"},
+    {"runtime/dns", "drops_dns", "/etc/resolv.conf"},
+    {"runtime/memory-max", "drops_memory_max", "600 MiB, found 272 MiB"},
+    {"runtime/cores", "drops_limits", "does not apply cpuset_cpus"},
+    {"leaks/cgroups", "leaks_child_cgroup", "/drover-check-"},
+    {"leaks/cgroups", "leaks_named_cgroup", "/drover-test-"},
+};
+// These take other code paths on cgroup v2, so they also run in that guest.
+const RuntimeCase kCgroupCases[] = {
+    {"runtime/devices", "denies_devices", "denies access"},
+    {"runtime/devices", "none", "", Outcome::Pass},
+    {"runtime/memory-limit", "drops_limits", "does not apply the memory limit"},
+    {"runtime/memory-limit", "none", "272 MiB for", Outcome::Pass},
+    {"runtime/cpu-shares", "drops_limits", "does not apply the CPU shares"},
+    {"runtime/cpu-shares", "none", "", Outcome::Pass},
+    {"leaks/cgroups", "leaks_used_cgroup", "/drover-test-"},
+    // Stands in for another program: nothing connects these cgroups with the task.
+    {"leaks/cgroups", "unrelated_cgroup", "", Outcome::Pass},
+};
+
+class FaultyDriver : public ::testing::TestWithParam<RuntimeCase> {};
+
+TEST_P(FaultyDriver, GetsTheExpectedResult) {
+    if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+    const RuntimeCase& given = GetParam();
+    auto extra = cgroup::Cgroup::open("drover-test-" + short_id(new_uuid()));
+    ASSERT_TRUE(extra);
+    SuiteOptions options;
+    options.binary = built("test-plugins/drover-driver-faulty");
+    options.run = given.check;
+    options.config = *sdk::testing::bundled_config("exec");
+    options.config.plugin = sdk::testing::plain_config({{"fault", given.fault}, {"cgroup", extra->path()}});
+    const auto report = sdk::testing::run_suite(options);
+    if (given.fault == "unrelated_cgroup") EXPECT_TRUE(extra->exists());
+    if (given.fault == "leaks_used_cgroup") EXPECT_FALSE(extra->exists());
+    EXPECT_TRUE(extra->remove(kMinute));
+    ASSERT_TRUE(report) << report.error().message();
+    ASSERT_EQ(report->results.size(), 1u);
+    const auto& result = report->results[0];
+    EXPECT_EQ(result.outcome, given.outcome) << result.detail;
+    EXPECT_NE(result.detail.find(given.says), std::string::npos) << result.detail;
+    EXPECT_EQ(result.plugin_died, given.fault == "aborts");
+    if (result.plugin_died)
+        EXPECT_NE(result.plugin_stderr.find("first line\nsecond line\n"), std::string::npos);
+    EXPECT_TRUE(sdk::testing::descendants(::getpid()).empty());
+}
+
+INSTANTIATE_TEST_SUITE_P(Processes, FaultyDriver, ::testing::ValuesIn(kProcessCases),
+                         ::testing::PrintToStringParamName());
+INSTANTIATE_TEST_SUITE_P(Cgroups, FaultyDriver, ::testing::ValuesIn(kCgroupCases),
+                         ::testing::PrintToStringParamName());
+
 // A check that no bad plugin fails is a check that may be empty.
 TEST(Suite, EveryCheckHasAPluginThatFailsIt) {
     for (const auto& check : sdk::testing::suite_checks()) {
         bool covered = false;
         for (const Bad& bad : kBad) covered |= bad.check == check.name;
+        const auto fails = [&](const RuntimeCase& given) {
+            return given.check == check.name && given.outcome == Outcome::Fail;
+        };
+        covered |= std::ranges::any_of(kProcessCases, fails) || std::ranges::any_of(kCgroupCases, fails);
         EXPECT_TRUE(covered) << check.name;
     }
 }

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`drover plugin check` over each of the five drivers: every check passes, none is skipped, nothing is left. docker and
+"""`drover plugin check` over each of the five drivers: every check that applies passes, and nothing is left. docker and
 qemu are tried with the configurations of examples/plugin-check.
 """
 import json
@@ -18,6 +18,14 @@ from dockerd import Dockerd, missing  # noqa: E402
 from drover import BUILD, DROVER  # noqa: E402
 from require import require  # noqa: E402
 
+# The runtime checks that each driver skips, because it does not declare the capability.
+WITHOUT_ISOLATION = {"fs-isolation", "mount-writable", "mount-read-only", "devices", "dns"}
+SKIPPED = {"docker": {"dynamic-user"},
+           "exec": {"dynamic-user", "create-network"},
+           "java": {"dynamic-user", "create-network"},
+           "qemu": {"dynamic-user", "create-network"} | WITHOUT_ISOLATION,
+           "raw_exec": {"dynamic-user", "create-network"} | WITHOUT_ISOLATION}
+
 
 class FiveDrivers(unittest.TestCase):
     def passes(self, driver, *args):
@@ -27,7 +35,8 @@ class FiveDrivers(unittest.TestCase):
         self.assertIn(done.returncode, (0, 1), done.stderr)
         report = json.loads(done.stdout)
         self.assertEqual(report["Plugin"]["Name"], driver)
-        self.assertEqual([c for c in report["Checks"] if c["Result"] != "pass"], [])
+        expected = {"runtime/" + name: "skip" for name in SKIPPED[driver]}
+        self.assertEqual([c for c in report["Checks"] if c["Result"] != expected.get(c["Name"], "pass")], [])
         self.assertGreater(len(report["Checks"]), 30)
         self.assertEqual(done.returncode, 0)
 
@@ -70,7 +79,11 @@ class FiveDrivers(unittest.TestCase):
         def sockets():
             return os.listdir("/run/drover-qemu") if os.path.exists("/run/drover-qemu") else []
         before = sockets()  # of others
-        self.passes("qemu", "-config", self.config("qemu", "/srv/images", os.path.dirname(kernel)))
+        with tempfile.TemporaryDirectory() as images:  # readable by the user that runtime/user asks for
+            os.chmod(images, 0o755)
+            for name in ("vmlinuz", "initrd", "disk.img"):
+                os.chmod(shutil.copy(os.path.join(os.path.dirname(kernel), name), images), 0o644)
+            self.passes("qemu", "-config", self.config("qemu", "/srv/images", images))
         self.assertEqual(set(sockets()) - set(before), set(), "directories of sockets are left")
 
 

@@ -77,10 +77,41 @@ class PluginCheck(unittest.TestCase):
         names = [c["Name"] for c in json.loads(done.stdout)["Checks"]]
         self.assertEqual(names, ["driver/exit-code", "recover/exit-code"])
 
+    def test_stderr_is_shown_on_request(self) -> None:
+        with tempfile.TemporaryDirectory() as folder:
+            plugin = os.path.join(folder, "plugin")
+            with open(plugin, "w") as script:
+                script.write(f"#!/bin/sh\necho debug output >&2\nexec {os.path.abspath(MOCK)}\n")
+            os.chmod(plugin, 0o700)
+            args = ("-run", "base/plugin-info", plugin)
+            self.assertNotIn("debug output", check(*args).stdout)
+            self.assertRegex(check("-verbose", *args).stdout, r"pass  base/plugin-info .*\n +\| debug output\n")
+            self.assertIn("debug output\n", json.loads(check("-json", *args).stdout)["Checks"][0]["Stderr"])
+
+    def test_a_death_is_reported_with_signal_and_stderr(self) -> None:
+        config = self.config('plugin { crash_at = "Capabilities" }')
+        done = check("-run", "driver/capabilities", "-config", config, MOCK)
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("the plugin was killed by SIGKILL: Capabilities: ", done.stdout)
+        self.assertRegex(done.stdout, r"(?m)^ +\| .*crashing on request")
+
+    def test_what_is_not_tested_is_listed(self) -> None:
+        config = self.config('skip "runtime/stderr" { reason = "one console" }')
+        args = ("-run", "runtime/std", "-config", config, RAW_EXEC)
+        report = check(*args).stdout
+        self.assertRegex(report, r"(?m)^skip  runtime/stderr .*: one console$")
+        self.assertIn("\nNot tested: mount propagation", report)
+        self.assertIn("1 passed, 0 failed, 1 skipped", report)
+        for entry in json.loads(check("-json", *args).stdout)["NotTested"]:
+            report = report.replace(f"Not tested: {entry['Feature']} ({entry['Reason']})", "")
+        self.assertNotIn("Not tested", report)
+
     def test_errors_name_the_place(self):
         for text, says in (('task "other" {\n  config {}\n}\n', 'found "other"'),
                            ('task "running" {\n  config {}\n}\n', "found one"),
                            ("exec {\n  command = []\n}\n", "a program and its arguments"),
+                           ('skip "dns" { reason = "none" }', 'found "dns"'),
+                           ('skip "runtime/dns" {}', '"reason"'),
                            ("plugin {\n", ".hcl:")):
             done = check("-config", self.config(text), MOCK)
             self.assertEqual(done.returncode, 1)

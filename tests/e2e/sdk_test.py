@@ -162,6 +162,9 @@ task "ending" {{
                 said = self.run_ok(os.path.join(BUILD_DIR, "bin", "drover"), "plugin", "check", "-run", checks,
                                    "-config", config, os.path.join(self.out, "drover-driver-queue"))
                 self.assertIn(" 0 failed, 0 skipped", said)
+            said = self.run_ok(os.path.join(BUILD_DIR, "bin", "drover"), "plugin", "check", "-run", "runtime/",
+                               "-config", config, os.path.join(self.out, "drover-driver-queue"))
+            self.assertRegex(said, r"(?m)^pass  runtime/environment ")
         finally:
             self.run_ok("tsp", "-K", env=queue)
 

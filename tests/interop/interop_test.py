@@ -217,7 +217,11 @@ class PluginCheckOfGoPlugins(unittest.TestCase):
                 }}""")
             self.assertEqual(os.listdir(state), [])
         self.assertRegex(report, r"(?m)^pass  leaks/tasks ")
-        self.assertIn(" 0 failed, 0 skipped", report)
+        self.assertNotRegex(report, r"(?m)^skip  (?!runtime/)")
+        # This driver reports no PID, isolates nothing and applies no limits.
+        for check in ("environment", "stdout", "stderr", "signals", "directories"):
+            self.assertRegex(report, rf"(?m)^pass  runtime/{check} ")
+        self.assertRegex(report, r"(?m)^skip  runtime/memory-limit .*does not apply the memory limit")
 
     def test_device(self):
         self.assertRegex(self.check("interop-device", "plugin {\n  slots = 2\n}\n"), r"(?m)^pass  device/stats ")

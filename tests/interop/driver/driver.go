@@ -65,7 +65,8 @@ func (d *driver) TaskConfigSchema(context.Context, *driverpb.TaskConfigSchemaReq
 }
 
 func (d *driver) Capabilities(context.Context, *driverpb.CapabilitiesRequest) (*driverpb.CapabilitiesResponse, error) {
-	return &driverpb.CapabilitiesResponse{Capabilities: &driverpb.DriverCapabilities{SendSignals: true, Exec: true}}, nil
+	return &driverpb.CapabilitiesResponse{Capabilities: &driverpb.DriverCapabilities{
+		SendSignals: true, Exec: true, MountConfigs: driverpb.DriverCapabilities_NO_MOUNTS}}, nil
 }
 
 func (d *driver) Fingerprint(_ *driverpb.FingerprintRequest, stream driverpb.Driver_FingerprintServer) error {
@@ -91,6 +92,9 @@ func (d *driver) TaskEvents(_ *driverpb.TaskEventsRequest, stream driverpb.Drive
 func (d *driver) StartTask(_ context.Context, r *driverpb.StartTaskRequest) (*driverpb.StartTaskResponse, error) {
 	if _, err := d.find(r.Task.Id); err == nil {
 		return nil, status.Errorf(codes.AlreadyExists, "task %s exists already", r.Task.Id)
+	}
+	if r.Task.User != "" {
+		return nil, status.Error(codes.InvalidArgument, "user: not supported")
 	}
 	var c taskConfig
 	if err := wire.Decode(r.Task.MsgpackDriverConfig, &c); err != nil {

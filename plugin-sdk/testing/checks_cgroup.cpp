@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: Apache-2.0
+// Checks a task's resource limits, and that its cgroups are removed with it.
+#include <dirent.h>
+#include <sched.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "base/files.h"
+#include "base/strings.h"
+#include "base/uuid.h"
+#include "cgroup/cgroup.h"
+#include "plugin-sdk/testing/probe.h"
+
+namespace drover::sdk::testing {
+namespace {
+
+using CgroupDirs = std::set<std::string>;
+
+bool is_cgroup_v2() {
+    return cgroup::mounted().version == cgroup::Version::V2;
+}
+
+bool can_use_controller(const Bench& bench, const std::string& controller) {
+    return !bench.cgroup_parent().empty() &&
+           std::ranges::count(cgroup::mounted().controllers(), controller) > 0;
+}
+
+// Reads a numeric setting from each cgroup that contains `process` but not this program.
+Result<std::set<int64_t>> cgroup_settings(const ProcessView& process, std::string_view controller,
+                                          std::string_view file) {
+    DROVER_TRY(const auto shared, ProcessView{::getpid()}.cgroups(controller));
+    DROVER_TRY(const auto dirs, process.cgroups(controller));
+    std::set<int64_t> values;
+    for (const std::string& dir : dirs)
+        if (const auto value = parse_int(trim(read_file(join_path(dir, file)).value_or("")));
+            value && std::ranges::count(shared, dir) == 0)
+            values.insert(*value);
+    return values;
+}
+
+// The protocol has no capability for limits. Drivers without isolation, like raw_exec, need not apply them.
+Verdict limit_missing(const Probe& probe, std::string_view limit) {
+    if (probe.capabilities.fs_isolation == FsIsolation::None)
+        return skipped("the driver does not apply {}, which is optional without fs_isolation", limit);
+    return failed("the driver does not apply {}", limit);
+}
+
+template <int64_t MemoryMaxMb>
+Verdict check_memory_limit(Bench& bench) {
+    constexpr int64_t kMemoryMb = 272, kExpectedMb = std::max(kMemoryMb, MemoryMaxMb);
+    constexpr int64_t kUnlimitedBytes = int64_t{1} << 62;  // cgroup v1 shows "no limit" as a huge number
+    if (!can_use_controller(bench, "memory")) return skipped("the memory cgroup controller is not available");
+    DROVER_TRY(Probe probe, Probe::create(bench));
+    probe.task.resources.memory_mb = kMemoryMb;
+    probe.task.resources.memory_max_mb = MemoryMaxMb;
+    probe.task.resources.linux_resources.memory_limit_bytes = kExpectedMb << 20;
+    return probe.expect([&](const ProcessView& process) -> Verdict {
+        DROVER_TRY(
+            const auto limits,
+            cgroup_settings(process, "memory", is_cgroup_v2() ? "memory.max" : "memory.limit_in_bytes"));
+        if (limits.empty() || *limits.begin() >= kUnlimitedBytes)
+            return limit_missing(probe, "the memory limit");
+        const int64_t found_mb = *limits.begin() >> 20;
+        // A driver may add the overhead of its runtime, such as a hypervisor.
+        if (found_mb < kExpectedMb || found_mb > 2 * kExpectedMb)
+            return failed("expected a memory limit of {} MiB, found {} MiB", kExpectedMb, found_mb);
+        return passed("{} MiB for a task with {} MiB", found_mb, kExpectedMb);
+    });
+}
+
+Verdict check_cpu_shares(Bench& bench) {
+    // Runtimes convert shares to a cgroup v2 weight by different formulas. The default weight is 100.
+    constexpr int64_t kShares = 700, kWeightMin = 20, kWeightMax = 90;
+    if (!can_use_controller(bench, "cpu")) return skipped("the cpu cgroup controller is not available");
+    DROVER_TRY(Probe probe, Probe::create(bench));
+    probe.task.resources.cpu_mhz = probe.task.resources.linux_resources.cpu_shares = kShares;
+    return probe.expect([&](const ProcessView& process) -> Verdict {
+        const std::string_view file = is_cgroup_v2() ? "cpu.weight" : "cpu.shares";
+        DROVER_TRY(const auto values, cgroup_settings(process, "cpu", file));
+        for (const int64_t value : values)
+            if (is_cgroup_v2() ? value >= kWeightMin && value <= kWeightMax : value == kShares)
+                return passed("{} is {}", file, value);
+        return limit_missing(probe, fmt::format("the CPU shares to {}", file));
+    });
+}
+
+Verdict check_reserved_cores(Bench& bench) {
+    if (!can_use_controller(bench, "cpuset")) return skipped("the cpuset cgroup controller is not available");
+    cpu_set_t available;
+    if (::sched_getaffinity(0, sizeof available, &available) != 0 || CPU_COUNT(&available) < 2)
+        return skipped("needs two CPUs");
+    size_t core = 0;
+    while (!CPU_ISSET(core, &available)) ++core;
+    DROVER_TRY(Probe probe, Probe::create(bench));
+    probe.task.resources.linux_resources.cpuset_cpus = std::to_string(core);
+    return probe.expect_unless_rejected([&](const ProcessView& process) -> Verdict {
+        cpu_set_t found;
+        if (::sched_getaffinity(process.pid, sizeof found, &found) != 0)
+            return Error::from_errno("sched_getaffinity");
+        return CPU_COUNT(&found) == 1 && CPU_ISSET(core, &found) ? Verdict()
+                                                                 : limit_missing(probe, "cpuset_cpus");
+    });
+}
+
+CgroupDirs all_cgroups() {
+    std::vector<std::string> pending;
+    if (is_cgroup_v2()) pending.push_back(cgroup::mounted().root2);
+    for (const auto& [controller, root] : cgroup::mounted().hierarchies) pending.push_back(root);
+    CgroupDirs found;
+    while (!pending.empty()) {
+        const std::string path = std::move(pending.back());
+        pending.pop_back();
+        DIR* dir = found.insert(path).second ? ::opendir(path.c_str()) : nullptr;
+        if (!dir) continue;
+        while (const dirent* entry = ::readdir(dir))
+            if (const std::string_view name = entry->d_name;
+                entry->d_type == DT_DIR && name != "." && name != "..")
+                pending.push_back(join_path(path, name));
+        ::closedir(dir);
+    }
+    return found;
+}
+
+// Runs and destroys a task, and adds the cgroups that it leaves to `left`. Other programs create cgroups too,
+// so a new one counts only if a process of the task or the plugin was in it, if it is named after the task,
+// or if it is below the plugin's cgroup parent.
+Verdict run_and_collect_cgroups(Bench& bench, bool stop_first, CgroupDirs& left) {
+    DROVER_TRY(Probe probe, Probe::create(bench));
+    const std::string& id = probe.task.id;
+    const CgroupDirs before = all_cgroups();
+    if (Verdict started = probe.start(); started.outcome != Outcome::Pass) return started;
+    std::vector<ProcessView> processes = probe.processes();
+    for (const pid_t pid : bench.processes()) processes.push_back({pid});
+    CgroupDirs used;
+    for (const ProcessView& process : processes)
+        for (const std::string& dir : process.cgroups("").value_or(std::vector<std::string>()))
+            used.insert(dir);
+
+    DROVER_TRY(PluginProcess * plugin, bench.plugin());
+    if (stop_first) DROVER_CHECK(plugin->stop_task(id, 100 * kMillisecond, "").context("StopTask"));
+    DROVER_CHECK(bench.forget(id));
+
+    const std::string names[] = {bench.cgroup_parent(), short_id(probe.task.alloc_id),
+                                 id.substr(id.rfind('/') + 1)};
+    for (const std::string& dir : all_cgroups()) {
+        const bool named = std::ranges::any_of(
+            names, [&](const std::string& name) { return dir.find(name) != std::string::npos; });
+        if (!before.contains(dir) && (named || used.contains(dir))) left.insert(dir);
+    }
+    return {};
+}
+
+Verdict check_leaked_cgroups(Bench& bench) {
+    if (bench.cgroup_parent().empty()) return skipped("this process cannot create cgroups");
+    // The first task may create parents that all tasks share.
+    CgroupDirs of_first_task, leaked;
+    Verdict verdict = run_and_collect_cgroups(bench, false, of_first_task);
+    for (const bool stop_first : {false, true})
+        if (verdict.outcome == Outcome::Pass) verdict = run_and_collect_cgroups(bench, stop_first, leaked);
+    const auto all_removed = [&] {
+        std::erase_if(leaked, [](const std::string& dir) { return !path_exists(dir); });
+        return leaked.empty();
+    };
+    if (eventually(all_removed)) return verdict;
+    verdict =
+        failed("expected DestroyTask to remove the task's cgroups, found {} left by two tasks, such as {}",
+               leaked.size(), *leaked.begin());
+    leaked.merge(of_first_task);
+    for (auto dir = leaked.rbegin(); dir != leaked.rend(); ++dir) ::rmdir(dir->c_str());  // children first
+    return verdict;
+}
+
+}  // namespace
+
+const std::vector<Check>& cgroup_checks() {
+    using enum CheckKind;
+    using enum Needs;
+    static const std::vector<Check> table = {
+        {"runtime/memory-limit", "The task's cgroup limits its memory", Driver, Tasks, check_memory_limit<0>},
+        {"runtime/memory-max", "memory_max raises the hard limit", Driver, Tasks, check_memory_limit<600>},
+        {"runtime/cpu-shares", "The task's cgroup has its CPU shares", Driver, Tasks, check_cpu_shares},
+        {"runtime/cores", "The task runs only on its reserved cores", Driver, Tasks, check_reserved_cores},
+        {"leaks/cgroups", "A destroyed task leaves no cgroup", Driver, Tasks, check_leaked_cgroups},
+    };
+    return table;
+}
+
+}  // namespace drover::sdk::testing

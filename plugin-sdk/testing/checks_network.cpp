@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+// Checks a task's network namespace and DNS settings, and the networks that a driver creates.
+#include <sched.h>
+#include <sys/mount.h>
+
+#include <algorithm>
+#include <sstream>
+#include <thread>
+
+#include "base/files.h"
+#include "base/strings.h"
+#include "plugin-sdk/testing/probe.h"
+
+namespace drover::sdk::testing {
+namespace {
+
+constexpr char kCheckHostname[] = "drover-check";
+
+bool joins_group_networks(const Probe& probe) {
+    return std::ranges::count(probe.capabilities.network_modes, NetworkMode::Group) > 0;
+}
+
+Status mount_network_namespace(const std::string& path) {
+    Status status = write_file(path, "");
+    if (!status) return status;
+    std::thread([&] {
+        if (::unshare(CLONE_NEWNET) != 0 ||
+            ::mount("/proc/thread-self/ns/net", path.c_str(), nullptr, MS_BIND, nullptr) != 0)
+            status = Error::from_errno("cannot create a network namespace");
+    }).join();
+    return status;
+}
+
+// Gives the task a group network as an agent would, runs `body`, and removes the task and the network.
+Verdict with_group_network(Bench& bench, Probe& probe, const std::function<Verdict()>& body) {
+    DROVER_TRY(PluginProcess * plugin, bench.plugin());
+    NetworkIsolation& network = probe.task.network_isolation.emplace();
+    if (probe.capabilities.must_create_network) {
+        DROVER_TRY(const CreatedNetwork created,
+                   plugin->create_network(probe.task.alloc_id, kCheckHostname).context("CreateNetwork"));
+        network = created.network;
+    } else {
+        network.mode = NetworkMode::Group;
+        network.path = bench.dir() + "/netns-" + probe.task.alloc_id;
+        if (Status mounted = mount_network_namespace(network.path); !mounted)
+            return skipped("{}", mounted.error().message());
+    }
+    const Verdict verdict = body();
+    Status removed = bench.forget(probe.task.id);
+    if (probe.capabilities.must_create_network) {
+        DROVER_TRY(plugin, bench.plugin());
+        if (Status destroyed = plugin->destroy_network(probe.task.alloc_id, network); !destroyed)
+            removed = std::move(destroyed).context("DestroyNetwork");
+    } else {
+        ::umount2(network.path.c_str(), MNT_DETACH);
+    }
+    if (verdict.outcome != Outcome::Fail) DROVER_CHECK(std::move(removed));
+    return verdict;
+}
+
+Verdict check_group_network(Bench& bench) {
+    DROVER_TRY(Probe probe, Probe::create(bench));
+    if (!joins_group_networks(probe)) return skipped("the network mode \"group\" is not declared");
+    const auto joined = [&](const ProcessView& process) -> Verdict {
+        const std::string& expected = probe.task.network_isolation->path;
+        const bool on_host = same_inode(process.path("ns/net"), "/proc/self/ns/net");
+        if (!on_host && same_inode(process.path("ns/net"), expected)) return {};
+        return failed("expected the group's network namespace {}, found {}", expected,
+                      on_host ? "the host's" : "another");
+    };
+    return with_group_network(bench, probe, [&] { return probe.expect(joined); });
+}
+
+Verdict check_create_network(Bench& bench) {
+    DROVER_TRY(Probe probe, Probe::create(bench));
+    if (!probe.capabilities.must_create_network) return skipped("must_create_network is not declared");
+    return with_group_network(bench, probe, [&]() -> Verdict {
+        DROVER_TRY(PluginProcess * plugin, bench.relaunch_after_kill());
+        DROVER_TRY(
+            const CreatedNetwork again,
+            plugin->create_network(probe.task.alloc_id, kCheckHostname).context("a repeated CreateNetwork"));
+        if (again.created || again.network.path != probe.task.network_isolation->path)
+            return failed("a repeated CreateNetwork: expected the existing network, found a new one");
+        return {};
+    });
+}
+
+bool has_resolver_setting(const std::string& resolv_conf, std::string_view key, std::string_view value) {
+    for (const std::string& line : split(resolv_conf, '\n')) {
+        std::istringstream words(line);
+        if (std::string word; words >> word && word == key)
+            while (words >> word)
+                if (word == value) return true;
+    }
+    return false;
+}
+
+Verdict check_dns(Bench& bench) {
+    DROVER_TRY(Probe probe, Probe::create(bench));
+    if (!probe.has_own_root()) return skipped("tasks share the host's /etc/resolv.conf");
+    const DnsConfig dns{
+        .servers = {"192.0.2.53"}, .searches = {"drover-check.invalid"}, .options = {"ndots:7"}};
+    probe.task.dns = dns;
+    const auto configured = [&](const ProcessView& process) -> Verdict {
+        DROVER_TRY(const std::string text, process.read("/etc/resolv.conf"));
+        for (const auto& [key, value] : StringMap{
+                 {"nameserver", dns.servers[0]}, {"search", dns.searches[0]}, {"options", dns.options[0]}})
+            if (!has_resolver_setting(text, key, value))
+                return failed("/etc/resolv.conf: expected \"{} {}\", found {:?}", key, value,
+                              text.substr(0, 200));
+        return {};
+    };
+    const auto run = [&] { return probe.expect_unless_rejected(configured); };
+    // In a network of its own, a container engine may put a forwarding resolver into the file.
+    return joins_group_networks(probe) ? with_group_network(bench, probe, run) : run();
+}
+
+}  // namespace
+
+const std::vector<Check>& network_checks() {
+    using enum CheckKind;
+    using enum Needs;
+    static const std::vector<Check> table = {
+        {"runtime/network", "The task joins its group's network namespace", Driver, Tasks,
+         check_group_network},
+        {"runtime/create-network", "CreateNetwork finds its network again after kill -9 of the plugin",
+         Driver, Tasks, check_create_network},
+        {"runtime/dns", "The task's resolv.conf has the given servers, searches and options", Driver, Tasks,
+         check_dns},
+    };
+    return table;
+}
+
+}  // namespace drover::sdk::testing
