@@ -59,11 +59,14 @@ TEST_P(DockerLimitsTest, AForkBombStaysWithinItsLimit) {
 
 // The daemon keeps 64 MB of such a line in pieces and hands on what it can
 // (docs/reference/drivers/docker.md); but nobody grows, and the end is told as it was.
-TEST_P(DockerLimitsTest, OutputMayBeOneLineOfAGigabyteOrNone) {
+TEST_P(DockerLimitsTest, OutputMayBeOneHugeLineOrNone) {
+    // The daemon's JSON log is CPU-intensive, so only the long run writes a gigabyte.
+    const char* megabytes = std::getenv("DROVER_LINE_MB");
     // BusyBox's head and tr work byte by byte, so they only produce a megabyte, which cat repeats.
-    sdk::TaskConfig config = shell(
-        "head -c 1000000 /dev/zero | tr '\\0' x >/tmp/x; cat $(seq 1000 | sed 's,.*,/tmp/x,') || exit 1; "
-        "exec >&-; echo closed >&2; exit 5");
+    sdk::TaskConfig config = shell(fmt::format(
+        "head -c 1000000 /dev/zero | tr '\\0' x >/tmp/x; cat $(seq {} | sed 's,.*,/tmp/x,') || exit 1; "
+        "exec >&-; echo closed >&2; exit 5",
+        megabytes ? megabytes : "320"));
     ASSERT_EQ(::unlink(out_path().c_str()), 0);
     ASSERT_EQ(::mkfifo(out_path().c_str(), 0600), 0);
     UniqueFd reader(::open(out_path().c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK));
