@@ -6,10 +6,9 @@ plugin {
 
 task "running" {
   config {
-    image        = "busybox:1.36"
-    command      = "/bin/sleep"
-    args         = ["3600"]
-    network_mode = "none"
+    image   = "busybox:1.36"
+    command = "/bin/sleep"
+    args    = ["3600"]
   }
 }
 

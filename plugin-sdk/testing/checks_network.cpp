@@ -10,6 +10,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "plugin-sdk/testing/probe.h"
+#include "plugin-sdk/wire/msgpack.h"
 
 namespace drover::sdk::testing {
 namespace {
@@ -18,6 +19,13 @@ constexpr char kCheckHostname[] = "drover-check";
 
 bool joins_group_networks(const Probe& probe) {
     return std::ranges::count(probe.capabilities.network_modes, NetworkMode::Group) > 0;
+}
+
+// By the convention of container drivers, this key of a task's config overrides the group's network.
+bool sets_network_mode(const TaskConfig& task) {
+    const auto config = msgpack_decode(task.msgpack_driver_config);
+    const Value* mode = config ? config->find("network_mode") : nullptr;
+    return mode && mode->as_string() && !mode->as_string()->empty();
 }
 
 Status mount_network_namespace(const std::string& path) {
@@ -65,6 +73,8 @@ Verdict check_group_network(Bench& bench) {
         const std::string& expected = probe.task.network_isolation->path;
         const bool on_host = same_inode(process.path("ns/net"), "/proc/self/ns/net");
         if (!on_host && same_inode(process.path("ns/net"), expected)) return {};
+        if (sets_network_mode(probe.task))
+            return skipped("the running task's network_mode overrides the group's network; remove it");
         return failed("expected the group's network namespace {}, found {}", expected,
                       on_host ? "the host's" : "another");
     };

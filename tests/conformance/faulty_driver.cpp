@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A container driver that makes one selectable mistake, for testing `drover plugin check`. It wraps the exec
 // driver, so its tasks are real. The mock driver has the faults that need no real task.
+#include <signal.h>
 #include <sys/prctl.h>
 
 #include "base/files.h"
@@ -61,9 +62,11 @@ class FaultyDriver final : public sdk::Driver {
         return exec_.wait_task(id, std::move(done));
     }
     Status stop_task(const std::string& id, int64_t timeout_ns, const std::string& signal) override {
+        kill_if_moved(id);
         return exec_.stop_task(id, timeout_ns, signal);
     }
     Status destroy_task(const std::string& id, sdk::Force force) override {
+        kill_if_moved(id);
         return exec_.destroy_task(id, force);
     }
     Result<sdk::TaskStatus> inspect_task(const std::string& id) override { return exec_.inspect_task(id); }
@@ -122,6 +125,13 @@ class FaultyDriver final : public sdk::Driver {
         if (!has("leaks_used_cgroup")) return {};
         DROVER_TRY(sdk::TaskStatus status, exec_.inspect_task(task.id));
         return group.attach(std::stoi(status.attributes["pid"]));
+    }
+
+    // The exec driver kills by cgroup, so it would miss a task in the extra one.
+    void kill_if_moved(const std::string& id) {
+        auto status = exec_.inspect_task(id);
+        if (!has("leaks_used_cgroup") || !status || status->state != sdk::TaskState::Running) return;
+        if (const pid_t pid = std::stoi(status->attributes["pid"]); pid > 0) ::kill(pid, SIGKILL);
     }
 
     drivers::ExecDriver exec_;

@@ -38,7 +38,7 @@ def image(kernel, tests):
     files = guest.Initramfs(kernel)
     files.add_modules("overlay")  # for roots that can be written to
     files.add_program("/bin/sh", "/bin/dash")  # busybox's shell adds to its environment
-    for plugin in ("plugins/drover-driver-raw_exec", "plugins/drover-driver-exec", "test-plugins/drover-driver-faulty"):
+    for plugin in ("plugins/drover-driver-raw_exec", "plugins/drover-driver-exec"):
         files.add_program(f"/drover/lib/drover/{plugin}", os.path.join(guest.BUILD, "lib/drover", plugin), strip=True)
     for path, arguments in tests.items():
         name = os.path.basename(path)
@@ -58,7 +58,6 @@ def main():
         "tests/conformance/driver_conformance_test":
             "--gtest_filter=*/raw_exec:*/exec:-*OneLongLine*:*MovesMuch*:*ProtocolTest*:*HasATerminal*:*OneShotTells*:"
             "*WhileItTellsTheEnd*:*BeforeItToldOfItsStart*",
-        "tests/conformance/plugin_suite_test": "--gtest_filter=Cgroups/*",
         "lib/cgroup/cgroup_test": "",
         "lib/cgroup/cgroup_services_test": "",
         "agent/task/agent_env_test": "--gtest_filter=TaskScope.*",

@@ -4,6 +4,7 @@ qemu are tried with the configurations of examples/plugin-check.
 """
 import json
 import os
+import pathlib
 import shutil
 import subprocess
 import sys
@@ -70,6 +71,17 @@ class FiveDrivers(unittest.TestCase):
             daemon.import_image("busybox:1.36")
             self.passes("docker", "-config", self.config("docker", "/var/run/docker.sock", daemon.socket))
             self.assertEqual(daemon.containers(), [])
+
+    def test_docker_task_with_its_own_network_mode(self) -> None:
+        self.needs(missing())
+        with Dockerd() as daemon:
+            daemon.import_image("busybox:1.36")
+            config = pathlib.Path(self.config("docker", "/var/run/docker.sock", daemon.socket))
+            config.write_text(config.read_text().replace('["3600"]', '["3600"]\nnetwork_mode = "none"'))
+            plugin = os.path.join(BUILD, "lib/drover/plugins/drover-driver-docker")
+            done = subprocess.run([DROVER, "plugin", "check", "-run", "runtime/network", "-config", config, plugin],
+                                  capture_output=True, text=True, check=False)
+            self.assertRegex(done.stdout, r"^skip  runtime/network .*network_mode overrides")
 
     def test_qemu(self):
         try:
