@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`drover plugin check` over each of the five drivers: every check passes, none is skipped, nothing is left. docker and
+"""`drover plugin check` over each of the five drivers: every check that applies passes, and nothing is left. docker and
 qemu are tried with the configurations of examples/plugin-check.
 """
 import json
 import os
+import pathlib
 import shutil
 import subprocess
 import sys
@@ -18,6 +19,14 @@ from dockerd import Dockerd, missing  # noqa: E402
 from drover import BUILD, DROVER  # noqa: E402
 from require import require  # noqa: E402
 
+# The runtime checks that each driver skips, because it does not declare the capability.
+WITHOUT_ISOLATION = {"fs-isolation", "mount-writable", "mount-read-only", "devices", "dns"}
+SKIPPED = {"docker": {"dynamic-user"},
+           "exec": {"dynamic-user", "create-network"},
+           "java": {"dynamic-user", "create-network"},
+           "qemu": {"dynamic-user", "create-network"} | WITHOUT_ISOLATION,
+           "raw_exec": {"dynamic-user", "create-network"} | WITHOUT_ISOLATION}
+
 
 class FiveDrivers(unittest.TestCase):
     def passes(self, driver, *args):
@@ -27,7 +36,8 @@ class FiveDrivers(unittest.TestCase):
         self.assertIn(done.returncode, (0, 1), done.stderr)
         report = json.loads(done.stdout)
         self.assertEqual(report["Plugin"]["Name"], driver)
-        self.assertEqual([c for c in report["Checks"] if c["Result"] != "pass"], [])
+        expected = {"runtime/" + name: "skip" for name in SKIPPED[driver]}
+        self.assertEqual([c for c in report["Checks"] if c["Result"] != expected.get(c["Name"], "pass")], [])
         self.assertGreater(len(report["Checks"]), 30)
         self.assertEqual(done.returncode, 0)
 
@@ -62,6 +72,17 @@ class FiveDrivers(unittest.TestCase):
             self.passes("docker", "-config", self.config("docker", "/var/run/docker.sock", daemon.socket))
             self.assertEqual(daemon.containers(), [])
 
+    def test_docker_task_with_its_own_network_mode(self) -> None:
+        self.needs(missing())
+        with Dockerd() as daemon:
+            daemon.import_image("busybox:1.36")
+            config = pathlib.Path(self.config("docker", "/var/run/docker.sock", daemon.socket))
+            config.write_text(config.read_text().replace('["3600"]', '["3600"]\nnetwork_mode = "none"'))
+            plugin = os.path.join(BUILD, "lib/drover/plugins/drover-driver-docker")
+            done = subprocess.run([DROVER, "plugin", "check", "-run", "runtime/network", "-config", config, plugin],
+                                  capture_output=True, text=True, check=False)
+            self.assertRegex(done.stdout, r"^skip  runtime/network .*network_mode overrides")
+
     def test_qemu(self):
         try:
             kernel, _ = driver_guest.make(os.path.join(BUILD, "driver-guest"))
@@ -70,7 +91,11 @@ class FiveDrivers(unittest.TestCase):
         def sockets():
             return os.listdir("/run/drover-qemu") if os.path.exists("/run/drover-qemu") else []
         before = sockets()  # of others
-        self.passes("qemu", "-config", self.config("qemu", "/srv/images", os.path.dirname(kernel)))
+        with tempfile.TemporaryDirectory() as images:  # readable by the user that runtime/user asks for
+            os.chmod(images, 0o755)
+            for name in ("vmlinuz", "initrd", "disk.img"):
+                os.chmod(shutil.copy(os.path.join(os.path.dirname(kernel), name), images), 0o644)
+            self.passes("qemu", "-config", self.config("qemu", "/srv/images", images))
         self.assertEqual(set(sockets()) - set(before), set(), "directories of sockets are left")
 
 
