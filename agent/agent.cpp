@@ -330,6 +330,9 @@ void ClientAgent::Impl::make_link() {
     callbacks.credentials = credentials_.get();
     link_ = std::make_unique<ServerLink>(io_, cluster_, std::move(callbacks), ServerLink::Timing{});
     driver_changes_ = host_->on_driver_change([this](const DriverStatus& status) {
+        if (status.detected && !status.healthy && status.generation != 0)
+            log::warn(kComponent, "driver is unhealthy",
+                      {{"driver", status.name}, {"reason", status.description}});
         change_node([&](model::Node& node) { PluginHost::apply(status, node); });
     });
     device_changes_ = host_->on_device_change(

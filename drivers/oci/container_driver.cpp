@@ -16,6 +16,7 @@
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "base/uuid.h"
+#include "cgroup/controllers.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
 #include "drivers/common/resolv_conf.h"
@@ -194,6 +195,9 @@ sdk::Fingerprint ContainerDriver::fingerprint() {
     const std::vector<ViewEntry> view = view_of(*host);
     auto command = trial_command(view);
     if (!command) return undetected(command.error().message());
+    // The trial container has no limits, so it would not notice this.
+    if (const auto usable = cgroup::require_resource_controllers(); !usable)
+        return cannot_start_tasks(usable.error().message());
     std::string identity = join(*command, " ");
     for (const std::string& file : {*path, command->empty() ? *path : host_path(command->front(), view)}) {
         struct stat info {};

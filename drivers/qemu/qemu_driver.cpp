@@ -15,6 +15,7 @@
 #include "base/search_path.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
+#include "cgroup/controllers.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
 #include "drivers/common/run_dir.h"
@@ -107,6 +108,9 @@ sdk::Fingerprint QemuDriver::fingerprint() {
     if (!path) return undetected(path.error().message());
     struct stat info {};
     if (::stat(path->c_str(), &info) != 0) return undetected(*path + ": " + std::strerror(errno));
+    // With no cgroups at all, guests run without limits.
+    if (const auto usable = cgroup::require_resource_controllers(); !usable && !task_cgroup("").empty())
+        return cannot_start_tasks(usable.error().message());
     const std::string identity = fmt::format("{} {} {}", *path, info.st_ino, info.st_mtime);
     std::lock_guard lock(trial_mutex_);
     if (tried_ != identity) {

@@ -3,6 +3,7 @@
 
 #include "base/files.h"
 #include "base/strings.h"
+#include "cgroup/controllers.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
 #include "drivers/common/users.h"
@@ -88,6 +89,11 @@ sdk::Fingerprint RawExecDriver::fingerprint() {
                 .health = sdk::Health::Undetected,
                 .description = "disabled: needs enabled = true in the config of plugin \"raw_exec\"",
                 .error = ""};
+    if (config().pids_limit > 0) {
+        if (task_cgroup("").empty()) return cannot_start_tasks("the plugin's pids_limit requires cgroups");
+        if (const auto usable = cgroup::require_controllers({"pids"}); !usable)
+            return cannot_start_tasks("the plugin has a pids_limit, but " + usable.error().message());
+    }
     return {.attributes = {{"driver.raw_exec", {true, ""}}},
             .health = sdk::Health::Healthy,
             .description = "Healthy",

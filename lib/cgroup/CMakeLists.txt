@@ -3,6 +3,7 @@ drover_room(NAME cgroup DEPS base
   SRCS
     cgroup.cpp
     confine.cpp
+    controllers.cpp
     layout.cpp
     stats.cpp
     tree.cpp
