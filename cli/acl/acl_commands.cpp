@@ -121,15 +121,19 @@ int acl_policy_apply(Invocation& in) {
     const auto jobs = in.list("job");
     if (jobs.size() != 1 && (in.given("group") || in.given("task")))
         return usage_error(in, "-group and -task need one -job");
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto& job_namespace = client->options().namespace_name;
+    if (!jobs.empty() && job_namespace == "*" && !in.given("namespace"))
+        return usage_error(in,
+                           "-job needs one namespace, but the environment selects \"*\"; pass -namespace");
     for (const auto& id : jobs) {
         auto& job = policy.has_job_acl() ? *policy.add_job_acls() : *policy.mutable_job_acl();
-        job.set_namespace_(in.text("namespace").empty() ? "default" : in.text("namespace"));
+        job.set_namespace_(job_namespace.empty() ? "default" : job_namespace);
         job.set_job_id(id);
         job.set_group(in.text("group"));
         job.set_task(in.text("task"));
     }
-    auto client = make_client(in);
-    if (!client) return kExitError;
     const auto reply =
         client->put("/v1/acl/policy/" + api::escape_segment(in.args[0]), model::json::encode(policy));
     if (!reply) return fail(in, "Error writing ACL policy: {}", reply.error().message());
@@ -321,7 +325,7 @@ std::vector<Command> acl_commands() {
          .description = "Reads the rules as HCL or JSON from a file, or from standard input with \"-\". With "
                         "-job, the policy also applies to that job's workload identities.",
          .flags = {{"description", kText, "A description of the policy."},
-                   {"job", kList, "Attach the policy to this job's tasks."},
+                   {"job", kList, "Attach the policy to this job's tasks, in the selected namespace."},
                    {"group", kText, "With a single -job, attach the policy only to this group."},
                    {"task", kText, "With -group, attach the policy only to this task."},
                    {"json", kBool, "Accepted for compatibility; JSON is detected automatically."}},

@@ -116,6 +116,10 @@ class Identities(unittest.TestCase):
         self.cli("acl", "policy", "apply", "-job", "web", "-job", "api", "readers", "-", stdin=rules)
         for alloc in (web, api):
             self.assertIn("web", self.cli("job", "status", token=self.token(alloc, "nomad_token")))
+        self.cli("namespace", "apply", "team")
+        self.agent.cli("acl", "policy", "apply", "-job", "web", "of-team", "-", stdin=rules,
+                       env={"NOMAD_TOKEN": self.management, "NOMAD_NAMESPACE": "team"})
+        self.assertIn("Namespace = team", self.cli("acl", "policy", "info", "of-team"))
 
         own = self.token(web, "nomad_token")
         wait_for("its own address", lambda: "at its socket" in self.cli("alloc", "logs", web))
