@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The `tls ca` and `tls cert` commands. They use Nomad's file names and never overwrite a file.
+// The `tls ca` and `tls cert` commands. They use Nomad's file names, and never overwrite a CA.
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/files.h"
@@ -26,14 +27,47 @@ Status write_new(const std::string& path, const std::string& text, mode_t mode) 
     return std::move(written).context(path);
 }
 
-// Writes NAME.pem and NAME-key.pem, or neither if one fails.
-int write_pair(Invocation& in, const std::string& name, const tls::Certificate& pair, std::string_view what) {
-    const auto file = name + ".pem", key_file = name + "-key.pem";
-    auto written = write_new(key_file, pair.key_pem, 0600);
-    if (written) {
-        written = write_new(file, pair.pem, 0644);
-        if (!written) ::unlink(key_file.c_str());
+// Creates both files, or neither if one fails.
+Status create_pair(const std::string& file, const std::string& key_file, const tls::Certificate& pair) {
+    DROVER_CHECK(write_new(key_file, pair.key_pem, 0600));
+    auto written = write_new(file, pair.pem, 0644);
+    if (!written) ::unlink(key_file.c_str());
+    return written;
+}
+
+// Copies the owner and mode of `old_file`, if it exists, so that a non-root agent can read its replacement.
+Status inherit_permissions(const std::string& old_file, const std::string& new_file) {
+    struct stat old {};
+    if (::lstat(old_file.c_str(), &old) != 0) return errno == ENOENT ? Status() : Error::from_errno(old_file);
+    if (!S_ISREG(old.st_mode))
+        return make_error(Code::FailedPrecondition, "{} is not a regular file and was not replaced",
+                          old_file);
+    const UniqueFd fd(::open(new_file.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
+    if (!fd || ::fchown(fd.get(), old.st_uid, old.st_gid) != 0 || ::fchmod(fd.get(), old.st_mode & 0777) != 0)
+        return Error::from_errno("keep the owner and mode of " + old_file);
+    return {};
+}
+
+// Writes both files before it replaces either, so that a full disk leaves the old pair intact.
+Status replace_pair(const std::string& file, const std::string& key_file, const tls::Certificate& pair) {
+    const auto suffix = fmt::format(".new.{}", ::getpid());
+    DROVER_CHECK(create_pair(file + suffix, key_file + suffix, pair));
+    Status status;
+    for (const auto& path : {key_file, file})
+        if (status) status = inherit_permissions(path, path + suffix);
+    for (const auto& path : {key_file, file}) {
+        if (status && ::rename((path + suffix).c_str(), path.c_str()) != 0)
+            status = Error::from_errno("replace " + path);
+        if (!status) ::unlink((path + suffix).c_str());
     }
+    return status;
+}
+
+// Writes NAME.pem and NAME-key.pem.
+int write_pair(Invocation& in, const std::string& name, const tls::Certificate& pair, std::string_view what,
+               bool replace = false) {
+    const auto file = name + ".pem", key_file = name + "-key.pem";
+    const auto written = replace ? replace_pair(file, key_file, pair) : create_pair(file, key_file, pair);
     if (!written) return fail(in, "{}", written.error().message());
     in.io.line(fmt::format("==> {} saved to: {}", what, file));
     in.io.line(fmt::format("==> {} key saved to: {}", what, key_file));
@@ -137,8 +171,11 @@ int tls_cert_create(Invocation& in) {
             "==> WARNING: whoever has this certificate and its key can become a server, and read all that\n"
             "    the cluster has. Let no machine have it that is no server.");
     const auto what = role == "cli" ? "Cli" : role == "client" ? "Client" : "Server";
-    return write_pair(in, fmt::format("{}-{}-{}", region, role, domain), *created,
-                      fmt::format("{} certificate", what));
+    const auto stem = fmt::format("{}-{}-{}", region, role, domain);
+    for (const auto& file : {stem + "-key.pem", stem + ".pem"})
+        if (!in.on("force") && path_exists(file))
+            return fail(in, "{} already exists and was not overwritten; pass -force to replace it", file);
+    return write_pair(in, stem, *created, fmt::format("{} certificate", what), in.on("force"));
 }
 
 int tls_cert_info(Invocation& in) {
@@ -181,7 +218,8 @@ std::vector<Command> tls_commands() {
          .usage = "[options]",
          .description =
              "Writes REGION-ROLE-nomad.pem and its key, where ROLE is server, client or cli. All agents with "
-             "the same role and region can share a certificate. Existing files are not overwritten.",
+             "the same role and region can share a certificate. To renew one, repeat the command with "
+             "-force.",
          .general = General::None,
          .flags = {{"additional-dnsname", kList, "Another DNS name, such as the host name used for HTTPS."},
                    {"additional-ipaddress", kList, "Another IP address for the certificate."},
@@ -192,6 +230,7 @@ std::vector<Command> tls_commands() {
                    {"server", kBool, "Create a certificate for servers, which may also run a client."},
                    {"days", kInt, "The validity period in days.", "365"},
                    {"domain", kText, "The domain in the certificate's name.", "nomad"},
+                   {"force", kBool, "Replace existing files, keeping their owner and mode."},
                    {"region", kText, "The region in the certificate's name.", "global"}},
          .run = tls_cert_create},
         {.name = "tls cert info",
