@@ -129,6 +129,14 @@ TEST(Reference, EveryCommandAndFlagIsDescribed) {
     }
 }
 
+TEST(Reference, UsageBracketsOptionalArguments) {
+    for (const auto& command : commands()) {
+        if (command.args.min == command.args.max) continue;
+        EXPECT_TRUE(RE2::PartialMatch(std::string(command.usage), R"(\[<|\.\.\.)"))
+            << command.name << " has optional arguments, but its usage is " << command.usage;
+    }
+}
+
 TEST(Reference, EveryCommandIsDefinedOnceAndHasItsGroup) {
     std::set<std::string_view> names;
     for (const auto& command : commands()) EXPECT_TRUE(names.insert(command.name).second) << command.name;

@@ -268,7 +268,7 @@ std::vector<Command> alloc_file_commands() {
     return {
         {.name = "alloc logs",
          .synopsis = "Prints or streams a task's logs",
-         .usage = "[options] <allocation> <task>",
+         .usage = "[options] <allocation> [<task>]",
          .description = "Shows the task's standard output by default. With -f alone, streams both standard "
                         "output and standard error from the beginning.",
          .flags = {{"stderr", kBool, "Show the task's standard error."},
@@ -285,7 +285,7 @@ std::vector<Command> alloc_file_commands() {
          .run = alloc_logs},
         {.name = "alloc fs",
          .synopsis = "Lists a directory or prints a file of an allocation",
-         .usage = "[options] <allocation> <path>",
+         .usage = "[options] <allocation> [<path>]",
          .description = "The path is relative to the allocation directory.",
          .flags = {{"stat", kBool, "Show the file's metadata instead of its content."},
                    {"H", kBool, "Print sizes in bytes."},

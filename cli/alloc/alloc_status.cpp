@@ -380,7 +380,7 @@ std::vector<Command> alloc_status_commands() {
     return {
         {.name = "alloc status",
          .synopsis = "Shows an allocation, its tasks and their events",
-         .usage = "[options] <allocation>",
+         .usage = "[options] [<allocation>]",
          .flags = {{"short", kBool, "Show only each task's state and last event."},
                    {"stats", kBool, "Show detailed resource usage."},
                    kVerbose,

@@ -163,7 +163,7 @@ std::vector<Command> deployment_commands() {
          .run = deployment_list},
         {.name = "deployment status",
          .synopsis = "Shows a deployment",
-         .usage = "[options] <deployment id>",
+         .usage = "[options] [<deployment id>]",
          .flags = {kVerbose,
                    kJson,
                    kTemplate,

@@ -199,7 +199,7 @@ std::vector<Command> eval_commands() {
          .run = eval_status},
         {.name = "eval delete",
          .synopsis = "Deletes evaluations while the scheduler is paused",
-         .usage = "[options] <evaluation>",
+         .usage = "[options] [<evaluation>]",
          .description = "Use it to discard a backlog. Pause the scheduler first with 'operator scheduler "
                         "set-config -pause-eval-broker=true'. Evaluations that have allocations are kept.",
          .flags = {{"filter", kText, "Delete all evaluations, in any namespace, that match this expression."},

@@ -69,7 +69,7 @@ std::vector<Command> job_dispatch_commands() {
     return {
         {.name = "job dispatch",
          .synopsis = "Runs an instance of a parameterized job",
-         .usage = "[options] <parameterized job> [input source]",
+         .usage = "[options] <parameterized job> [<input source>]",
          .description = "Creates a child job and prints its ID. The input source is a file with the payload, "
                         "or \"-\" for standard input.",
          .flags =

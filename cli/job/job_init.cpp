@@ -68,7 +68,7 @@ std::vector<Command> job_init_commands() {
     return {
         {.name = "job init",
          .synopsis = "Writes an example job file",
-         .usage = "[options] <filename>",
+         .usage = "[options] [<filename>]",
          .description =
              "The default name is example.nomad.hcl. An existing file is never overwritten. -template reads "
              "a stored "

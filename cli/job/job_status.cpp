@@ -306,7 +306,7 @@ std::vector<Command> job_status_commands() {
     return {
         {.name = "job status",
          .synopsis = "Lists jobs, or shows one",
-         .usage = "[options] <job>",
+         .usage = "[options] [<job>]",
          .description = "Accepts a unique prefix of the job ID.",
          .flags = {{"short", kBool, "Show only the summary."},
                    {"evals", kBool, "Also list the job's evaluations."},

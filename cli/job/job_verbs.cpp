@@ -249,7 +249,7 @@ std::vector<Command> job_commands() {
     return {
         {.name = "job stop",
          .synopsis = "Stops jobs and their allocations",
-         .usage = "[options] <job>",
+         .usage = "[options] <job> [<job>...]",
          .flags = {kDetach,
                    kVerbose,
                    kYes,
@@ -261,7 +261,7 @@ std::vector<Command> job_commands() {
          .run = job_stop},
         {.name = "job inspect",
          .synopsis = "Prints a job's specification",
-         .usage = "[options] <job>",
+         .usage = "[options] [<job>]",
          .description = "The output is API JSON, or the original job file with -hcl.",
          .flags = {kJson,
                    kTemplate,

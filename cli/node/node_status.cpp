@@ -360,7 +360,7 @@ std::vector<Command> node_status_commands() {
     return {
         {.name = "node status",
          .synopsis = "Lists nodes, or shows one",
-         .usage = "[options] <node>",
+         .usage = "[options] [<node>]",
          .flags = {kSelf,
                    {"short", kBool, "Show only the summary and the allocations."},
                    {"os", kBool, "Add each node's operating system to the list."},

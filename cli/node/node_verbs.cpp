@@ -248,7 +248,7 @@ std::vector<Command> node_commands() {
     return {
         {.name = "node drain",
          .synopsis = "Starts or cancels a node drain",
-         .usage = "[options] <node>",
+         .usage = "[options] [<node>]",
          .flags = {{"enable", kBool, "Migrate the node's allocations and mark it ineligible."},
                    {"disable", kBool, "Cancel the drain."},
                    {"monitor", kBool, "Monitor the current drain without changing it."},
@@ -267,7 +267,7 @@ std::vector<Command> node_commands() {
          .run = node_drain},
         {.name = "node eligibility",
          .synopsis = "Sets whether a node accepts new allocations",
-         .usage = "[options] <node>",
+         .usage = "[options] [<node>]",
          .flags = {{"enable", kBool, "Mark the node eligible for scheduling."},
                    {"disable", kBool, "Mark the node ineligible for scheduling."},
                    kSelf},

@@ -369,7 +369,7 @@ std::vector<Command> misc_commands() {
          .run = version},
         {.name = "status",
          .synopsis = "Shows the status of any object by its ID",
-         .usage = "[options] <identifier>",
+         .usage = "[options] [<identifier>]",
          .description = "Accepts the ID or ID prefix of a job, evaluation, allocation, node, deployment, "
                         "namespace or quota. Without an argument, lists the jobs.",
          .flags = {kVerbose, kUi},

@@ -109,7 +109,8 @@ std::vector<Command> raft_commands() {
         {.name = "operator raft logs",
          .synopsis = "Prints the entries of a Raft log on disk as JSON",
          .usage = "[options] <path to the data_dir>",
-         .description = "Does not modify the data directory. The server must be stopped.",
+         .description = "Does not modify the data directory. The server must be stopped. The output includes "
+                        "the secrets of ACL tokens.",
          .general = General::None,
          .flags = {{"pretty", kBool, "Indent the JSON output."}},
          .args = one_argument("<path>"),
@@ -117,7 +118,8 @@ std::vector<Command> raft_commands() {
         {.name = "operator raft state",
          .synopsis = "Prints the cluster state on disk as JSON",
          .usage = "[options] <path to the data_dir>",
-         .description = "Does not modify the data directory. The server must be stopped.",
+         .description = "Does not modify the data directory. The server must be stopped. The output includes "
+                        "the secrets of ACL tokens.",
          .general = General::None,
          .flags = {{"last-index", kInt, "Replay the log only up to this index. Default: the last entry."}},
          .args = one_argument("<path>"),

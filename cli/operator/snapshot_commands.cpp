@@ -249,6 +249,7 @@ std::vector<Command> snapshot_commands() {
         {.name = "operator snapshot state",
          .synopsis = "Prints a snapshot's content as JSON",
          .usage = "[options] <file>",
+         .description = "The output includes the secrets of ACL tokens.",
          .general = General::None,
          .flags = {{"filter", kText, "Print only the objects that match this expression."}},
          .args = one_argument("<file>"),

@@ -117,7 +117,7 @@ std::vector<Command> plugin_commands() {
     return {
         {.name = "plugin status",
          .synopsis = "Shows the status of driver, device or CSI plugins",
-         .usage = "[options] <name>",
+         .usage = "[options] [<name>]",
          .description = "Lists the agent's plugins with their state, launch count and last error. With a "
                         "name, shows that plugin in detail.",
          .flags = {{"type", kText, "The plugin type: driver, device or csi."},

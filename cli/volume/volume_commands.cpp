@@ -315,7 +315,7 @@ std::vector<Command> volume_commands() {
     return {
         {.name = "volume init",
          .synopsis = "Writes an example volume specification",
-         .usage = "[options] <filename>",
+         .usage = "[options] [<filename>]",
          .description = "The default name is volume.hcl. An existing file is never overwritten.",
          .general = General::None,
          .flags = {type},
@@ -339,7 +339,7 @@ std::vector<Command> volume_commands() {
          .run = volume_register},
         {.name = "volume status",
          .synopsis = "Lists volumes, or shows one",
-         .usage = "[options] <id>",
+         .usage = "[options] [<id>]",
          .description = "With a name or ID prefix, shows the volume and the allocations that use it.",
          .flags = {type,
                    {"short", kBool, "Omit the allocations."},
