@@ -4,6 +4,7 @@ drover_room(NAME tls DEPS base LIBS drover_grpc
   SRCS
     authority.cpp
     certificate.cpp
+    expiry.cpp
     identity.cpp
     protocol.cpp
 )
