@@ -83,7 +83,7 @@ if(TARGET drover_agent AND TARGET drover_server-lite)
     COMMAND ${CMAKE_COMMAND} -DSOURCE=${PROJECT_SOURCE_DIR} -DOUTPUT=${revision_header} -P ${PROJECT_SOURCE_DIR}/cmake/write_revision.cmake)
   add_dependencies(drover drover_revision)
   target_include_directories(drover PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/revision)
-  target_link_libraries(drover PRIVATE drover_flags drover_daemon drover_cli drover_agent drover_server-lite drover_ui)
+  target_link_libraries(drover PRIVATE drover_flags drover_doctor drover_daemon drover_cli drover_agent drover_server-lite drover_ui)
   # Of what the agent does for a short task, a quarter was malloc(3): protobuf messages are made of many small strings.
   if(NOT DROVER_SANITIZE)
     target_link_libraries(drover PRIVATE PkgConfig::JEMALLOC)

@@ -2,6 +2,7 @@
 // Assembles the command table from the groups, the aliases, and each source file's list of commands.
 #include "cli/framework/command.h"
 #include "daemon/agent_flags.h"
+#include "daemon/doctor/doctor.h"
 
 namespace drover::cli {
 
@@ -147,7 +148,7 @@ constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
 
 const std::vector<Command>& commands() {
     static const auto* table = [] {
-        auto* all = new std::vector<Command>{agent_command()};
+        auto* all = new std::vector<Command>{agent_command(), doctor_command()};
         for (const auto& [name, synopsis, common] : kCommandGroups)
             all->push_back({.name = name, .synopsis = synopsis, .general = General::None, .common = common});
         for (const auto list : kCommandLists) std::ranges::move(list(), std::back_inserter(*all));

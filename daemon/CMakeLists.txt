@@ -12,12 +12,24 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
 
 drover_room(NAME daemon PCH FULL
   SRCS
+    agent_config.cpp
     agent_leave.cpp
     agent_main.cpp
     agent_nomad_state.cpp
     agent_process.cpp
     agent_self.cpp
+    expiry_monitor.cpp
   DEPS base proto model jobspec ports api fingerprint)
+
+drover_room(NAME doctor ROOM daemon PCH FULL
+  SRCS
+    doctor/client_checks.cpp
+    doctor/doctor.cpp
+    doctor/network_checks.cpp
+    doctor/plugin_checks.cpp
+    doctor/plugin_probe.cpp
+  DEPS agent base cgroup proto jobspec ports fingerprint tls
+  SUBS agent_host daemon)
 
 drover_test(NAME cli_address_template SRCS address_template_test.cpp address_template.cpp DEPS base template)
 target_link_libraries(drover_daemon PUBLIC drover_discovery)

@@ -25,12 +25,12 @@
 #include "base/version.h"
 #include "cli/framework/flags.h"
 #include "daemon/agent_address.h"
+#include "daemon/agent_config.h"
 #include "daemon/agent_flags.h"
 #include "daemon/agent_nomad_state.h"
 #include "daemon/agent_process.h"
 #include "daemon/agent_protection.h"
 #include "jobspec/agent_config.h"
-#include "jobspec/client_options.h"
 
 namespace drover::cli {
 namespace {
@@ -51,46 +51,6 @@ void notify_systemd(std::string_view message) {
     if (!fd) return;
     ::sendto(fd.get(), message.data(), message.size(), MSG_NOSIGNAL, reinterpret_cast<sockaddr*>(&address),
              static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + length));
-}
-
-// Without a value, a server that is told where to join does so, and any other starts a cluster of one.
-void complete_bootstrap_expect(agentconfig::Server& server, bool dev) {
-    const auto has_addresses = [](const auto& block) {
-        return !block.retry_join().empty() || !block.start_join().empty();
-    };
-    if (!server.has_bootstrap_expect())
-        server.set_bootstrap_expect(has_addresses(server) || has_addresses(server.server_join()) ? 0 : 1);
-    if (dev && server.bootstrap_expect() < 1) server.set_bootstrap_expect(1);
-}
-
-// Files, then flags, over the defaults. `unenforced` receives the protection_problems().
-Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& layer,
-                                std::vector<std::string>& files, std::vector<std::string>& unenforced) {
-    AgentConfig config = flags.dev ? jobspec::dev_agent_config() : jobspec::default_agent_config();
-    config.mutable_server()->clear_bootstrap_expect();
-    files.clear();
-    jobspec::ProtectiveSwitches switches;
-    const auto track = [&](const auto& file, const auto& settings) { switches.add(file, settings); };
-    for (const std::string& path : flags.config_paths) {
-        AgentConfig from_files;
-        DROVER_CHECK(jobspec::load_agent_config(path, from_files, files, track));
-        jobspec::merge_agent_config(config, from_files);
-    }
-    switches.add("a command-line flag", layer);
-    jobspec::merge_agent_config(config, layer);
-    complete_bootstrap_expect(*config.mutable_server(), flags.dev);
-    DROVER_CHECK(jobspec::validate_agent_config(config, flags.dev));
-    unenforced = protection_problems(config, switches);
-    jobspec::normalize_list_options(*config.mutable_client());
-    jobspec::complete_plugin_blocks(config);
-    if (config.name().empty()) {
-        char host[256] = "";
-        ::gethostname(host, sizeof host - 1);
-        config.set_name(host);
-    }
-    if (ends_with(config.log_file(), "/")) config.set_log_file(config.log_file() + "drover.log");
-    DROVER_CHECK(complete_addresses(config, flags.dev));
-    return config;
 }
 
 // On SIGHUP again: a log file that was renamed by a rotation is made anew.

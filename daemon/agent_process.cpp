@@ -19,9 +19,11 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "daemon/agent_address.h"
+#include "daemon/agent_config.h"
 #include "daemon/agent_leave.h"
 #include "daemon/agent_protection.h"
 #include "daemon/agent_self.h"
+#include "daemon/expiry_monitor.h"
 #include "fingerprint/fingerprint.h"
 #include "http/client.h"
 #include "jobspec/agent_config.h"
@@ -46,22 +48,6 @@ std::string install_prefix() {
         binary.resize(slash);
     }
     return binary;
-}
-
-std::vector<std::string> server_addresses(const agentconfig::AgentConfig& c) {
-    std::vector<std::string> servers;
-    auto add = [&](const auto& list) {
-        for (const std::string& text : list) {
-            auto address = parse_host_port(text);
-            // What cannot be parsed is kept as it is: the link's error will name it.
-            servers.push_back(address ? join_host_port(address->host, address->port ? address->port : 4647)
-                                      : text);
-        }
-    };
-    add(c.client().servers());
-    add(c.client().server_join().start_join());
-    add(c.client().server_join().retry_join());
-    return servers;
 }
 
 std::vector<std::string> http_addresses(const agentconfig::AgentConfig& c) {
@@ -89,20 +75,6 @@ int64_t handshake_ms(const std::string& text) {
     return ms > 0 ? ms : kHour / kMillisecond;
 }
 
-std::vector<agent::PluginBlock> plugin_blocks(const agentconfig::AgentConfig& config,
-                                              const std::vector<std::string>& files) {
-    std::vector<agent::PluginBlock> blocks;
-    auto places = jobspec::plugin_config_places(files);
-    for (const auto& block : config.plugin()) {
-        auto& plugin = blocks.emplace_back();
-        plugin.label = block.name();
-        plugin.args.assign(block.args().begin(), block.args().end());
-        if (block.has_config()) plugin.config = std::make_shared<const model::MapValue>(block.config());
-        plugin.config_places = std::move(places[plugin.label]);
-    }
-    return blocks;
-}
-
 // Includes the files in the directories, since they may be links to other places.
 std::vector<std::string> all_config_paths(const AgentSettings& settings) {
     auto paths = settings.config_paths;
@@ -122,6 +94,8 @@ Result<std::unique_ptr<AgentProcess>> AgentProcess::start(AgentSettings settings
     std::unique_ptr<AgentProcess> process(new AgentProcess);
     process->settings_ = std::move(settings);
     DROVER_TRY(process->tls_, ports::ClusterTls::create(process->settings_.config));
+    if (auto identity = process->tls_->identity())
+        process->expiry_ = std::make_unique<ExpiryMonitor>(std::move(identity));
     DROVER_CHECK(make_dirs(process->settings_.data_dir, 0711).context("data_dir"));
     DROVER_CHECK(process->listen_for_http());
     if (const auto& c = process->settings_.config; c.audit().enabled()) {
@@ -269,6 +243,7 @@ void AgentProcess::serve_http() {
                        : std::vector<std::string>{};
     };
     o.agent.stats = runtime_stats;
+    if (expiry_) o.agent.gauges = [this] { return expiry_->gauges(); };
     o.agent.reload = [] {  // by the one way that there is; agent_main.cpp waits for the signal
         return ::kill(::getpid(), SIGHUP) == 0 ? Status() : Error::from_errno("signal the agent");
     };

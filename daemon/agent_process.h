@@ -56,6 +56,8 @@ struct AgentSettings {
     std::shared_ptr<UniqueFd> client_lock;  // of the temporary one, until that is removed at the end; else null
 };
 
+class ExpiryMonitor;
+
 class AgentProcess {
  public:
     // Everything is listening and the client is registering when it returns. On an error what was started is
@@ -89,6 +91,7 @@ class AgentProcess {
     mutable std::mutex settings_mutex_;  // of what reload() changes and the API shows
     AgentSettings settings_;
     std::shared_ptr<ports::ClusterTls> tls_;
+    std::unique_ptr<ExpiryMonitor> expiry_;   // null without TLS
     std::shared_ptr<http::TlsServer> https_;  // null: HTTP has none
     std::unique_ptr<server::JoinableServer> server_;
     std::unique_ptr<agent::RemoteCluster> remote_;

@@ -22,6 +22,16 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations: {summary: "A server is down or lagging. See `drover operator autopilot health`."}
+  - alert: DroverCertificateExpiring
+    expr: nomad_agent_tls_cert_expiration_seconds < nomad_agent_tls_cert_warning_seconds
+    for: 1m
+    labels: {severity: warning}
+    annotations: {summary: "The certificate of {{ $labels.host }} expires in {{ $value | humanizeDuration }}. Run `drover doctor` there."}
+  - alert: DroverCAExpiring
+    expr: min(nomad_agent_tls_ca_expiration_seconds < nomad_agent_tls_ca_warning_seconds)
+    for: 1m
+    labels: {severity: warning}
+    annotations: {summary: "The agents' CA expires in {{ $value | humanizeDuration }}. Run `drover doctor` on a server."}
   - alert: DroverNodesDown
     expr: max(nomad_nomad_nodes{status="down"}) > 0
     for: 5m

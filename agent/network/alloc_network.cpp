@@ -10,6 +10,7 @@
 
 #include "agent/common/failpoint.h"
 #include "agent/common/strand.h"
+#include "agent/network/bridge_config.h"
 #include "agent/network/host_ports.h"
 #include "agent/network/leases.h"
 #include "agent/network/netns.h"
@@ -35,31 +36,6 @@ constexpr int64_t kCniCallNs = 30 * kSecond;        // iptables may wait for its
 constexpr int64_t kIptablesNs = 30 * kSecond;
 constexpr size_t kThreads = 4;
 constexpr useconds_t kLockNapUs = 20'000;
-
-// The built-in bridge network: what bridge mode is.
-cni::Config bridge_config(const agentconfig::Client& client) {
-    Json ranges = Json::array({Json::array({Json{{"subnet", client.bridge_network_subnet()}}})});
-    Json routes = Json::array({Json{{"dst", "0.0.0.0/0"}}});
-    if (!client.bridge_network_subnet_ipv6().empty()) {
-        ranges.push_back(Json::array({Json{{"subnet", client.bridge_network_subnet_ipv6()}}}));
-        routes.push_back(Json{{"dst", "::/0"}});
-    }
-    cni::Config config;
-    config.version = "0.4.0";
-    config.name = kBridgeNetwork;
-    config.plugins = {
-        Json{{"type", "loopback"}},
-        Json{{"type", "bridge"},
-             {"bridge", client.bridge_network_name()},
-             {"isGateway", true},
-             {"forceAddress", true},
-             {"hairpinMode", client.bridge_network_hairpin_mode()},
-             {"ipam",
-              Json{{"type", "host-local"}, {"dataDir", kLeaseRoot}, {"ranges", ranges}, {"routes", routes}}}},
-        Json{{"type", "firewall"}, {"backend", "iptables"}, {"iptablesAdminChainName", kAdminChain}},
-        Json{{"type", "portmap"}, {"capabilities", Json{{"portMappings", true}}}, {"snat", true}}};
-    return config;
-}
 
 std::string host_network_of(const model::TaskGroup& group, const std::string& label) {
     for (const auto& network : group.networks())
@@ -141,6 +117,30 @@ const model::TaskGroup* group_of(const model::Allocation& alloc) {
 }
 
 }  // namespace
+
+cni::Config bridge_config(const agentconfig::Client& client) {
+    Json ranges = Json::array({Json::array({Json{{"subnet", client.bridge_network_subnet()}}})});
+    Json routes = Json::array({Json{{"dst", "0.0.0.0/0"}}});
+    if (!client.bridge_network_subnet_ipv6().empty()) {
+        ranges.push_back(Json::array({Json{{"subnet", client.bridge_network_subnet_ipv6()}}}));
+        routes.push_back(Json{{"dst", "::/0"}});
+    }
+    cni::Config config;
+    config.version = "0.4.0";
+    config.name = kBridgeNetwork;
+    config.plugins = {
+        Json{{"type", "loopback"}},
+        Json{{"type", "bridge"},
+             {"bridge", client.bridge_network_name()},
+             {"isGateway", true},
+             {"forceAddress", true},
+             {"hairpinMode", client.bridge_network_hairpin_mode()},
+             {"ipam",
+              Json{{"type", "host-local"}, {"dataDir", kLeaseRoot}, {"ranges", ranges}, {"routes", routes}}}},
+        Json{{"type", "firewall"}, {"backend", "iptables"}, {"iptablesAdminChainName", kAdminChain}},
+        Json{{"type", "portmap"}, {"capabilities", Json{{"portMappings", true}}}, {"snat", true}}};
+    return config;
+}
 
 std::string isolated_mode(const model::TaskGroup& group) {
     if (group.networks_size() == 0) return "";

@@ -79,6 +79,8 @@ void answer_metrics(const ExchangePtr& exchange, Result<cluster::MetricsResponse
     ports::add_gauge(metrics, "nomad.agent.http.connections", {}, services.connections.load());
     ports::add_gauge(metrics, "nomad.agent.http.requests", {}, services.requests.load());
     ports::add_gauge(metrics, "nomad.agent.http.errors", {}, services.errors.load());
+    if (const auto& gauges = services.options.agent.gauges)
+        for (const auto& [name, value] : gauges()) ports::add_gauge(metrics, name, {}, value);
     static const std::string host = own_host_name();
     if (!text) return exchange->reply_json(metrics_json(metrics, host, unix_now()));
     Response response;

@@ -39,6 +39,7 @@ struct AgentHooks {
     std::function<std::vector<std::string>()> servers;  // host:port of the servers that the client knows
     std::function<std::map<std::string, std::map<std::string, std::string>>()>
         stats;  // more sections of agent-info
+    std::function<std::map<std::string, double>()> gauges;  // added to /v1/metrics for every caller
 };
 
 struct HttpLimits {

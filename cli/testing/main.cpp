@@ -7,9 +7,13 @@
 
 #include "cli/framework/command.h"
 #include "daemon/agent_main.h"
+#include "daemon/doctor/doctor.h"
 
 namespace drover::cli {
 int run_agent(const std::vector<std::string>&, Streams&) {
+    return kExitError;
+}
+int run_doctor(Invocation&) {
     return kExitError;
 }
 }  // namespace drover::cli

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <cstdlib>
 #include <nlohmann/json.hpp>
 
 #include "base/files.h"
@@ -28,6 +29,8 @@ bool shares_directory(int64_t pid, std::string path) {
 }  // namespace
 
 Status DockerDriver::check_daemon() {
+    // `drover doctor` has no data directory to check, and must leave no image behind.
+    if (std::getenv("DROVER_DOCTOR")) return {};
     std::string root;
     {
         std::lock_guard lock(mutex_);

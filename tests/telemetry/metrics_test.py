@@ -14,6 +14,7 @@ from typing import Any
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "support"))
+from certificates import certificates, configure  # noqa: E402
 from drover import BUILD, Agent, free_ports, job, task, wait_for  # noqa: E402
 from require import require_program  # noqa: E402
 
@@ -67,6 +68,8 @@ class Scraped(unittest.TestCase):
         require_program("prometheus")
         cls.agent = agent = Agent(PUBLISH + DEVICE)
         cls.addClassCleanup(agent.destroy)
+        with certificates() as folder:
+            configure(agent, folder, "server")
         os.makedirs(os.path.join(agent.data_dir, "plugins"))
         shutil.copy(os.path.join(BUILD, "lib/drover/test-plugins/drover-device-mock"), agent.data_dir + "/plugins")
         agent.start()
@@ -182,6 +185,8 @@ scrape_configs:
             "AgentDown": ('up{job="drover"}', 1, "0x20"), "NoLeader": ("nomad_raft_leading", 1, "0x20"),
             "LeaderChanges": ("nomad_raft_state_leader", 0, rises),
             "ServerUnhealthy": ("nomad_nomad_autopilot_healthy", 1, "0x20"),
+            "CertificateExpiring": ("nomad_agent_tls_cert_expiration_seconds", 700, "500x20"),
+            "CAExpiring": ("nomad_agent_tls_ca_expiration_seconds", 700, "500x20"),
             "NodesDown": ('nomad_nomad_nodes{status="down"}', 0, "1x20"),
             "JobWaits": ("nomad_nomad_job_summary_queued", 0, "1x20"),
             "SchedulerBehind": ('nomad_nomad_broker_wait_time{quantile="0.9"}', 5, "20000x20"),
@@ -193,7 +198,8 @@ scrape_configs:
             "DiskFull": ("nomad_client_host_disk_used_percent", 50, "95x20")}
         with open(RULES) as f:
             self.assertEqual(set(re.findall(r"alert: Drover(\w+)", f.read())), set(faults))
-        tests = [{"interval": "1m", "input_series": [{"series": series, "values": f"{well}x20 {ill}"}],
+        periods = [{"series": f"nomad_agent_tls_{kind}_warning_seconds", "values": "600x41"} for kind in ("cert", "ca")]
+        tests = [{"interval": "1m", "input_series": [{"series": series, "values": f"{well}x20 {ill}"}, *periods],
                   "promql_expr_test": [
                       {"expr": "ALERTS", "eval_time": "20m", "exp_samples": []},
                       {"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "40m",

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads an agent's configuration, for `drover agent` and `drover doctor`.
+#pragma once
+#include "agent/options.h"
+#include "daemon/agent_flags.h"
+#include "proto/agent/config.pb.h"
+
+namespace drover::cli {
+
+// Merges the files, then `layer`, over the defaults, and validates and completes the result. `files` receives
+// the files that were read, and `unenforced` the protection_problems().
+Result<agentconfig::AgentConfig> read_config(const AgentFlags& flags, const agentconfig::AgentConfig& layer,
+                                             std::vector<std::string>& files,
+                                             std::vector<std::string>& unenforced);
+
+// Returns the RPC addresses of the servers in the `client` block.
+std::vector<std::string> server_addresses(const agentconfig::AgentConfig& config);
+
+std::vector<agent::PluginBlock> plugin_blocks(const agentconfig::AgentConfig& config,
+                                              const std::vector<std::string>& files);
+
+}  // namespace drover::cli

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+// Checks what a client needs from the host: its node settings, cgroups and CNI.
+#include "agent/network/bridge_config.h"
+#include "base/search_path.h"
+#include "cgroup/controllers.h"
+#include "daemon/doctor/plugin_probe.h"
+#include "fingerprint/detector.h"
+
+namespace drover::cli::doctor {
+namespace {
+
+void check_node(const Host& host, Report& report) {
+    auto config = host.config;
+    // These detectors run external programs, or are covered by check_cni().
+    (*config.mutable_client()->mutable_options())["fingerprint.denylist"] +=
+        ",bridge,plugins_cni,secrets_plugins,host_volume_plugins";
+    const auto node = fingerprint::node_from(config, config.data_dir(), fingerprint::Clouds::Skip);
+    if (node) return;
+    if (host.lacks_permission(node.error())) return report.needs_root("config", node.error().message());
+    report.problem(Severity::Error, "config", node.error().message(), "Adapt the client block to this host.");
+}
+
+std::string controller_fix() {
+    if (cgroup::mounted().version == cgroup::Version::V1)
+        return "Run `mount -t cgroup -o NAME cgroup /sys/fs/cgroup/NAME` for each missing controller, then "
+               "restart the agent and its drivers (`drover plugin restart DRIVER`).";
+    return "Remove cgroup_disable= from the kernel command line, or delegate the controller to this "
+           "container.";
+}
+
+void check_cgroups(const Host& host, const std::optional<Error>& refusal, Report& report) {
+    const auto version = cgroup::mounted().version;
+    if (host.config.client().cgroup_parent().empty())
+        return report.note("cgroups", "not used, since client.cgroup_parent is empty");
+    if (version == cgroup::Version::None)
+        return report.problem(Severity::Error, "cgroups", "no cgroup hierarchy is mounted",
+                              "Run `mount -t cgroup2 none /sys/fs/cgroup`, then restart the agent.");
+    auto required = cgroup::require_resource_controllers();
+    if (required && version == cgroup::Version::V1)
+        required = cgroup::require_controllers({"devices"});  // for runc
+    if (!required) report.problem(Severity::Error, "cgroups", required.error().message(), controller_fix());
+    for (const auto& [name, setting] :
+         {std::pair("cpuset", "resources.cores"), std::pair("pids", "pids_limit")})
+        if (const auto found = cgroup::require_controllers({name}); !found)
+            report.problem(Severity::Warning, "cgroups",
+                           fmt::format("{}, so tasks cannot use {}", found.error().message(), setting),
+                           controller_fix());
+    if (refusal && !host.root)
+        report.needs_root("cgroups", "this user cannot create cgroups");
+    else if (refusal)
+        report.problem(
+            Severity::Error, "cgroups", "cannot create a cgroup: " + refusal->message(),
+            "Mount /sys/fs/cgroup read-write. Start a container with `--privileged --cgroupns=host`.");
+    else if (required)
+        report.ok("cgroups", fmt::format("v{}, with {}", version == cgroup::Version::V1 ? 1 : 2,
+                                         join(cgroup::mounted().controllers(), ", ")));
+}
+
+void check_cni_plugins(const std::string& mode, const agent::cni::Config& network, const std::string& path,
+                       Report& report) {
+    const agent::cni::Runner runner(split(path, ':'), 0);
+    std::vector<std::string> missing;
+    const auto require = [&](const agent::cni::Json& plugin) {
+        if (!plugin.contains("type") || !plugin["type"].is_string()) return;
+        if (const auto type = plugin["type"].get<std::string>(); !runner.find(type)) missing.push_back(type);
+    };
+    for (const auto& plugin : network.plugins) {
+        require(plugin);
+        if (plugin.contains("ipam")) require(plugin["ipam"]);
+    }
+    if (missing.empty()) return report.ok("cni", fmt::format("network mode {} has its plugins", mode));
+    report.problem(
+        Severity::Warning, "cni",
+        fmt::format("network mode {} needs plugins that are not in {}: {}", mode, path, join(missing, ", ")),
+        "Install them (`apt install containernetworking-plugins` has the standard ones), or set "
+        "client.cni_path.");
+}
+
+void check_cni(const Host& host, Report& report) {
+    const auto& client = host.config.client();
+    const fingerprint::Input input{host.config, host.config.data_dir(), ""};
+    if (!client.bridge_network_name().empty()) {
+        check_cni_plugins("bridge", agent::bridge_config(client), client.cni_path(), report);
+        if (!find_program("iptables", kDefaultPath))
+            report.problem(Severity::Warning, "cni", "network mode bridge needs iptables",
+                           "Run `apt install iptables`.");
+        model::Node unused;
+        if (!host.root)
+            report.needs_root("cni", "this user cannot create a bridge");
+        else if (const auto bridge = fingerprint::detect_bridge(input, unused); !bridge)
+            report.problem(Severity::Warning, "cni", bridge.error().message(),
+                           "Run `modprobe bridge`. Start a container with `--privileged`.");
+    }
+    model::Node node;
+    if (!fingerprint::detect_cni(input, node)) return;
+    for (const auto& network : node.node_resources().networks()) {
+        const auto& mode = network.mode();
+        if (const auto config =
+                agent::cni::find_config(client.cni_config_dir(), mode.substr(mode.find('/') + 1)))
+            check_cni_plugins(mode, *config, client.cni_path(), report);
+        else
+            report.problem(Severity::Warning, "cni", config.error().message(), "Correct or remove the file.");
+    }
+}
+
+}  // namespace
+
+void check_client(const Host& host, Report& report) {
+    check_node(host, report);
+    check_cni(host, report);
+    const auto probe = probe_plugins(host);
+    if (!probe)
+        return report.problem(Severity::Error, "plugins",
+                              "cannot check cgroups and plugins: " + probe.error().message(),
+                              "Make sure that /tmp is writable and has free space.");
+    check_cgroups(host, probe->cgroup_refusal, report);
+    check_plugins(host, *probe, report);
+}
+
+}  // namespace drover::cli::doctor

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/doctor/doctor.h"
+
+#include <cstdlib>
+
+#include "base/files.h"
+#include "base/log.h"
+#include "daemon/agent_address.h"
+#include "daemon/agent_config.h"
+#include "daemon/agent_nomad_state.h"
+#include "daemon/agent_protection.h"
+#include "daemon/doctor/checks.h"
+#include "jobspec/agent_config.h"
+
+namespace drover::cli::doctor {
+namespace {
+
+constexpr const char* kDefaultConfigDir = "/etc/drover.d";
+constexpr const char* kDefaultDataDir = "/var/lib/drover";
+
+// Prepares the checks for a host that could still become a server or a client.
+Status assume_both_roles(Host& host) {
+    host.configured = false;
+    host.config.mutable_server()->set_enabled(true);
+    host.config.mutable_client()->set_enabled(true);
+    host.config.set_bind_addr("0.0.0.0");
+    if (host.config.data_dir().empty()) host.config.set_data_dir(kDefaultDataDir);
+    jobspec::complete_plugin_blocks(host.config);
+    return complete_addresses(host.config, /*dev=*/true);
+}
+
+// Fills in `host`. Returns an error if the configuration is unusable, and reports lesser problems.
+Status check_configuration(const std::vector<std::string>& paths, Host& host, Report& report) {
+    auto& config = host.config = jobspec::default_agent_config();
+    for (const auto& path : paths) {
+        agentconfig::AgentConfig layer;
+        DROVER_CHECK(jobspec::load_agent_config(path, layer, host.config_files));
+        jobspec::merge_agent_config(config, layer);
+    }
+    const bool server = config.server().enabled(), client = config.client().enabled();
+    if (!server && !client) {
+        report.note("config",
+                    "no server or client is configured, so this host is checked for both roles\n"
+                    "Set it up with `drover cluster init` or `drover cluster join`, or pass -config.");
+        return assume_both_roles(host);
+    }
+    std::vector<std::string> unenforced;
+    DROVER_TRY(config, read_config({.config_paths = paths}, {}, host.config_files, unenforced));
+    const char* roles = !client ? "server" : !server ? "client" : "server and client";
+    report.ok("config", fmt::format("{}, from {}", roles, join(host.config_files, ", ")));
+    for (const auto& problem : unenforced) {
+        if (host.lacks_permission(Error(Code::InvalidArgument, problem)))
+            report.needs_root("config", problem);
+        else
+            report.problem(Severity::Error, "config", problem,
+                           "Correct or remove the setting: it is not enforced.");
+    }
+    if (const auto warning = unused_servers_warning(config); !warning.empty())
+        report.problem(Severity::Warning, "config", warning,
+                       "Remove these addresses, or disable the server.");
+    if (const auto usable = check_no_nomad_state(config); !usable)
+        report.problem(Severity::Error, "config", usable.error().message(),
+                       "Give drover its own directories.");
+    return {};
+}
+
+void check_host(std::vector<std::string> paths, Report& report) {
+    if (paths.empty() && path_exists(kDefaultConfigDir)) paths.emplace_back(kDefaultConfigDir);
+    Host host;
+    if (const auto usable = check_configuration(paths, host, report); !usable)
+        return report.problem(Severity::Error, "config", usable.error().message(),
+                              host.lacks_permission(usable.error())
+                                  ? "Run this command as root. The other checks need the configuration."
+                                  : "Correct the configuration. The other checks need it.");
+    const auto agent = host.configured ? check_agent(host, report) : AgentState::Stopped;
+    check_ports(host, agent, report);
+    if (host.configured) check_servers(host, agent, check_certificates(host, report), report);
+    if (host.config.client().enabled()) check_client(host, report);
+}
+
+}  // namespace
+}  // namespace drover::cli::doctor
+
+namespace drover::cli {
+
+int run_doctor(Invocation& in) {
+    log::set_level(log::Level::Off);
+    ::setenv("DROVER_DOCTOR", "1", 1);  // for plugins; set before any thread starts
+    doctor::Report report(in.io);
+    doctor::check_host(in.list("config"), report);
+    return report.finish();
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,242 @@
+// SPDX-License-Identifier: Apache-2.0
+// Checks the local agent, its ports and certificates, and the servers that it is configured to contact.
+#include <netdb.h>
+#include <sys/socket.h>
+
+#include <future>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "agent/link/remote_cluster.h"
+#include "base/fd.h"
+#include "base/host_port.h"
+#include "daemon/agent_config.h"
+#include "daemon/doctor/checks.h"
+#include "http/client.h"
+#include "proto/cluster/cluster.pb.h"
+#include "tls/expiry.h"
+
+namespace drover::cli::doctor {
+namespace {
+
+constexpr int64_t kResponseTimeoutNs = 10 * kSecond;
+constexpr size_t kServersMax = 32;
+constexpr int kDefaultGossipPort = 4648;
+
+struct Listener {
+    std::string key;  // the setting that chooses the port
+    std::string host;
+    int64_t port = 0;
+    bool udp_too = false;
+};
+
+std::vector<Listener> listeners(const agentconfig::AgentConfig& config) {
+    std::vector<Listener> all;
+    for (const auto& host : split(config.addresses().http(), ' '))
+        if (!host.empty()) all.push_back({"ports.http", host, config.ports().http()});
+    if (config.server().enabled()) {
+        all.push_back({"ports.rpc", config.addresses().rpc(), config.ports().rpc()});
+        all.push_back({"ports.serf", config.addresses().serf(), config.ports().serf(), true});
+    }
+    if (const auto api = parse_host_port(config.discovery().consul_api()); api && api->port != 0)
+        all.push_back({"discovery.consul_api", api->host, api->port});
+    if (const auto dns = parse_host_port(config.discovery().dns()); dns && dns->port != 0)
+        all.push_back({"discovery.dns", dns->host, dns->port, true});
+    return all;
+}
+
+// Binds without listening, so that no connection is accepted. Returns the errno, or 0.
+int try_bind(const Listener& listener, int type) {
+    addrinfo hints{};
+    hints.ai_socktype = type;
+    addrinfo* found = nullptr;
+    if (::getaddrinfo(listener.host.c_str(), std::to_string(listener.port).c_str(), &hints, &found) != 0)
+        return EADDRNOTAVAIL;
+    const std::unique_ptr<addrinfo, void (*)(addrinfo*)> address(found, ::freeaddrinfo);
+    const UniqueFd fd(::socket(address->ai_family, type | SOCK_CLOEXEC, 0));
+    if (!fd) return errno;
+    const int on = 1;
+    if (type == SOCK_STREAM) ::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    return ::bind(fd.get(), address->ai_addr, address->ai_addrlen) == 0 ? 0 : errno;
+}
+
+struct ServerResult {
+    std::string text;
+    std::string fix;  // empty if the server works
+};
+
+ServerResult probe_rpc(const std::string& address, const std::shared_ptr<ports::ClusterTls>& tls,
+                       const std::string& region) {
+    const std::string fix =
+        "Check the address, that the server runs, that firewalls allow this TCP port, and that both agents "
+        "have the same region, CA and tls.rpc setting.";
+    const auto remote = agent::RemoteCluster::create({address}, tls, region);
+    if (!remote) return {remote.error().message(), fix};
+    const auto promise = std::make_shared<std::promise<Result<cluster::LeaderResponse>>>();
+    auto future = promise->get_future();
+    cluster::StatusRequest request;
+    request.set_region(region);
+    ports::call<cluster::LeaderResponse>(
+        **remote, "Cluster.Leader", std::move(request),
+        [promise](Result<cluster::LeaderResponse> response) { promise->set_value(std::move(response)); });
+    if (future.wait_for(std::chrono::nanoseconds(kResponseTimeoutNs)) != std::future_status::ready)
+        return {"no response within " + format_duration(kResponseTimeoutNs), fix};
+    const auto leader = future.get();
+    if (!leader) return {leader.error().message(), fix};
+    if (leader->address().empty())
+        return {"reachable, but it knows no leader",
+                "Start a majority of the servers (docs/operating/recovery.md)."};
+    return {"reachable; the leader is " + leader->address(), ""};
+}
+
+// Only connects, because a gossip message could change the membership.
+ServerResult probe_gossip(const std::string& address) {
+    const auto connected = http::Client({.connect_ns = kResponseTimeoutNs}).dial("http://" + address);
+    if (connected) return {"its gossip port accepts TCP connections", ""};
+    return {connected.error().message(),
+            "Check the address, that the server runs, and that firewalls allow this port for TCP and UDP."};
+}
+
+std::vector<std::string> gossip_addresses(const agentconfig::Server& server) {
+    std::vector<std::string> addresses;
+    for (const auto* list : {&server.start_join(), &server.retry_join(), &server.server_join().start_join(),
+                             &server.server_join().retry_join()})
+        for (const auto& text : *list) {
+            const auto parsed = parse_host_port(text);
+            addresses.push_back(parsed && parsed->port == 0 ? join_host_port(parsed->host, kDefaultGossipPort)
+                                                            : text);
+        }
+    return addresses;
+}
+
+// Extracts the messages from a response of /v1/agent/health.
+std::string health_messages(const http::Response& response) {
+    const auto health = nlohmann::json::parse(response.body, nullptr, false);
+    std::vector<std::string> messages;
+    for (const char* role : {"server", "client"})
+        if (health.contains(role) && health[role].contains("message") && health[role]["message"].is_string())
+            messages.push_back(fmt::format("{}: {}", role, health[role]["message"].get<std::string>()));
+    return messages.empty() ? fmt::format("HTTP status {}", response.status) : join(messages, "; ");
+}
+
+}  // namespace
+
+AgentState check_agent(const Host& host, Report& report) {
+    const auto socket = host.config.data_dir() + "/agent.sock";
+    if (::access(socket.c_str(), W_OK) != 0 && errno == EACCES) {
+        report.needs_root("agent", "no permission to open " + socket);
+        return AgentState::Unknown;
+    }
+    const auto response = http::Client({.unix_socket = socket})
+                              .call({.url = "http://localhost/v1/agent/health"}, kResponseTimeoutNs);
+    if (!response && response.error().code() != Code::DeadlineExceeded) {
+        report.note("agent", "not running: nothing listens on " + socket);
+        return AgentState::Stopped;
+    }
+    if (response && response->status == 200) {
+        report.ok("agent", "running and healthy");
+        return AgentState::Healthy;
+    }
+    report.problem(
+        Severity::Error, "agent",
+        "running, but unhealthy: " + (response ? health_messages(*response) : response.error().message()),
+        "Fix any problems below, then read the agent's log (`journalctl -u drover`).");
+    return AgentState::Unhealthy;
+}
+
+void check_ports(const Host& host, AgentState agent, Report& report) {
+    const bool running = agent == AgentState::Healthy || agent == AgentState::Unhealthy;
+    for (const auto& listener : listeners(host.config)) {
+        const auto name = fmt::format("{} ({})", join_host_port(listener.host, listener.port), listener.key);
+        int error = try_bind(listener, SOCK_STREAM);
+        if (error == 0 && listener.udp_too) error = try_bind(listener, SOCK_DGRAM);
+        if (error == 0 && running && listener.port != 0)
+            report.problem(Severity::Warning, "ports", "the running agent does not listen on " + name,
+                           "Restart the agent to apply its configuration.");
+        else if (error == 0)
+            report.ok("ports", name + " is free");
+        else if (error == EADDRINUSE && running)
+            report.ok("ports", name + " is in use, as expected while the agent runs");
+        else if (error == EADDRINUSE && agent == AgentState::Unknown)
+            report.needs_root("ports", name + " is in use, possibly by the agent");
+        else if (error == EADDRINUSE)
+            report.problem(Severity::Error, "ports", name + " is used by another program",
+                           fmt::format("Stop that program (see `ss -tulpn sport = :{}`), or change {}.",
+                                       listener.port, listener.key));
+        else if (error == EACCES && !host.root)
+            report.needs_root("ports", name + " is a privileged port");
+        else
+            report.problem(
+                Severity::Error, "ports", fmt::format("cannot bind {}: {}", name, std::strerror(error)),
+                "Use an address of this host (see `ip address`) in bind_addr and the addresses block.");
+    }
+}
+
+std::shared_ptr<ports::ClusterTls> check_certificates(const Host& host, Report& report) {
+    constexpr std::string_view kCheck = "certificates";
+    constexpr std::string_view kFix =
+        "Check the tls block and this host's clock. Replace an invalid certificate with `drover tls cert "
+        "create -force`, or repeat `drover cluster join` if that issued it.";
+    const auto loaded = ports::ClusterTls::create(host.config);
+    if (!loaded) {
+        if (host.lacks_permission(loaded.error()))
+            report.needs_root(kCheck, loaded.error().message());
+        else
+            report.problem(Severity::Error, kCheck, loaded.error().message(), kFix);
+        return nullptr;
+    }
+    const auto identity = (*loaded)->identity();
+    if (!identity) {
+        report.note(kCheck, "TLS is off; see docs/operating/tls.md");
+        return *loaded;
+    }
+    const int64_t now = unix_now();
+    for (const auto& expiry : tls::expiries(*identity->pems())) {
+        const bool expired = expiry.expired(now);
+        const auto text = fmt::format("{} {:?} {} on {}", expiry.is_ca ? "CA" : "certificate", expiry.name,
+                                      expired ? "expired" : "expires", format_rfc3339(expiry.expires));
+        if (expiry.needs_warning(now))
+            report.problem(expired ? Severity::Error : Severity::Warning, kCheck, text, expiry.fix());
+        else
+            report.ok(kCheck, text);
+        if (expired) return nullptr;
+    }
+    // Certificates from the cluster CA load even if they are invalid, so that the agent can renew them.
+    const auto valid = identity->check(identity->pems()->certificate);
+    if (!valid) report.problem(Severity::Error, kCheck, valid.error().message(), kFix);
+    return valid ? *loaded : nullptr;
+}
+
+void check_servers(const Host& host, AgentState agent, const std::shared_ptr<ports::ClusterTls>& tls,
+                   Report& report) {
+    const bool server = host.config.server().enabled();
+    if (!server && !tls)
+        return report.note("servers", "not contacted, since that needs a usable certificate");
+    const auto addresses = server ? gossip_addresses(host.config.server()) : server_addresses(host.config);
+    if (addresses.empty() && server) return report.note("servers", "no other server is configured");
+    if (addresses.empty())
+        return report.problem(Severity::Error, "servers", "no server is configured", "Set client.servers.");
+    std::map<std::string, std::shared_future<ServerResult>> results;
+    for (const auto& address : std::set<std::string>(addresses.begin(), addresses.end())) {
+        if (results.size() == kServersMax) {
+            report.note("servers", fmt::format("only {} addresses are checked", kServersMax));
+            break;
+        }
+        results[address] = std::async(std::launch::async, [&, address] {
+            return server ? probe_gossip(address) : probe_rpc(address, tls, host.config.region());
+        });
+    }
+    // Some server has to start first, and a healthy client may have learned of other servers.
+    bool tolerable = server || agent == AgentState::Healthy;
+    for (const auto& [address, result] : results) tolerable |= result.get().fix.empty();
+    for (const auto& [address, result] : results) {
+        const auto& [text, fix] = result.get();
+        if (fix.empty())
+            report.ok("servers", address + ": " + text);
+        else
+            report.problem(tolerable ? Severity::Warning : Severity::Error, "servers", address + ": " + text,
+                           fix);
+    }
+}
+
+}  // namespace drover::cli::doctor

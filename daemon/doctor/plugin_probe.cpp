@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/doctor/plugin_probe.h"
+
+#include <atomic>
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/io_context.hpp>
+#include <csignal>
+#include <future>
+#include <thread>
+
+#include "agent/common/client_config.h"
+#include "agent/host/discover.h"
+#include "cgroup/cgroup.h"
+#include "daemon/agent_config.h"
+
+namespace drover::cli::doctor {
+namespace {
+
+constexpr int64_t kFingerprintTimeoutNs = kMinute;
+constexpr int64_t kCgroupRemovalNs = 10 * kSecond;
+
+// Plugins outlive their parent by design, so Ctrl-C must wait for the cleanup.
+class DeferredSignals {
+ public:
+    DeferredSignals() {
+        for (const int number : {SIGINT, SIGTERM, SIGHUP})
+            previous_[number] = std::signal(number, [](int caught) { pending_ = caught; });
+    }
+    ~DeferredSignals() {
+        for (const auto& [number, handler] : previous_) std::signal(number, handler);
+        if (const int number = pending_.exchange(0)) std::raise(number);
+    }
+
+ private:
+    static inline std::atomic<int> pending_ = 0;
+    std::map<int, void (*)(int)> previous_;
+};
+
+// Returns a path under the nearest existing ancestor of the agent's cgroup, where the same restrictions
+// apply.
+std::string cgroup_beside(std::string path, const std::string& name) {
+    for (size_t slash; (slash = path.rfind('/')) != std::string::npos;) {
+        path.resize(slash);
+        if (const auto group = cgroup::Cgroup::open(path); group && group->exists())
+            return join_path(path, name);
+    }
+    return name;
+}
+
+// A configured state directory belongs to the agent's instance of the plugin.
+agent::PluginBlock without_state_dir(agent::PluginBlock block) {
+    if (!block.config) return block;
+    auto config = std::make_shared<model::MapValue>(*block.config);
+    config->mutable_fields()->erase("state_dir");
+    block.config = std::move(config);
+    return block;
+}
+
+Status collect_fingerprints(agent::PluginHostOptions options, PluginProbe& probe) {
+    std::promise<void> settled;
+    const auto done = settled.get_future();
+    boost::asio::io_context io;
+    const auto work = boost::asio::make_work_guard(io);
+    std::thread thread([&] { io.run(); });
+    const auto started = agent::PluginHost::start(std::move(options), io);
+    if (started) {
+        auto& plugins = **started;
+        plugins.when_settled(kFingerprintTimeoutNs, [&] { settled.set_value(); });
+        done.wait();
+        probe.plugins = plugins.plugins();
+        for (const auto& driver : plugins.drivers()) probe.drivers[driver.name] = driver;
+        for (const auto& source : plugins.devices())
+            for (auto& group : source->groups()) probe.devices.push_back(std::move(group));
+        plugins.stop(agent::StopKind::Dev);
+    }
+    io.stop();
+    thread.join();
+    return started ? Status() : started.error();
+}
+
+Status remove_probe_cgroup(const std::string& path) {
+    DROVER_TRY(auto group, cgroup::Cgroup::open(path));
+    static_cast<void>(group.kill_tree(kCgroupRemovalNs));  // remove() reports survivors
+    return group.remove(kCgroupRemovalNs);
+}
+
+}  // namespace
+
+Result<PluginProbe> probe_plugins(const Host& host) {
+    const auto& config = host.config;
+    PluginProbe probe;
+    agent::PluginHostOptions options;
+    options.bundled_plugin_dir = agent::bundled_plugin_dir_of_this_binary();
+    options.driver_allowlist = agent::list_option(config.client(), "driver.allowlist");
+    options.driver_denylist = agent::list_option(config.client(), "driver.denylist");
+    const auto blocks = plugin_blocks(config, host.config_files);
+    auto plugin_dir = config.plugin_dir().empty() ? config.data_dir() + "/plugins" : config.plugin_dir();
+    if (::access(plugin_dir.c_str(), R_OK) != 0) {
+        if (errno == EACCES) probe.unreadable_dir = plugin_dir;
+        if (errno == ENOENT && config.plugin_dir().empty()) plugin_dir.clear();  // the default is optional
+    }
+    const auto found = agent::discover_plugins(options.bundled_plugin_dir, plugin_dir, blocks);
+    if (probe.unreadable_dir.empty()) probe.discovery_warnings = found.warnings;
+    for (const auto& plugin : found.plugins) {
+        if (!plugin.bundled)
+            probe.external_files.push_back(plugin.file);
+        else if (plugin.block)
+            options.blocks.push_back(without_state_dir(*plugin.block));
+    }
+
+    const DeferredSignals deferred;
+    std::string dir = "/tmp/drover-doctor.XXXXXX";
+    if (!::mkdtemp(dir.data())) return Error::from_errno("create a directory in /tmp");
+    options.state_dir = dir;
+    std::string group;
+    if (!config.client().cgroup_parent().empty() && cgroup::mounted().version != cgroup::Version::None) {
+        group = cgroup_beside(config.client().cgroup_parent(), dir.substr(dir.rfind('/') + 1));
+        probe.cgroup_refusal = cgroup::refusal(group);
+    }
+    options.cgroup_parent = probe.cgroup_refusal ? "" : group;
+    const auto collected = collect_fingerprints(std::move(options), probe);
+    // Even a refused cgroup may exist in some hierarchies.
+    const auto removed = group.empty() ? Status() : remove_probe_cgroup(group);
+    DROVER_CHECK(remove_tree(dir));
+    if (!collected) return collected.error();
+    if (!removed && !probe.cgroup_refusal) return removed.error();
+    return probe;
+}
+
+}  // namespace drover::cli::doctor

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs private instances of the bundled plugins until they have sent their fingerprints. They get a temporary
+// state directory and cgroup, so they know nothing of an agent's plugins and tasks. External plugins are not
+// launched, since a second instance might take over or clean up the tasks of the first.
+#pragma once
+#include <optional>
+
+#include "agent/host/plugin_host.h"
+#include "daemon/doctor/checks.h"
+
+namespace drover::cli::doctor {
+
+struct PluginProbe {
+    std::optional<Error> cgroup_refusal;
+    std::vector<agent::PluginStatus> plugins;
+    std::map<std::string, agent::DriverStatus> drivers;
+    std::vector<sdk::DeviceGroup> devices;
+    std::vector<std::string> external_files;
+    std::vector<std::string> discovery_warnings;
+    std::string unreadable_dir;  // plugin_dir, if this user cannot list it
+};
+
+// Removes what it created before it returns, and defers termination signals until then.
+Result<PluginProbe> probe_plugins(const Host& host);
+
+}  // namespace drover::cli::doctor
