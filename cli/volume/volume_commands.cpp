@@ -364,7 +364,7 @@ std::vector<Command> volume_commands() {
          .run = volume_delete},
         {.name = "volume claim list",
          .synopsis = "Lists the claims on sticky volumes",
-         .usage = "[options] [claim_id]",
+         .usage = "[options] [<claim id>]",
          .flags = {{"job", kText, "Show only this job's claims."},
                    {"group", kText, "Show only this task group's claims."},
                    {"volume-name", kText, "Show only claims on volumes with this name."},
