@@ -5,6 +5,7 @@ drover_room(NAME tls DEPS base LIBS drover_grpc
     authority.cpp
     certificate.cpp
     cluster_ca.cpp
+    expiry.cpp
     identity.cpp
     join_token.cpp
     protocol.cpp
