@@ -5,6 +5,7 @@
 # NAME=REGEX, matched against the start of the path; the first match wins. Add a row when a group passes about 40 files.
 set(DROVER_UNITY_GROUPS
   "hooks=agent/task/hooks/"
+  "model=.*/gen/proto/model/"
   "routes=api/routes/"
   "workloads=cli/(alloc|job)/"
   "commands=cli/(acl|namespace|operator|service|var|volume)/")
@@ -26,7 +27,7 @@ function(drover_assign_unity_groups directory)
   get_directory_property(targets DIRECTORY ${directory} BUILDSYSTEM_TARGETS)
   foreach(target IN LISTS targets)
     get_target_property(sources ${target} SOURCES)
-    list(FILTER sources INCLUDE REGEX "\\.(c|cpp)$")
+    list(FILTER sources INCLUDE REGEX "\\.(c|cc|cpp)$")
     set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
     foreach(source IN LISTS sources)
       cmake_path(ABSOLUTE_PATH source BASE_DIRECTORY ${directory} NORMALIZE)

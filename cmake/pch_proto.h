@@ -3,6 +3,7 @@
 #pragma once
 #include <algorithm>
 
+#include <boost/preprocessor/cat.hpp>
 #include <google/protobuf/generated_message_reflection.h>
 #include <google/protobuf/map_entry.h>
 #include <google/protobuf/map_field_inl.h>

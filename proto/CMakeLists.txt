@@ -25,8 +25,10 @@ function(drover_protos)
   target_include_directories(${A_TARGET} SYSTEM PUBLIC ${DROVER_GEN})
   target_compile_options(${A_TARGET} PRIVATE -w -g0)
   target_precompile_headers(${A_TARGET} REUSE_FROM drover_pch_proto)
-  # Each generated file has its tables under the same names.
-  set_target_properties(${A_TARGET} PROPERTIES UNITY_BUILD OFF)
+  # Every generated file has two static tables with the same names, so a unity build renames them.
+  set_target_properties(${A_TARGET} PROPERTIES UNITY_BUILD_UNIQUE_ID DROVER_FILE_ID UNITY_BUILD_CODE_BEFORE_INCLUDE
+    "#define schemas BOOST_PP_CAT(schemas_, DROVER_FILE_ID)
+     #define file_default_instances BOOST_PP_CAT(file_default_instances_, DROVER_FILE_ID)")
   target_link_libraries(${A_TARGET} PUBLIC drover_flags_generated drover_grpc)
 endfunction()
 

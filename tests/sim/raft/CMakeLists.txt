@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-# Compiles the Raft core again: against base only, which keeps it pure, and optimized in every preset. The different
-# flags need a separate precompiled header.
+# Compiles the Raft core again: against base only, which keeps it pure, and optimized in every preset.
 set(core ${PROJECT_SOURCE_DIR}/server-lite/log/raft)
 add_library(drover_raft_sim STATIC cluster.cpp rollbacks.cpp server.cpp simulation.cpp
   ${core}/core.cpp ${core}/follow.cpp ${core}/lead.cpp ${core}/log.cpp ${core}/recover.cpp)
 drover_for_tests(drover_raft_sim)
 target_link_libraries(drover_raft_sim PUBLIC drover_flags drover_base)
 target_compile_options(drover_raft_sim PRIVATE -O2)
-target_precompile_headers(drover_raft_sim PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_std.h)
 drover_test(NAME raft_sim LABEL sim DEPS base raft_sim SRCS simulation_test.cpp)
 drover_test(NAME raft_scenarios LABEL golden DEPS base raft_sim
   SRCS
