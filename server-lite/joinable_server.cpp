@@ -30,8 +30,7 @@ Status set_state_aside(const std::string& data_dir) {
     DROVER_CHECK(remove_tree(aside));
     if (::rename(dir.c_str(), aside.c_str()) != 0) return Error::from_errno(fmt::format("rename {}", dir));
     DROVER_CHECK(make_dirs(dir, 0700));
-    const UniqueFd parent(::open(join_path(dir, "..").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!parent || ::fsync(parent.get()) != 0) return Error::from_errno(fmt::format("sync {}/..", dir));
+    DROVER_CHECK(fsync_dir(join_path(dir, "..")));
     return keys ? write_file_durable(join_path(dir, "gossip.keyring"), *keys) : Status();
 }
 

@@ -16,9 +16,9 @@ std::string quoted(const std::string& word) {
 // Builds GIT_SSH_COMMAND. Paths are explicit, because the staging user has no home directory.
 Result<std::string> ssh_command(const Source& source, const Staging& staging) {
     const char* const home = ::getenv("HOME");
-    const std::string known =
-        // trusted path: the agent's home
-        read_file(join_path(home ? home : "/root", ".ssh/known_hosts"), kKnownHostsMax).value_or("");
+    const auto known_hosts = join_path(home ? home : "/root", ".ssh/known_hosts");
+    // trusted path: the agent's home
+    const std::string known = read_file(known_hosts, kKnownHostsMax).value_or("");
     DROVER_TRY(const std::string hosts, staging.write("home/known_hosts", known));
     std::string command =
         "ssh -o BatchMode=yes -o ConnectTimeout=30 -o ServerAliveInterval=15 -o UserKnownHostsFile=" +

@@ -165,9 +165,8 @@ int var_init(Invocation& in) {
         return usage_error(in, fmt::format("-out is hcl or json, found {}", quoted(format)));
     const auto path = in.args.empty() ? "spec.nv." + format : in.args[0];
     if (path_exists(path)) return fail(in, "File {} already exists", quoted(path));
-    auto written =
-        // Only the owner may read the file, because the user will add secrets to it.
-        write_file(path, format == "hcl" ? kExampleHcl : kExampleJson, 0600);
+    // Only the owner may read the file, because the user will add secrets to it.
+    auto written = write_file(path, format == "hcl" ? kExampleHcl : kExampleJson, 0600);
     if (!written) return fail(in, "Failed to write {}: {}", quoted(path), written.error().message());
     if (!in.on("quiet")) in.io.line(fmt::format("Example variable specification written to {}", path));
     return kExitOk;

@@ -7,6 +7,8 @@
 
 #include "base/strings.h"
 
+#include "base/result.h"
+
 namespace drover::acl {
 namespace {
 

@@ -19,13 +19,6 @@ std::string parent_of(const std::string& path) {
     return slash == 0 ? "/" : path.substr(0, slash);
 }
 
-Status fsync_dir(const std::string& path) {
-    UniqueFd dir(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!dir) return Error::from_errno(fmt::format("open {}", path));
-    if (::fsync(dir.get()) != 0 && errno != EINVAL) return Error::from_errno(fmt::format("fsync {}", path));
-    return {};
-}
-
 // Empties a directory. Who made what is in it may have nested it deeper than a stack or the descriptors reach: what
 // lies at kDepthMax moves to the top, and its turn comes there.
 class Emptier {
@@ -91,6 +84,13 @@ class Emptier {
 };
 
 }  // namespace
+
+Status fsync_dir(const std::string& path) {
+    UniqueFd dir(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (!dir) return Error::from_errno(fmt::format("open {}", path));
+    if (::fsync(dir.get()) != 0 && errno != EINVAL) return Error::from_errno(fmt::format("fsync {}", path));
+    return {};
+}
 
 Result<std::string> read_file(const std::string& path, uint64_t bytes_max) {
     UniqueFd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));

@@ -19,6 +19,8 @@ Result<std::string> read_file(const std::string& path, uint64_t bytes_max = 256u
 // Replaces the file atomically and durably: temporary file beside it, write, fsync, rename, fsync of the
 // directory. After a crash the old or the new content is there, never a mixture.
 Status write_file_durable(const std::string& path, std::string_view bytes, mode_t mode = 0600);
+// Makes the creation, renaming and removal of the entries of a directory durable.
+Status fsync_dir(const std::string& path);
 
 // Writes without durability (cgroup and proc files, tests).
 Status write_file(const std::string& path, std::string_view bytes, mode_t mode = 0600);

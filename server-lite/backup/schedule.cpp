@@ -120,9 +120,7 @@ Status BackupSchedule::save(const State& state, const std::string& temporary, co
     if (::fsync(file.get()) != 0 || ::lseek(file.get(), 0, SEEK_SET) != 0) return Error::from_errno("write");
     DROVER_CHECK(read_archive(file.get(), temporary, [](std::string_view) { return Status(); }));
     if (::rename(temporary.c_str(), path.c_str()) != 0) return Error::from_errno("rename");
-    const UniqueFd directory(::open(replica_.config.backup().directory().c_str(), O_RDONLY | O_CLOEXEC));
-    if (!directory || ::fsync(directory.get()) != 0) return Error::from_errno("sync its directory");
-    return {};
+    return fsync_dir(replica_.config.backup().directory());
 }
 
 Result<std::optional<DataKey>> BackupSchedule::data_key() {

@@ -62,12 +62,6 @@ Result<crypto::Key> extract_key(const std::string& path, cmd::KeyFile& file, con
     return std::move(key).context(path);
 }
 
-Status sync_dir(const std::string& dir) {
-    UniqueFd fd(::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!fd || ::fsync(fd.get()) != 0) return Error::from_errno(fmt::format("sync {}", dir));
-    return {};
-}
-
 }  // namespace
 
 Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir) {
@@ -209,7 +203,7 @@ Status Keyring::retire(const std::string& id) {
     DROVER_CHECK(move(id, true));
     // Sync the rename before the key's removal is logged. Otherwise a crash could undo the rename, and the
     // file would never be deleted.
-    return dir_.empty() || !keys_.contains(id) ? Status() : sync_dir(dir_);
+    return dir_.empty() || !keys_.contains(id) ? Status() : fsync_dir(dir_);
 }
 
 void Keyring::settle(const std::string& id, Resolution resolution) {

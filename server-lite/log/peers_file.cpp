@@ -121,11 +121,7 @@ Status use_peers_file(const std::string& dir) {
     DROVER_CHECK(apply_peers_file(dir, path));
     if (::rename(path.c_str(), (path + ".used").c_str()) != 0)
         return Error::from_errno(fmt::format("rename {}", path));
-    const UniqueFd folder(
-        ::open(path.substr(0, path.rfind('/')).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!folder || ::fsync(folder.get()) != 0)
-        return Error::from_errno(fmt::format("sync the directory of {}", path));
-    return {};
+    return fsync_dir(path.substr(0, path.rfind('/')));
 }
 
 }  // namespace drover::server

@@ -47,10 +47,9 @@ Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconf
     const auto found = std::ranges::find(config.consul(), cluster, cluster_of);
     if (found == config.consul().end()) return std::shared_ptr<const ConsulClient>();
     const auto& block = *found;
-    const std::string suffix =
-        // A non-default cluster reads CONSUL_HTTP_TOKEN_<cluster>, so that it is never sent the default
-        // cluster's token.
-        cluster == "default" ? "" : "_" + cluster;
+    // A non-default cluster reads CONSUL_HTTP_TOKEN_<cluster>, so that it is never sent the default
+    // cluster's token.
+    const std::string suffix = cluster == "default" ? "" : "_" + cluster;
     Options options{.name = cluster == "default" ? "Consul" : fmt::format("Consul {:?}", cluster),
                     .component = "client.consul",
                     .outage_note = "tasks keep running, and their services are synced when it returns",

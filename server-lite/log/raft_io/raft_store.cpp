@@ -29,15 +29,9 @@ uint32_t checksum(uint64_t index, uint64_t term, uint64_t kind, std::string_view
     return kind == 0 ? crc32(bytes) : crc32(bytes, crc32(fmt::format("{} {} {} ", index, term, kind)));
 }
 
-Status sync_dir(const std::string& dir) {
-    const UniqueFd fd(::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!fd || ::fsync(fd.get()) != 0) return Error::from_errno(fmt::format("sync {}", dir));
-    return {};
-}
-
 Status replace_file(const std::string& dir, const std::string& from, const std::string& to) {
     if (::rename(from.c_str(), to.c_str()) != 0) return Error::from_errno(fmt::format("rename {}", from));
-    return sync_dir(dir);
+    return fsync_dir(dir);
 }
 
 }  // namespace

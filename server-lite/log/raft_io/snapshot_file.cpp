@@ -28,12 +28,6 @@ T get(std::string_view bytes) {
     return value;
 }
 
-Status fsync_dir_of(const std::string& path) {
-    UniqueFd dir(::open(path.substr(0, path.rfind('/')).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!dir || ::fsync(dir.get()) != 0) return Error::from_errno(fmt::format("sync directory of {}", path));
-    return {};
-}
-
 }  // namespace
 
 uint32_t crc32(std::string_view bytes, uint32_t seed) {
@@ -86,7 +80,7 @@ Status write_snapshot_file(const std::string& path, uint64_t index, uint64_t ter
         ::unlink(temporary.c_str());
         return status;
     }
-    return fsync_dir_of(path);
+    return fsync_dir(path.substr(0, path.rfind('/')));
 }
 
 Result<SnapshotInfo> read_snapshot_head(const std::string& path) {
