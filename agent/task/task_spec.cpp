@@ -29,7 +29,7 @@ RestartRules rules(const std::string& job_type, const model::TaskGroup& group, c
         if (hook == model::kLifecyclePoststop)
             out.on_success = false;
         else
-            out.on_success = out.on_success && task.lifecycle().sidecar();
+            out.on_success = task.lifecycle().sidecar();
     }
     return out;
 }

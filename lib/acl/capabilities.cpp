@@ -5,9 +5,8 @@
 #include <array>
 #include <span>
 
-#include "base/strings.h"
-
 #include "base/result.h"
+#include "base/strings.h"
 
 namespace drover::acl {
 namespace {

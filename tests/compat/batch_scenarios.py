@@ -10,6 +10,21 @@ restart {
 }
 reschedule { attempts = 0 }
 """
+SHORT_SIDECAR = """
+restart {
+  attempts = 1
+  delay    = "100ms"
+  mode     = "delay"
+}
+task "sidecar" {
+  driver = "raw_exec"
+  lifecycle {
+    hook    = "poststart"
+    sidecar = true
+  }
+  config { command = "/bin/true" }
+}
+"""
 PARAMETERIZED = """
 parameterized {
   payload       = "required"
@@ -29,6 +44,11 @@ class Batch(Scenario):
                              [code] * runs)
             self.wait_equal(lambda: self.cli("alloc", "logs", "-stdout", alloc), "out\n" * runs)
             self.wait_equal(lambda: self.cli("alloc", "logs", "-stderr", alloc), "err\n" * runs)
+
+    def test_sidecar_restarts_after_success(self) -> None:
+        self.submit(jobspec("work", "exec sleep 1000", kind="batch", group=SHORT_SIDECAR))
+        path = f"/v1/allocation/{self.wait_alloc('work', 'running')}"
+        self.wait_equal(lambda: self.agent.get(path)["TaskStates"]["sidecar"]["Restarts"] > 0, True)
 
     def test_dispatch_passes_payload_and_metadata(self) -> None:
         self.submit(jobspec("convert", "echo $NOMAD_META_size; cat local/input", kind="batch", job=PARAMETERIZED,
