@@ -45,7 +45,7 @@ add_subdirectory(daemon)
 add_subdirectory(cli)
 add_subdirectory(tests)
 add_subdirectory(bench)
-add_subdirectory(tools/reference)
+add_subdirectory(tools)
 drover_assign_unity_groups(${PROJECT_SOURCE_DIR})
 
 if(BUILD_TESTING)
