@@ -5,6 +5,7 @@
 #include <array>
 #include <span>
 
+#include "base/result.h"
 #include "base/strings.h"
 
 namespace drover::acl {
