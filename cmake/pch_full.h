@@ -27,7 +27,8 @@
 namespace drover::pch {
 
 // See pch_templates.h.
-inline void use_asio_and_protobuf(boost::asio::io_context& io, model::Job& job, const std::function<void()>& work) {
+inline void use_asio_and_protobuf(boost::asio::io_context& io, model::Job& job,
+                                  const std::function<void()>& work) {
     auto strand = boost::asio::make_strand(io);
     boost::asio::post(strand, work);
     boost::asio::steady_timer timer(strand);

@@ -3,9 +3,9 @@
 #pragma once
 #include <algorithm>
 
-#include <boost/preprocessor/cat.hpp>
 #include <google/protobuf/generated_message_reflection.h>
 #include <google/protobuf/map_entry.h>
 #include <google/protobuf/map_field_inl.h>
 #include <google/protobuf/reflection_ops.h>
 #include <google/protobuf/wire_format.h>
+#include <boost/preprocessor/cat.hpp>

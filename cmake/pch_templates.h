@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The template specializations that most translation units use. Nothing calls these functions: they make clang
-// instantiate the templates once, in the precompiled header.
+// The template specializations that most translation units use. Nothing calls these functions: they make
+// clang instantiate the templates once, in the precompiled header.
 #pragma once
 #include <algorithm>
 #include <functional>
@@ -52,13 +52,14 @@ void use_values() {
     (static_cast<void>(&use_value<T>), ...);
 }
 
-inline void use_standard_library(std::string text, int number, std::vector<std::pair<std::string, std::string>> pairs) {
+inline void use_standard_library(std::string text, int number,
+                                 std::vector<std::pair<std::string, std::string>> pairs) {
     use_containers(text);
     use_containers(number);
     pairs.push_back({text, text});
     use_value(pairs);
-    use_values<bool, int64_t, uint64_t, double, UniqueFd, Directory, std::vector<uint32_t>, std::function<void()>,
-               std::function<void(Status)>, sdk::TaskConfig>();
+    use_values<bool, int64_t, uint64_t, double, UniqueFd, Directory, std::vector<uint32_t>,
+               std::function<void()>, std::function<void(Status)>, sdk::TaskConfig>();
     std::set<std::string> set{text};
     set.insert(text);
     set.erase(text);

@@ -14,6 +14,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import sys
 import time
 from pathlib import Path
@@ -27,6 +28,8 @@ CLANG_TIDY = ("clang-tidy-16", "--quiet", "--header-filter=.*")
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "drover" / "clang-tidy"
 CACHE_DAYS = 30
 HUGE_PAGES = "GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864"  # faster, as in ccache-launcher
+# A finding in a header that involves a system header's type, and appears only when a template is instantiated.
+PLANTED = "#include <string>\ntemplate <class T> T make() { return T('x', 3); }\nauto text = make<std::string>();\n"
 
 
 class Unit(NamedTuple):
@@ -90,11 +93,25 @@ def compilation_database(build: str) -> str:
     return str(directory)
 
 
-def check(database: str, new: Lines, unit: Unit) -> list[str]:
+def plugin_options(build: str) -> list[str]:
+    """Returns the options that load lint_scope.cpp, if it was built for this clang-tidy and hides no finding."""
+    plugin = Path(build, "tools/liblint_scope.so")
+    if not plugin.exists() or not Path(shutil.which(CLANG_TIDY[0]) or "").resolve().is_relative_to("/usr/lib/llvm-16"):
+        return []
+    source = plugin.with_name("planted.cpp")
+    source.write_text('#include "planted.h"\n')
+    source.with_suffix(".h").write_text(PLANTED)
+    done = run(*CLANG_TIDY, f"--load={plugin}", f"--config-file={ROOT}/.clang-tidy", str(source), "--")
+    if "[bugprone-string-constructor]" not in done.stdout:
+        sys.exit(f"lint: with {plugin}, clang-tidy missed the finding planted in {source}\n{done.stderr}")
+    return [f"--load={plugin}"]
+
+
+def check(options: list[str], new: Lines, unit: Unit) -> list[str]:
     if unit.key and (CACHE / unit.key).exists():
         (CACHE / unit.key).touch()
         return list(in_new_lines((CACHE / unit.key).read_text(), new))
-    done = run("env", HUGE_PAGES, *CLANG_TIDY, "-p", database, unit.file)
+    done = run("env", HUGE_PAGES, *CLANG_TIDY, *options, unit.file)
     if done.returncode != 0:
         return [f"{unit.file}: clang-tidy failed:\n{done.stdout[:4000]}{done.stderr[-2000:]}"]
     warnings = "\n".join(line.removeprefix(ROOT + "/") for line in done.stdout.splitlines() if ": warning: " in line)
@@ -116,10 +133,10 @@ def main() -> int:
             entry.unlink()
     new = new_lines(BASE)
     todo = units(build, new)
-    database = compilation_database(build)
+    options = ["-p", compilation_database(build), *plugin_options(build)]
     findings: set[str] = set()
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        for count, found in enumerate(pool.map(functools.partial(check, database, new), todo), 1):
+        for count, found in enumerate(pool.map(functools.partial(check, options, new), todo), 1):
             findings.update(found)
             if count % 25 == 0:
                 print(f"    [{count}/{len(todo)}]", flush=True)

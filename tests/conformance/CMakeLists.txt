@@ -16,8 +16,6 @@ drover_test(NAME driver_conformance LABEL e2e DEPS sdk_testing LIBS drover_drive
 )
 add_dependencies(driver_conformance_test drover-driver-mock drover-driver-raw_exec drover-driver-exec drover-device-mock
   drover-driver-docker drover-driver-java drover-driver-qemu)
-drover_test_entry(NAME docker_output_long LABEL long COMMAND $<TARGET_FILE:driver_conformance_test> TIMEOUT 1200
-  ENV DROVER_LINE_MB=1000 GTEST_FILTER=*OneHugeLine*)
 
 # Run by tests/e2e/sdk_test.py, which builds the examples first.
 add_executable(example_plugins_test example_plugins_test.cpp)

@@ -59,14 +59,11 @@ TEST_P(DockerLimitsTest, AForkBombStaysWithinItsLimit) {
 
 // The daemon keeps 64 MB of such a line in pieces and hands on what it can
 // (docs/reference/drivers/docker.md); but nobody grows, and the end is told as it was.
-TEST_P(DockerLimitsTest, OutputMayBeOneHugeLineOrNone) {
-    // The daemon's JSON log is CPU-intensive, so only the long run writes a gigabyte.
-    const char* megabytes = std::getenv("DROVER_LINE_MB");
+TEST_P(DockerLimitsTest, OutputMayBeOneLineOfAGigabyteOrNone) {
     // BusyBox's head and tr work byte by byte, so they only produce a megabyte, which cat repeats.
-    sdk::TaskConfig config = shell(fmt::format(
-        "head -c 1000000 /dev/zero | tr '\\0' x >/tmp/x; cat $(seq {} | sed 's,.*,/tmp/x,') || exit 1; "
-        "exec >&-; echo closed >&2; exit 5",
-        megabytes ? megabytes : "320"));
+    sdk::TaskConfig config = shell(
+        "head -c 1000000 /dev/zero | tr '\\0' x >/tmp/x; cat $(seq 1000 | sed 's,.*,/tmp/x,') || exit 1; "
+        "exec >&-; echo closed >&2; exit 5");
     ASSERT_EQ(::unlink(out_path().c_str()), 0);
     ASSERT_EQ(::mkfifo(out_path().c_str(), 0600), 0);
     UniqueFd reader(::open(out_path().c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK));
@@ -83,7 +80,6 @@ TEST_P(DockerLimitsTest, OutputMayBeOneHugeLineOrNone) {
                plugin_->inspect_task(config.id)->state == sdk::TaskState::Exited;
     }));
     EXPECT_EQ(plugin_->wait_task(config.id, 20 * kSecond)->exit_code, 5);
-    RecordProperty("forwarded_bytes", std::to_string(bytes));
     EXPECT_GT(bytes, 64'000'000u);
     for (const std::string& line : split(read_file(fmt::format("/proc/{}/status", plugin_->pid())).value(), '\n'))
         if (starts_with(line, "VmHWM:")) EXPECT_LT(std::strtol(line.c_str() + 6, nullptr, 10), 64 << 10) << line;
