@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // alloc status: one allocation with its tasks, their resources and their recent events.
 #include "base/clock.h"
+#include "base/host_port.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
@@ -166,7 +167,7 @@ void AllocView::show_addresses() {
                 mode = fmt::format(" (mode = {:?})", network.mode());
     std::vector<Row> rows = {{"Label", "Dynamic", "Address"}};
     for (const auto& port : ports) {
-        auto address = fmt::format("{}:{}", port.host_ip(), port.value());
+        auto address = join_host_port(port.host_ip(), port.value());
         if (port.to() > 0) address += fmt::format(" -> {}", port.to());
         rows.push_back({"*" + port.label(), "yes", address});  // of static ones too, as Nomad has it
     }
@@ -224,7 +225,7 @@ void AllocView::show_resources(const std::string& name) {
     for (const auto& network : given.networks()) {
         for (const auto* list : {&network.reserved_ports(), &network.dynamic_ports()})
             for (const auto& port : *list)
-                addresses.push_back(fmt::format("{}: {}:{}", port.label(), network.ip(), port.value()));
+                addresses.push_back(port.label() + ": " + join_host_port(network.ip(), port.value()));
     }
     auto disk = format_bytes(static_cast<uint64_t>(alloc_.allocated_resources().shared().disk_mb()) * kMiB);
     const int cores = given.cpu().reserved_cores_size();

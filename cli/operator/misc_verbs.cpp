@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/clock.h"
+#include "base/host_port.h"
 #include "base/strings.h"
 #include "base/version.h"
 #include "cli/alloc/frames.h"
@@ -146,7 +147,7 @@ int server_members(Invocation& in) {
         };
         if (tag("http") == "open" && member->status() == "alive") open.push_back(member->name());
         auto rpc = tag("rpc_addr").empty() ? member->addr() : tag("rpc_addr");
-        bool leads = leaders.contains(fmt::format("{}:{}", rpc, tag("port")));
+        bool leads = leaders.contains(join_host_port(rpc, parse_int(tag("port")).value_or(0)));
         Row row = {member->name(), member->addr(), std::to_string(member->port()), member->status(),
                    leads ? "true" : "false"};
         if (verbose) row.push_back(std::to_string(member->protocol_cur()));

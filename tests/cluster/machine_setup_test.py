@@ -100,6 +100,11 @@ class MachineSetup(MachinesTest):
         self.assertIn(str(server.profile), server.error("drover node status"))
         server.ok(elsewhere, NOMAD_TOKEN=printed.token)
 
+    def test_ipv6_server_is_listed_as_the_leader(self) -> None:
+        server, = self.machines("server")
+        server.ok("drover cluster init -advertise ::1")
+        self.assertRegex(server.ok("drover server members"), r"::1 +4648 +alive +true")
+
     def test_backup_restores_the_ca(self) -> None:
         server, client = self.machines("server", "client")
         old = Printed(server.ok("drover cluster init"))
