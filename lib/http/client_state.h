@@ -30,7 +30,7 @@ struct ClientState {
     std::mutex mutex_;
     std::shared_ptr<TlsContext> tls_;
     std::shared_ptr<const tls::Identity::Pems> pems_;  // the certificates from which tls_ was built
-    std::vector<Idle> idle_;  // the oldest first
+    std::vector<Idle> idle_;                           // the oldest first
 };
 
 }  // namespace drover::http

@@ -43,7 +43,7 @@ class Gossip final : public ports::MembersPort {
     std::vector<Member> members() const;
     uint16_t port() const;
     std::string primary_key() const;  // in base64; empty without encryption
-    void leave();  // announces the leave, and waits up to a few seconds for it to spread
+    void leave();                     // announces the leave, and waits up to a few seconds for it to spread
 
     // Joins the servers at `addresses`, and returns how many joins succeeded. If all fail, the error is
     // `AlreadyExists` when a server of this region belongs to a different cluster, and otherwise
