@@ -10,7 +10,7 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parent.parent / name) for name in ("support", "compat")]
 from drover import DROVER, Agent, wait_for  # noqa: E402
 from require import require, require_program  # noqa: E402
-from scenario import NO_CONSUL, _nomad_cgroups, _remove_nomad_cgroups  # noqa: E402
+from scenario import NO_CONSUL, nomad_cgroups, remove_nomad_cgroups  # noqa: E402
 
 
 def contents(directory: str) -> dict[Path, tuple[int, int]]:
@@ -22,7 +22,7 @@ def contents(directory: str) -> dict[Path, tuple[int, int]]:
 class NomadState(unittest.TestCase):
     def test_nomad_starts_again_after_drover_was_refused(self) -> None:
         nomad = require_program("nomad")
-        self.addCleanup(_remove_nomad_cgroups, _nomad_cgroups())
+        self.addCleanup(remove_nomad_cgroups, nomad_cgroups())
         with contextlib.ExitStack() as stack:
             agent = stack.push(Agent(extra=NO_CONSUL + 'client { network_interface = "lo" }',
                                      env={"CHECKPOINT_DISABLE": "1"}))

@@ -14,7 +14,7 @@ sys.path[:0] = [str(Path(__file__).resolve().parent.parent / name) for name in (
 from drover import QUIET, Agent, job, task, wait_for  # noqa: E402
 from ports import free_ports  # noqa: E402
 from require import require, require_program  # noqa: E402
-from scenario import CLIENT_OPTIONS, NO_CONSUL, _nomad_cgroups, _remove_nomad_cgroups  # noqa: E402
+from scenario import CLIENT_OPTIONS, NO_CONSUL, nomad_cgroups, remove_nomad_cgroups  # noqa: E402
 
 CNI_PATH = Path("/usr/lib/cni")
 BRIDGE = "shared0"
@@ -71,7 +71,7 @@ class SharedHost(unittest.TestCase):
 
     def start_nomad(self) -> Agent:
         program = require_program("nomad")
-        self.addCleanup(_remove_nomad_cgroups, _nomad_cgroups())
+        self.addCleanup(remove_nomad_cgroups, nomad_cgroups())
         self.addCleanup(subprocess.call, ["umount", "--quiet", "--recursive", "/run/netns"])  # Nomad leaves it mounted
         nomad = Agent(NO_CONSUL, dev=True)
         nomad.program = program
