@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/raft/cluster.h"
 
+#include <algorithm>
+
 namespace drover::sim {
 
 using server::raft::LogEntry;
