@@ -281,10 +281,12 @@ struct CsiVolumes : TableOf<model::CSIVolume, TableId::CsiVolumes, 30> {
     }
 };
 
-// The node pools that an operator has defined. Other pools are not stored: they exist while a node is in
-// them.
+// Node pools, except the built-in ones; see node_pools.h.
 struct NodePools : TableOf<model::NodePool, TableId::NodePools, 31> {
     static std::string key(const Row& pool) { return pool.name(); }
+    static constexpr std::string_view kTopic = "NodePool";
+    static constexpr bool kEmitsRemoval = true;
+    static EventKeys event_keys(const Row& pool) { return {pool.name()}; }
 };
 
 // At most one row, with an empty key.

@@ -14,9 +14,8 @@ constexpr size_t kEventResponseBytes = 4 << 20;  // a response ends once it exce
 constexpr size_t kSkippedChangesMax = 100;
 
 // Nomad topics that subscribers may request, but for which drover emits no events.
-constexpr std::string_view kSilentTopics[] = {"NodePool",       "Operator",   "ACLToken",
-                                              "ACLPolicy",      "ACLRole",    "ACLAuthMethod",
-                                              "ACLBindingRule", "HostVolume", "CSIPlugin"};
+constexpr std::string_view kSilentTopics[] = {"Operator",      "ACLToken",       "ACLPolicy",  "ACLRole",
+                                              "ACLAuthMethod", "ACLBindingRule", "HostVolume", "CSIPlugin"};
 
 void set_payload(const model::Job& job, model::EventPayload& out) {
     *out.mutable_job() = full_job(job);
@@ -31,6 +30,9 @@ void set_payload(const model::Node& node, model::EventPayload& out) {
     *out.mutable_node() = node;
     out.mutable_node()->clear_secret_id();
     out.mutable_node()->set_drain(node.has_drain_strategy());
+}
+void set_payload(const model::NodePool& pool, model::EventPayload& out) {
+    *out.mutable_node_pool() = pool;
 }
 void set_payload(const model::ServiceRegistration& service, model::EventPayload& out) {
     *out.mutable_service() = service;
@@ -52,6 +54,9 @@ const std::string& namespace_of_row(const model::Node&) {
     static const std::string kNone;
     return kNone;
 }
+std::string namespace_of_row(const model::NodePool& /*pool*/) {
+    return {};
+}
 const std::string& namespace_of_row(const auto& row) {
     return row.namespace_();
 }
@@ -60,6 +65,10 @@ const std::string& namespace_of_row(const auto& row) {
 bool may_see(const Caller& caller, const model::Node&) {
     static const auto kNeed = acl::RequiredCapability::parse("node:read").value();
     return caller.rights.may(kNeed);
+}
+bool may_see(const Caller& caller, const model::NodePool& pool) {
+    static const auto kNeed = acl::RequiredCapability::parse("node_pool:read").value();
+    return caller.rights.may(kNeed, pool.name());
 }
 bool may_see(const Caller& caller, const cmd::StoredVariable& variable) {
     static const auto kList = acl::capability(acl::Scope::Variables, "list").value();
@@ -164,6 +173,8 @@ void append_event(const Change& change, const Subscription& subscription, const 
             // command.
             if constexpr (std::is_same_v<T, ServiceRegistrations>)
                 event.set_type(after ? "ServiceRegistration" : "ServiceDeregistration");
+            if constexpr (std::is_same_v<T, NodePools>)
+                event.set_type(after ? "NodePoolUpserted" : "NodePoolDeleted");
             const auto ids = T::event_keys(row);
             event.set_key(ids[0]);
             event.mutable_filter_keys()->Assign(ids.begin() + 1, ids.end());
