@@ -16,6 +16,7 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
     agent.cpp
     agent_files.cpp
     integrations/integrations.cpp
+    node_metadata.cpp
     node_service.cpp
 )
 drover_test(NAME agent_node_service PCH FULL SRCS node_service_test.cpp DEPS agent)

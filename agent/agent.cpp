@@ -23,6 +23,7 @@
 #include "agent/metrics/host_stats.h"
 #include "agent/metrics/node_metrics.h"
 #include "agent/network/alloc_network.h"
+#include "agent/node_metadata.h"
 #include "agent/node_service.h"
 #include "agent/services/node_services.h"
 #include "agent/storage/csi/csi.h"
@@ -101,6 +102,7 @@ class ClientAgent::Impl {
 
     mutable std::mutex node_mutex_;
     std::shared_ptr<const model::Node> node_;
+    std::unique_ptr<NodeMetadata> metadata_;
 
     // Torn down by stop() in the order that matters; what is left goes in reverse order of declaration.
     std::unique_ptr<Store> store_;
@@ -149,6 +151,10 @@ Status ClientAgent::Impl::start() {
     }
     DROVER_TRY(boot_id_, current_boot_id());
     DROVER_TRY(identity_, load_identity(client_.state_dir(), boot_id_));
+    metadata_ = std::make_unique<NodeMetadata>(client_.state_dir(), [this] {
+        change_node([this](model::Node& own) { metadata_->apply(own); });
+    });
+    DROVER_CHECK(metadata_->load());
     DROVER_CHECK(open_state());
     give_up_refused_cgroups();
     DROVER_TRY(logd_,
@@ -161,6 +167,8 @@ Status ClientAgent::Impl::start() {
     auto node = std::make_shared<model::Node>(*options_.node);
     node->set_id(identity_.node_id);
     node->set_secret_id(identity_.secret_id);
+    metadata_->set_static(*node);
+    metadata_->apply(*node);
     node_ = std::move(node);
     start_threads();
     DROVER_CHECK(start_host());
@@ -345,6 +353,7 @@ void ClientAgent::Impl::make_service() {
     sources.node_id = identity_.node_id;
     sources.node_secret = identity_.secret_id;
     sources.credentials = credentials_.get();
+    sources.metadata = metadata_.get();
     sources.registry = registry_.get();
     sources.networks = networks_.get();
     sources.io = &io_;
@@ -381,6 +390,8 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
         node = *fresh;
         node.set_id(identity_.node_id);
         node.set_secret_id(identity_.secret_id);
+        metadata_->set_static(node);
+        metadata_->apply(node);
         for (const auto& status : host_->drivers()) PluginHost::apply(status, node);
         devices_->apply(node);
         integrations_->apply(node);

@@ -12,6 +12,7 @@
 #include "agent/logs/follow.h"
 #include "agent/metrics/node_metrics.h"
 #include "agent/network/alloc_network.h"
+#include "agent/node_metadata.h"
 #include "agent/remote/port_relay.h"
 #include "agent/remote/upload.h"
 #include "agent/services/check_results.h"
@@ -211,6 +212,14 @@ std::map<std::string, std::map<std::string, std::string>> NodeService::stats() c
 
 std::string NodeService::plugin_status_json() const {
     return sources_.plugin_status_json();
+}
+
+model::NodeMetaResponse NodeService::metadata() const {
+    return sources_.metadata->read();
+}
+
+Status NodeService::update_metadata(const model::NodeMetaRequest& request) {
+    return sources_.metadata->update(request);
 }
 
 Result<std::string> NodeService::identity_claims_json() {

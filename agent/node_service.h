@@ -18,6 +18,7 @@ class AllocNetworks;
 class CheckResults;
 class DeviceManager;
 class NodeCredentials;
+class NodeMetadata;
 class NodeMetrics;
 
 class NodeService : public ports::NodePort {
@@ -35,6 +36,7 @@ class NodeService : public ports::NodePort {
         const DeviceManager* devices = nullptr;
         const CheckResults* checks = nullptr;
         NodeMetrics* metrics = nullptr;
+        NodeMetadata* metadata = nullptr;
         NodeCredentials* credentials = nullptr;
         std::function<std::string()> plugin_status_json;
         std::function<void(const std::string& name, std::function<void(Status)> done)> restart_plugin;
@@ -43,6 +45,8 @@ class NodeService : public ports::NodePort {
     ~NodeService() override;
 
     std::string node_id() const override;
+    model::NodeMetaResponse metadata() const override;
+    Status update_metadata(const model::NodeMetaRequest& request) override;
     Result<std::string> identity_claims_json() override;
     Status renew_identity() override;
     bool has_alloc(const std::string& alloc_id) const override;

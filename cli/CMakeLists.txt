@@ -41,6 +41,8 @@ drover_room(NAME cli PCH FULL
     namespace/quota_commands.cpp
     namespace/quota_text.cpp
     node/node_access_commands.cpp
+    node/node_meta_commands.cpp
+    node/node_pool_commands.cpp
     node/node_shutdown.cpp
     node/node_status.cpp
     node/node_verbs.cpp

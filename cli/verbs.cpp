@@ -41,6 +41,8 @@ std::vector<Command> misc_commands();
 std::vector<Command> namespace_commands();
 std::vector<Command> node_access_commands();
 std::vector<Command> node_commands();
+std::vector<Command> node_meta_commands();
+std::vector<Command> node_pool_commands();
 std::vector<Command> node_shutdown_commands();
 std::vector<Command> node_status_commands();
 std::vector<Command> plugin_check_commands();
@@ -96,6 +98,8 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     namespace_commands,
     node_access_commands,
     node_commands,
+    node_meta_commands,
+    node_pool_commands,
     node_shutdown_commands,
     node_status_commands,
     plugin_check_commands,
@@ -141,6 +145,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"node", "Inspects and drains nodes", true},
     {"node identity", "Manages signed node identities"},
     {"node intro", "Creates introduction tokens for new clients"},
+    {"node meta", "Reads and changes node metadata"},
     {"node pool", "Manages node pools"},
     {"operator", "Administers the cluster"},
     {"operator autopilot", "Manages server health checks and the removal of failed servers"},

@@ -4,6 +4,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/replica/replica.h"
+#include "server-lite/state/node_pools.h"
 
 namespace drover::server {
 namespace {
@@ -19,6 +20,10 @@ bool has_user_data(State state) {
     state.nodes.each([&](std::string_view, const NodePtr& node) {
         ineligible = ineligible || node->scheduling_eligibility() == model::kNodeIneligible;
     });
+    for (const auto& name : node_pools_in_use(state))
+        if (const auto pool = state.node_pools.get(name);
+            pool && pool->SerializeAsString() == new_node_pool(name, pool->create_index()).SerializeAsString())
+            state.node_pools.remove(name);  // a node's registration created it
     const size_t automatic = 1 /* the default namespace */ + state.config_rows.size() +
                              state.autopilot_rows.size() + state.nodes.size() + state.evals.size() +
                              state.requests.size() + state.root_keys.size() + state.signing_keys.size();

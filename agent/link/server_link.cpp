@@ -80,6 +80,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     void register_node() {
         if (duplicate) return;
         node_dirty = false;
+        beating = false;  // a further change waits for this registration, so that it cannot overtake it
         cluster::NodeRegisterRequest request;
         *request.mutable_node() = *callbacks.node();
         request.mutable_node()->set_status(std::string(model::kNodeStatusInit));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/services/mesh_service.h"
 
+#include "agent/common/default_meta.h"
 #include "base/clock.h"
 #include "base/host_port.h"
 #include "base/strings.h"
@@ -209,15 +210,16 @@ std::string gateway_entry(const model::Service& service) {
 
 Result<TransparentSettings> transparent_settings(const model::Service& service, const model::Node& node) {
     const auto& wanted = service.connect().sidecar_service().proxy().transparent_proxy();
-    const auto of_node = [&](const std::string& key, int64_t usual) -> Result<int64_t> {
-        const auto found = node.meta().find("connect.transparent_proxy." + key);
-        if (found == node.meta().end()) return usual;
+    const auto of_node = [&](const std::string& key) -> Result<int64_t> {
+        const auto name = "connect.transparent_proxy." + key;
+        const auto found = node.meta().find(name);
+        if (found == node.meta().end()) return *parse_int(default_node_meta().at(name));
         if (const auto number = parse_int(found->second); number && *number >= 0) return *number;
         return make_error(Code::InvalidArgument, "the node's meta {}: expected a number, found {:?}",
                           found->first, found->second);
     };
-    DROVER_TRY(const int64_t uid, of_node("default_uid", 101));
-    DROVER_TRY(const int64_t port, of_node("default_outbound_port", 15001));
+    DROVER_TRY(const int64_t uid, of_node("default_uid"));
+    DROVER_TRY(const int64_t port, of_node("default_outbound_port"));
     return TransparentSettings{.uid = parse_int(wanted.uid()).value_or(uid),
                                .outbound_port = wanted.outbound_port() > 0 ? wanted.outbound_port() : port};
 }

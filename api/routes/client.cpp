@@ -303,6 +303,22 @@ void renew_node_identity(const ExchangePtr& exchange) {
     at_node(exchange, renew, body.node_id());
 }
 
+void read_node_meta(const ExchangePtr& exchange) {
+    at_node(exchange, [](const ExchangePtr& on, ports::NodePort& node) {
+        on->reply_json(model::json::encode(node.metadata()));
+    });
+}
+
+void apply_node_meta(const ExchangePtr& exchange) {
+    model::NodeMetaRequest body;
+    if (!read_body(exchange, body)) return;
+    const auto update = [body](const ExchangePtr& on, ports::NodePort& node) {
+        if (auto status = node.update_metadata(body); !status) return fail_client(on, status.error());
+        on->reply_json(model::json::encode(node.metadata()));
+    };
+    at_node(exchange, update, body.node_id());
+}
+
 void collect_all(const ExchangePtr& exchange) {
     at_node(exchange, [](const ExchangePtr& on, ports::NodePort& node) {
         if (auto status = node.collect_all(); !status) return fail_client(on, status.error());
@@ -355,7 +371,8 @@ constexpr Route kClientRoutes[] = {
     {"PUT", "/v1/client/identity/renew", renew_node_identity, "node:write"},
     {"GET", "/v1/client/gc", collect_all, "node:write"},
     {"PUT", "/v1/client/gc", collect_all, "node:write"},
-    {"GET", "/v1/client/metadata", not_supported},
+    {"GET", "/v1/client/metadata", read_node_meta, "node:read"},
+    {"PUT", "/v1/client/metadata", apply_node_meta, "node:write"},
     {"GET", "/v1/plugins", plugins, "plugin:list|plugin:read"},
     {"PUT", "/v1/client/plugin/*/restart", restart_plugin, "node:write"},
 };

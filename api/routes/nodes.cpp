@@ -115,8 +115,6 @@ void evaluate_node(const ExchangePtr& exchange) {
 }
 
 void list_pools(const ExchangePtr& exchange) {
-    if (!exchange->request.param_or("filter", "").empty())
-        return exchange->fail(400, "node pools cannot be filtered: \"filter\" is not supported here");
     cluster::ListRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
     answer_list<cluster::NodePoolListResponse>(exchange, "NodePools.List", std::move(request),

@@ -3,10 +3,16 @@
 #include "api/routes/csi.h"
 #include "api/server/context.h"
 #include "api/server/router.h"
+#include "base/clock.h"
+#include "model/volumes.h"
 #include "proto/cluster/volumes.pb.h"
 
 namespace drover::api {
 namespace {
+
+// How long a write waits for the volume's node, unless `wait` is given.
+constexpr int64_t kVolumeCreateWaitNs = 65 * kSecond;  // longer than a plugin may take
+constexpr int64_t kVolumeDeleteWaitNs = 5 * kSecond;
 
 bool volume_query(const ExchangePtr& exchange, cluster::VolumeQuery& request) {
     const auto& asked = exchange->request;
@@ -40,6 +46,38 @@ void get_volume(const ExchangePtr& exchange) {
         });
 }
 
+// Waits until the node has carried out the volume's pending operation, or until the query's wait time is
+// over. `then` receives the volume, or null if it is gone or unreadable: the write has succeeded either way.
+void await_volume(const ExchangePtr& exchange, const cluster::VolumeQuery& request,
+                  const std::function<void(const model::HostVolume*)>& then) {
+    const int64_t deadline = mono_now() + request.query().max_wait_ns();
+    ports::call<cluster::VolumeGetResponse>(
+        exchange->cluster(), "Volumes.Get", request,
+        [exchange, request, deadline, then](const Result<cluster::VolumeGetResponse>& response) {
+            if (!response || !response->has_volume()) return then(nullptr);
+            const int64_t left = deadline - mono_now();
+            if (left <= 0 || !model::awaits_node(response->volume())) return then(&response->volume());
+            auto next = request;
+            next.mutable_query()->set_min_index(response->meta().index());
+            next.mutable_query()->set_max_wait_ns(left);
+            await_volume(exchange, next, then);
+        },
+        exchange->cancel);
+}
+
+// Builds the query for await_volume(). Responds with 400 and returns false if a parameter is invalid.
+bool read_volume_wait(const ExchangePtr& exchange, const cluster::WriteOptions& write, int64_t default_wait_ns,
+                      cluster::VolumeQuery& request) {
+    cluster::QueryOptions given;
+    if (!read_query(exchange, given)) return false;
+    auto& query = *request.mutable_query();
+    query.set_region(write.region());
+    query.set_namespace_(write.namespace_());
+    query.set_auth_token(write.auth_token());
+    query.set_max_wait_ns(given.max_wait_ns() > 0 ? std::min(given.max_wait_ns(), 10 * kMinute) : default_wait_ns);
+    return true;
+}
+
 void write_volume(const ExchangePtr& exchange, std::string_view method) {
     cluster::VolumeWriteRequest request;
     if (!read_body(exchange, request)) return;
@@ -47,8 +85,16 @@ void write_volume(const ExchangePtr& exchange, std::string_view method) {
     read_write(exchange, *request.mutable_write());
     if (const auto& ns = request.volume().namespace_(); !ns.empty())
         request.mutable_write()->set_namespace_(ns);
-    ask<cluster::VolumeWriteResponse>(exchange, method, std::move(request),
-                                      answer_written<cluster::VolumeWriteResponse>);
+    cluster::VolumeQuery query;
+    if (!read_volume_wait(exchange, request.write(), kVolumeCreateWaitNs, query)) return;
+    ask<cluster::VolumeWriteResponse>(
+        exchange, method, std::move(request), [query](const ExchangePtr& on, auto& response) mutable {
+            query.set_id(response.volume().id());
+            await_volume(on, query, [on, response](const model::HostVolume* volume) mutable {
+                if (volume) *response.mutable_volume() = *volume;
+                answer_written(on, response);
+            });
+        });
 }
 
 void create_volume(const ExchangePtr& exchange) {
@@ -59,20 +105,23 @@ void register_volume(const ExchangePtr& exchange) {
     write_volume(exchange, "Volumes.Register");
 }
 
-void delete_by_id(const ExchangePtr& exchange, std::string_view method) {
+void answer_volume_deleted(const ExchangePtr& on, const cluster::WriteMeta& meta) {
+    on->reply_json(model::json::encode(meta), index_header(meta.index()));
+}
+
+void delete_volume(const ExchangePtr& exchange) {
     cluster::VolumeDeleteRequest request;
     bool force = false;
     if (!read_flag(exchange, "force", force)) return;
     read_write(exchange, *request.mutable_write());
     request.set_id(exchange->args[0]);
     request.set_force(force);
-    ask<cluster::WriteMeta>(exchange, method, std::move(request), [](const ExchangePtr& on, auto& meta) {
-        on->reply_json(model::json::encode(meta), index_header(meta.index()));
+    cluster::VolumeQuery query;
+    query.set_id(request.id());
+    if (!read_volume_wait(exchange, request.write(), kVolumeDeleteWaitNs, query)) return;
+    ask<cluster::WriteMeta>(exchange, "Volumes.Delete", std::move(request), [query](const ExchangePtr& on, auto& meta) {
+        await_volume(on, query, [on, meta](const model::HostVolume*) { answer_volume_deleted(on, meta); });
     });
-}
-
-void delete_volume(const ExchangePtr& exchange) {
-    delete_by_id(exchange, "Volumes.Delete");
 }
 
 void list_claims(const ExchangePtr& exchange) {
@@ -83,7 +132,10 @@ void list_claims(const ExchangePtr& exchange) {
 }
 
 void delete_claim(const ExchangePtr& exchange) {
-    delete_by_id(exchange, "Volumes.DeleteClaim");
+    cluster::VolumeDeleteRequest request;
+    read_write(exchange, *request.mutable_write());
+    request.set_id(exchange->args[0]);
+    ask<cluster::WriteMeta>(exchange, "Volumes.DeleteClaim", std::move(request), answer_volume_deleted);
 }
 
 constexpr Route kVolumeRoutes[] = {

@@ -16,4 +16,8 @@ Status parse_spec_hcl(const std::string& text, const std::string& name, google::
 // Reads a specification as HCL, or as JSON if -json is set.
 Status read_spec_file(const Invocation& in, const std::string& path, google::protobuf::Message& out);
 
+// Writes an example specification of a `kind` of object to the file that the first argument names, or to
+// `default_path`. Fails if the file exists. Returns the exit code.
+int write_example_spec(Invocation& in, std::string_view kind, const std::string& default_path, std::string_view text, bool quiet = false);
+
 }  // namespace drover::cli

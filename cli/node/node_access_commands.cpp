@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The `node intro`, `node identity`, `node pool apply` and `node pool delete` commands.
-#include "cli/framework/spec_file.h"
+// The `node intro` and `node identity` commands.
+#include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "model/json/json.h"
 #include "proto/cluster/node_identities.pb.h"
@@ -62,28 +62,6 @@ int node_identity_renew(Invocation& in) {
     return reply ? kExitOk : fail(in, "Error renewing node identity: {}", reply.error().message());
 }
 
-int node_pool_apply(Invocation& in) {
-    model::NodePoolFile file;
-    const auto parsed = in.on("json") ? read_spec_file(in, in.args[0], *file.mutable_node_pool())
-                                      : read_spec_file(in, in.args[0], file);
-    if (!parsed) return fail(in, "Error reading node pool: {}", parsed.error().message());
-    auto client = make_client(in);
-    if (!client) return kExitError;
-    const auto reply = client->put("/v1/node/pools", model::json::encode(file.node_pool()));
-    if (!reply) return fail(in, "Error applying node pool: {}", reply.error().message());
-    in.io.line(fmt::format("Successfully applied node pool {:?}!", file.node_pool().name()));
-    return kExitOk;
-}
-
-int node_pool_delete(Invocation& in) {
-    auto client = make_client(in);
-    if (!client) return kExitError;
-    const auto reply = client->erase("/v1/node/pool/" + api::escape_segment(in.args[0]));
-    if (!reply) return fail(in, "Error deleting node pool: {}", reply.error().message());
-    in.io.line(fmt::format("Successfully deleted node pool {:?}!", in.args[0]));
-    return kExitOk;
-}
-
 }  // namespace
 
 std::vector<Command> node_access_commands() {
@@ -110,17 +88,6 @@ std::vector<Command> node_access_commands() {
          .usage = "[options] <node>",
          .args = one_argument("<node>"),
          .run = node_identity_renew},
-        {.name = "node pool apply",
-         .synopsis = "Creates or updates a node pool from a file",
-         .usage = "[options] <path>",
-         .flags = {{"json", kBool, "Parse the input as JSON instead of HCL."}},
-         .args = one_argument("<path>"),
-         .run = node_pool_apply},
-        {.name = "node pool delete",
-         .synopsis = "Deletes an unused node pool",
-         .usage = "[options] <node-pool>",
-         .args = one_argument("<node-pool>"),
-         .run = node_pool_delete},
     };
 }
 

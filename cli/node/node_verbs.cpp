@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// node drain, node eligibility, node pool list, nodes and jobs.
+// The `node drain` and `node eligibility` commands.
 #include <thread>
 
 #include "base/clock.h"
@@ -13,35 +13,6 @@ namespace {
 
 std::optional<std::string> chosen_node(Invocation& in, api::Client& client) {
     return in.on("self") ? own_node_id(in, client) : resolve_node(in, client, in.args[0]);
-}
-
-std::string pools_table(const std::vector<model::NodePool>& pools) {
-    std::vector<Row> rows = {{"Name", "Description"}};
-    for (const auto& pool : pools) rows.push_back({pool.name(), pool.description()});
-    return table(rows);
-}
-
-// A page of the nodes or jobs of the pool whose name begins with what was typed. `show` makes their table.
-template <class Stub, class Show>
-int list_in_pool(Invocation& in, std::string_view what, Show show) {
-    auto client = make_client(in);
-    if (!client) return kExitError;
-    auto name = in.args[0];
-    const auto pools = get_list<model::NodePool>(*client, "/v1/node/pools", {{"prefix", name}});
-    if (!pools) return fail(in, "Error retrieving node pool: {}", pools.error().message());
-    if (pools->empty()) return fail(in, "No node pool with prefix {} found", quoted(name));
-    if (pools->size() == 1) name = pools->front().name();
-    if (std::ranges::count(*pools, name, &model::NodePool::name) == 0)
-        return fail(in, "Prefix matched multiple node pools\n\n{}", pools_table(*pools));
-    const auto reply =
-        client->get(fmt::format("/v1/node/pool/{}/{}", api::escape_segment(name), what), page_query(in));
-    if (!reply) return fail(in, "Error querying {}: {}", what, reply.error().message());
-    if (wants_data(in)) return print_data(in, reply->body);
-    const auto stubs = read_list<Stub>(reply->body);
-    if (!stubs) return fail(in, "Error querying {}: {}", what, stubs.error().message());
-    in.io.line(stubs->empty() ? fmt::format("No {}", what) : show(*stubs, *client));
-    show_next_page(in, *reply);
-    return kExitOk;
 }
 
 // One line for each thing that happens to the node and its allocations until nothing runs there any more.
@@ -212,36 +183,6 @@ int node_drain(Invocation& in) {
     return DrainMonitor(in, *client, *id).run();
 }
 
-int node_pool_list(Invocation& in) {
-    auto client = make_client(in);
-    if (!client) return kExitError;
-    auto reply = client->get("/v1/node/pools", page_query(in));
-    if (!reply) return fail(in, "Error querying node pools: {}", reply.error().message());
-    if (wants_data(in)) return print_data(in, reply->body);
-    auto pools = read_list<model::NodePool>(reply->body);
-    if (!pools) return fail(in, "Error querying node pools: {}", pools.error().message());
-    in.io.line(pools_table(*pools));
-    show_next_page(in, *reply);
-    return kExitOk;
-}
-
-int node_pool_nodes(Invocation& in) {
-    return list_in_pool<model::NodeListStub>(in, "nodes", [&](const auto& nodes, const api::Client&) {
-        std::vector<Row> rows = {{"ID", "DC", "Name", "Class", "Drain", "Eligibility", "Status"}};
-        for (const auto& node : nodes)
-            rows.push_back({limit_id(node.id(), id_length(in)), node.datacenter(), node.name(),
-                            node.node_class(), true_or_false(node.drain()), node.scheduling_eligibility(),
-                            node.status()});
-        return table(rows);
-    });
-}
-
-int node_pool_jobs(Invocation& in) {
-    return list_in_pool<model::JobListStub>(in, "jobs", [](const auto& jobs, const api::Client& client) {
-        return jobs_table(jobs, client.options().namespace_name == "*");
-    });
-}
-
 }  // namespace
 
 std::vector<Command> node_commands() {
@@ -273,23 +214,6 @@ std::vector<Command> node_commands() {
                    kSelf},
          .args = {0, 1, "This command takes one argument: <node>"},
          .run = node_eligibility},
-        {.name = "node pool list",
-         .synopsis = "Lists node pools",
-         .usage = "[options]",
-         .flags = {kFilter, kPerPage, kPageToken, kJson, kTemplate},
-         .run = node_pool_list},
-        {.name = "node pool nodes",
-         .synopsis = "Lists the nodes of a pool",
-         .usage = "[options] <node-pool>",
-         .flags = {kFilter, kPerPage, kPageToken, kJson, kTemplate, kVerbose},
-         .args = one_argument("<node-pool>"),
-         .run = node_pool_nodes},
-        {.name = "node pool jobs",
-         .synopsis = "Lists the jobs of a pool",
-         .usage = "[options] <node-pool>",
-         .flags = {kFilter, kPerPage, kPageToken, kJson, kTemplate},
-         .args = one_argument("<node-pool>"),
-         .run = node_pool_jobs},
     };
 }
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `volume` commands. Their CSI side is in csi_commands.cpp.
-#include "base/files.h"
 #include "base/strings.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/spec_file.h"
@@ -42,6 +41,28 @@ capability {
 capability {
   access_mode     = "single-node-reader-only"
   attachment_mode = "file-system"
+}
+)";
+
+constexpr std::string_view kVolumeExampleJson = R"({
+  "type": "host",
+  "name": "data",
+  "plugin_id": "mkdir",
+  "parameters": {"mode": "0770", "uid": "65534", "gid": "65534"},
+  "capability": [
+    {"access_mode": "single-node-writer", "attachment_mode": "file-system"},
+    {"access_mode": "single-node-reader-only", "attachment_mode": "file-system"}
+  ]
+}
+)";
+
+constexpr std::string_view kCsiVolumeExampleJson = R"({
+  "type": "csi",
+  "id": "data",
+  "plugin_id": "ebs",
+  "capacity_min": "10GiB",
+  "capability": [{"access_mode": "single-node-writer", "attachment_mode": "file-system"}],
+  "mount_options": {"fs_type": "ext4", "mount_flags": ["noatime"]}
 }
 )";
 
@@ -143,7 +164,8 @@ int submit_volume(Invocation& in, std::string_view action, std::string_view done
     *request.mutable_volume() = std::move(*volume);
     request.set_policy_override(in.on("policy-override"));
     cluster::VolumeWriteResponse response;
-    if (auto sent = client->put_message(fmt::format("/v1/volume/host/{}", action), request, response); !sent)
+    // Ask the API not to wait for the node, so that the ID is printed at once.
+    if (auto sent = client->put_message(fmt::format("/v1/volume/host/{}", action), request, response, {{"wait", "1ms"}}); !sent)
         return fail(in, "Error submitting volume: {}", sent.error().message());
     auto& stored = *response.mutable_volume();
     in.io.line(fmt::format("{} host volume {} with ID {}", done, stored.name(), stored.id()));
@@ -191,13 +213,9 @@ std::optional<bool> names_csi_volume(Invocation& in, api::Client& client) {
 int volume_init(Invocation& in) {
     if (auto known = check_volume_type(in.text("type")); !known)
         return fail_text(in, known.error().message());
-    const auto path = in.args.empty() ? "volume.hcl" : in.args[0];
-    if (path_exists(path)) return fail(in, "File {} already exists", quoted(path));
-    if (auto written = write_file(path, in.text("type") == "csi" ? kCsiVolumeExample : kVolumeExample, 0644);
-        !written)
-        return fail_text(in, written.error().message());
-    in.io.line("Example volume specification written to " + path);
-    return kExitOk;
+    const bool csi = in.text("type") == "csi";
+    if (in.on("json")) return write_example_spec(in, "volume", "volume.json", csi ? kCsiVolumeExampleJson : kVolumeExampleJson);
+    return write_example_spec(in, "volume", "volume.hcl", csi ? kCsiVolumeExample : kVolumeExample);
 }
 
 int volume_create(Invocation& in) {
@@ -316,9 +334,9 @@ std::vector<Command> volume_commands() {
         {.name = "volume init",
          .synopsis = "Writes an example volume specification",
          .usage = "[options] [<filename>]",
-         .description = "The default name is volume.hcl. An existing file is never overwritten.",
+         .description = "The default name is volume.hcl or volume.json. An existing file is never overwritten.",
          .general = General::None,
-         .flags = {type},
+         .flags = {type, {"json", kBool, "Write JSON instead of HCL."}},
          .args = {0, 1, "This command takes no arguments or one: <filename>"},
          .run = volume_init},
         {.name = "volume create",

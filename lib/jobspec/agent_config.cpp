@@ -242,7 +242,7 @@ void set_server_defaults(agentconfig::Server& server) {
     server.set_event_buffer_size(100);
     auto* search = server.mutable_search();
     search->set_fuzzy_enabled(true);
-    search->set_limit_query(20);
+    search->set_limit_query(0);
     search->set_limit_results(100);
     search->set_min_term_length(2);
     server.set_job_default_priority(50);

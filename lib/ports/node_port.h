@@ -27,6 +27,8 @@ class AllocFileInfo;
 class AllocResourceUsage;
 class HostStats;
 class Node;
+class NodeMetaRequest;
+class NodeMetaResponse;
 class StreamFrame;
 }  // namespace drover::model
 
@@ -67,6 +69,10 @@ class NodePort {
     // Both may wait for the servers.
     virtual Result<std::string> identity_claims_json() = 0;
     virtual Status renew_identity() = 0;
+
+    virtual model::NodeMetaResponse metadata() const = 0;
+    // Returns once the change is on disk. The servers learn of it asynchronously.
+    virtual Status update_metadata(const model::NodeMetaRequest& request) = 0;
 
     virtual bool has_alloc(const std::string& alloc_id) const = 0;
 

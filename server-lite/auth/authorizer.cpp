@@ -42,6 +42,7 @@ Authorizer::Authorizer(const google::protobuf::MethodDescriptor& method) {
     const auto need = acl::RequiredCapability::parse(policy.right());
     DROVER_ASSERT(need.has_value());
     required_ = *need;
+    unauthorized_ = policy.unauthorized();
     method_ = method.service()->name() + "." + method.name();
     uses_object_namespace_ = policy.in() == cluster::OBJECTS;
     lists_allocs_ = method.output_type() == cluster::AllocListResponse::descriptor();
@@ -82,6 +83,8 @@ Status Authorizer::authorize(const Caller& caller, const State& state, const Mes
     // Anyone may list services across all namespaces, because ListFilter removes those that the caller may
     // not read.
     if (required_.workload && requested == "*") return {};
+    if (unauthorized_ == cluster::EMPTY_RESULT) return {};
+    if (unauthorized_ == cluster::EMPTY_FOR_WILDCARD && requested == "*") return {};
     if (!uses_object_namespace_) return allowed ? Status() : permission_denied();
     const std::string* object_ns = nullptr;
     std::string_view what;

@@ -6,6 +6,7 @@
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
 
+#include "proto/cluster/policy.pb.h"
 #include "server-lite/auth/token_resolver.h"
 
 namespace drover::server {
@@ -35,6 +36,7 @@ class Authorizer {
 
     std::string method_;  // for example "Node.Get"
     acl::RequiredCapability required_;
+    cluster::Unauthorized unauthorized_;
     bool uses_object_namespace_;  // authorize in the target object's namespace, not the request's
     // True if the method lists an object's allocations. For a missing object it returns an empty list, not
     // NotFound.

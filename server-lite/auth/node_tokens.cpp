@@ -3,6 +3,7 @@
 
 #include "proto/agent/config.pb.h"
 #include "server-lite/auth/cluster_token.h"
+#include "server-lite/state/node_pools.h"
 
 namespace drover::server {
 namespace {

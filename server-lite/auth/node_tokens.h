@@ -7,8 +7,6 @@
 
 namespace drover::server {
 
-inline constexpr int64_t kDefaultNodeIdentityTtl = 24 * kHour;
-
 bool requires_introduction(const Replica& replica);
 
 jwt::Claims introduction_claims(const Replica& replica, const std::string& pool, const std::string& name,

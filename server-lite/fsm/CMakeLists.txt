@@ -10,6 +10,7 @@ drover_server_module(
     apply_launches.cpp
     apply_login.cpp
     apply_namespaces.cpp
+    apply_node_pools.cpp
     apply_nodes.cpp
     apply_scaling.cpp
     apply_services.cpp

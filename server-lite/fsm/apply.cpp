@@ -155,7 +155,10 @@ Status reap(StateWriter& w, const cmd::Reap& command) {
     for (const auto& id : command.deployments()) w.remove<Deployments>(id);
     for (const auto& ref : command.jobs())
         if (!alive.contains(job_key(ref.namespace_(), ref.id()))) w.remove_job(ref.namespace_(), ref.id());
-    for (const auto& id : command.nodes()) w.remove_node(id);
+    for (const auto& id : command.nodes()) {
+        collect_node_volumes(w, id);
+        w.remove_node(id);
+    }
     return {};
 }
 
@@ -183,6 +186,10 @@ std::string_view event_type(const cmd::Command& command) {
             return "NodeEligibility";
         case Command::kNodeRemove:
             return "NodeDeregistration";
+        case Command::kNodePoolUpsert:
+            return "NodePoolUpserted";
+        case Command::kNodePoolRemove:
+            return "NodePoolDeleted";
         case Command::kAllocClientUpdate:
             return "AllocationUpdated";
         case Command::kAllocTransition:
@@ -201,8 +208,6 @@ std::string_view event_type(const cmd::Command& command) {
                    : command.csi_change().has_remove() ? "CSIVolumeDeregistered"
                                                        : "CSIVolumeClaim";
         case Command::kEnrollmentChange:
-        case Command::kNodePoolUpsert:
-        case Command::kNodePoolRemove:
         case Command::kVariableReseal:
         case Command::kRootKeySet:
         case Command::kRootKeyRemove:
@@ -269,11 +274,9 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kEnrollmentChange:
             return enrollment_change(w, command.enrollment_change());
         case Command::kNodePoolUpsert:
-            put_row<NodePools>(w, command.node_pool_upsert());
-            return {};
+            return node_pool_upsert(w, command.node_pool_upsert());
         case Command::kNodePoolRemove:
-            w.remove<NodePools>(command.node_pool_remove());
-            return {};
+            return node_pool_remove(w, command.node_pool_remove());
         case Command::kAllocClientUpdate:
             return client_update(w, *command.mutable_alloc_client_update());
         case Command::kAllocTransition:
@@ -293,7 +296,9 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             w.name_cluster(command.cluster_id());
             return {};
         case Command::kFeatureLevel:
-            return w.set_feature_level(command.feature_level());
+            DROVER_CHECK(w.set_feature_level(command.feature_level()));
+            migrate_node_pools(w);
+            return {};
         case Command::kServiceUpdate:
             return service_update(w, command.service_update());
         case Command::kVariableChange:
@@ -307,6 +312,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kAutopilotSet:
             return autopilot_set(w, command.autopilot_set());
         case Command::kRestore:  // fsm.cpp has put the state here, of which this is the first entry
+            migrate_node_pools(w);
             return {};
         case Command::kAccessChange:
             return access_change(w, command.access_change());

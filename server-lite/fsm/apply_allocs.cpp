@@ -137,6 +137,7 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
         status.set_modify_index(found.brief.healthy == status.healthy() ? old.modify_index() : w.index());
     }
     w.put_alloc(patch, found.job, found.handed_over, found.alloc.bytes_without(replaced));
+    if (model::client_terminal(update)) release_volumes(w, found);
 }
 
 }  // namespace

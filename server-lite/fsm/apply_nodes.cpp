@@ -60,6 +60,7 @@ Status node_upsert(StateWriter& w, const cmd::NodeUpsert& command) {
         node.set_status_updated_at(w.time() / 1'000'000'000);
     else
         node.set_status_updated_at(existing->status_updated_at());
+    DROVER_CHECK(ensure_node_pool(w, node.node_pool()));
     w.put_node(std::move(node));
     put_evals(w, command.evals());
     return {};
@@ -133,6 +134,7 @@ Status node_eligibility(StateWriter& w, const cmd::NodeEligibility& command) {
 
 Status node_remove(StateWriter& w, const cmd::NodeRemove& command) {
     for (const auto& id : command.node_ids()) {
+        collect_node_volumes(w, id);
         w.remove_node(id);
         w.remove<Machines>(id);
         lose_stopped(w, id);

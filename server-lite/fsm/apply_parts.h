@@ -20,6 +20,10 @@ Status client_update(StateWriter& w, cmd::AllocClientUpdate& command);
 Status volume_change(StateWriter& w, const cmd::VolumeChange& change);
 // claims a new allocation's sticky volumes
 void claim_volumes(StateWriter& w, const model::Allocation& alloc);
+// Notifies the node of the deleted volumes that a finished allocation was still using.
+void release_volumes(StateWriter& w, const AllocRecord& finished);
+// Removes the volumes of a node that is about to be removed, if it sets gc_volumes_on_node_gc.
+void collect_node_volumes(StateWriter& w, const std::string& node_id);
 
 // apply_csi.cpp
 Status csi_change(StateWriter& w, const cmd::CSIChange& change);
@@ -39,6 +43,14 @@ Status job_scaling(StateWriter& w, const cmd::JobScaling& scaling);
 void deployment_status(StateWriter& w, const cmd::DeploymentStatusUpdate& update);
 Status deployment_update(StateWriter& w, const cmd::DeploymentUpdate& command);
 Status deployment_promotion(StateWriter& w, const cmd::DeploymentPromotion& command);
+
+// apply_node_pools.cpp
+Status node_pool_upsert(StateWriter& w, const model::NodePool& pool);
+Status node_pool_remove(StateWriter& w, const std::string& name);
+// Creates the pool with default settings, unless it exists.
+Status ensure_node_pool(StateWriter& w, const std::string& name);
+// Stores the pools of a state that was written at a feature level without stored pools.
+void migrate_node_pools(StateWriter& w);
 
 // apply_nodes.cpp
 Status node_upsert(StateWriter& w, const cmd::NodeUpsert& command);

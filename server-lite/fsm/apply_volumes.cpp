@@ -4,13 +4,43 @@
 #include "model/volumes.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/key_order.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
 
 constexpr size_t kVolumesPerNodeMax = 1000;
 
+// Returns true while the log must be applied exactly as servers of the base feature level apply it.
+bool at_base_level(const StateWriter& w) {
+    return state::feature_level(w.state()) == model::kBaseFeatureLevel;
+}
+
+// Wakes blocking queries on the volume's node, whose API representation lists its ready volumes.
+void touch_node_of(StateWriter& w, const model::HostVolume& volume) {
+    if (const auto node = w.state().node(volume.node_id()); node && !at_base_level(w)) w.put_node(*node);
+}
+
+void remove_volume(StateWriter& w, const model::HostVolume& volume) {
+    if (volume.state() == model::kVolumeReady) touch_node_of(w, volume);
+    w.remove<Volumes>(volume.id());
+}
+
+// Returns the allocations that prevent the volume's deletion. Those that are stopping only delay it.
+std::vector<AllocPtr> blocking_allocs(const StateWriter& w, const model::HostVolume& volume) {
+    auto users = w.state().volume_allocs(volume);
+    if (at_base_level(w)) return users;
+    std::erase_if(users, [&](const AllocPtr& user) {
+        const auto job = w.state().job(user->brief.ns, user->brief.job_id);
+        return user->brief.server_terminal || !job || job->stop();
+    });
+    return users;
+}
+
 void put_volume(StateWriter& w, model::HostVolume volume) {
+    const auto before = w.state().volumes.get(volume.id());
+    if ((before && before->state() == model::kVolumeReady) != (volume.state() == model::kVolumeReady))
+        touch_node_of(w, volume);
     if (volume.create_time() == 0) volume.set_create_time(w.time());
     volume.set_modify_time(w.time());
     put_row<Volumes>(w, std::move(volume));
@@ -48,12 +78,12 @@ Status delete_volume(StateWriter& w, const cmd::VolumeChange& change) {
         put_volume(w, std::move(volume));
         return {};
     }
-    if (const auto users = w.state().volume_allocs(volume); !users.empty())
+    if (const auto users = blocking_allocs(w, volume); !users.empty())
         return make_error(Code::FailedPrecondition,
                           "volume {} is in use by {} allocations, first {} of job {:?}", volume.id(),
                           users.size(), short_id(users[0]->alloc->id()), users[0]->alloc->job_id());
     if (change.force() || volume.plugin_id().empty() || !w.state().node(volume.node_id())) {
-        w.remove<Volumes>(volume.id());
+        remove_volume(w, volume);
         return {};
     }
     volume.set_state(std::string(model::kVolumeDeleted));
@@ -65,7 +95,7 @@ Status delete_volume(StateWriter& w, const cmd::VolumeChange& change) {
 void record_volume_result(StateWriter& w, const model::HostVolume& done) {
     const auto found = w.state().volumes.get(done.id());
     if (!found || found->modify_index() != done.modify_index()) return;
-    if (found->state() == model::kVolumeDeleted && done.error().empty()) return w.remove<Volumes>(done.id());
+    if (found->state() == model::kVolumeDeleted && done.error().empty()) return remove_volume(w, *found);
     auto volume = *found;
     volume.set_state(std::string(done.error().empty() ? model::kVolumeReady : model::kVolumeUnavailable));
     volume.set_error(done.error());
@@ -88,11 +118,19 @@ Status volume_change(StateWriter& w, const cmd::VolumeChange& change) {
 void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
     for (const auto& [block, given] : in_key_order(alloc.volumes())) {
         const auto found = given.sticky() ? w.state().volumes.get(given.id()) : nullptr;
-        if (!found || std::any_of(found->claims().begin(), found->claims().end(), [&](const auto& claim) {
-                return claim.job_id() == alloc.job_id() && claim.alloc_name() == alloc.name();
-            }))
-            continue;
+        if (!found) continue;
         auto volume = *found;
+        auto& claims = *volume.mutable_claims();
+        const auto held = std::find_if(claims.begin(), claims.end(), [&](const auto& one) {
+            return one.job_id() == alloc.job_id() && one.alloc_name() == alloc.name();
+        });
+        if (held != claims.end()) {
+            if (at_base_level(w)) continue;
+            held->set_alloc_id(alloc.id());
+            held->set_modify_index(w.index());
+            put_volume(w, std::move(volume));
+            continue;
+        }
         auto& claim = *volume.add_claims();
         // Every server must derive the same claim ID, so it is built from half of the allocation ID and half
         // of the volume ID.
@@ -109,6 +147,22 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
         claim.set_modify_index(w.index());
         put_volume(w, std::move(volume));
     }
+}
+
+void release_volumes(StateWriter& w, const AllocRecord& finished) {
+    if (at_base_level(w)) return;
+    for (const auto& volume : w.state().volumes.in(Volumes::ByNode, finished.brief.node_id)) {
+        if (volume->state() != model::kVolumeDeleted) continue;
+        const auto& used = finished.alloc->volumes();
+        if (std::any_of(used.begin(), used.end(), [&](const auto& one) { return one.second.id() == volume->id(); }))
+            put_volume(w, *volume);
+    }
+}
+
+void collect_node_volumes(StateWriter& w, const std::string& node_id) {
+    const auto node = w.state().node(node_id);
+    if (!node || !node->gc_volumes_on_node_gc() || at_base_level(w)) return;
+    for (const auto& volume : w.state().volumes.in(Volumes::ByNode, node_id)) w.remove<Volumes>(volume->id());
 }
 
 }  // namespace drover::server

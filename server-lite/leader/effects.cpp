@@ -72,6 +72,8 @@ Effects effects_of(const Changes& changes, StatePtr state) {
                 out.variables[T::key(after ? *after : *before)] = change.now<Variables>();
             } else if constexpr (std::is_same_v<T, Config>) {
                 out.rules_changed = true;
+            } else if constexpr (std::is_same_v<T, NodePools>) {
+                if (before && after) out.rules_changed = true;
             } else if constexpr (std::is_same_v<T, Volumes>) {
                 if (after && after->state() == model::kVolumeReady)
                     if (const auto node = state->node(after->node_id())) {

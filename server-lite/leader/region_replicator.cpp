@@ -7,11 +7,14 @@
 #include "base/log.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/replication.pb.h"
+#include "server-lite/state/feature_level.h"
+#include "server-lite/state/node_pools.h"
 
 namespace drover::server {
 namespace {
 
 constexpr int64_t kFetchIntervalNs = 100 * kMillisecond;  // minimum time between fetches
+constexpr int64_t kUpgradePollNs = 5 * kSecond;
 constexpr int kTokensInEntry = 1000;
 
 template <class Row>
@@ -38,6 +41,19 @@ void copy_table(const State& state, const RowList<T>& wanted, RowList<T>& change
     });
 }
 
+// Keeps a pool while this region uses it, even if the authoritative region does not have it.
+void copy_node_pools(const State& state, const cluster::ReplicationResponse& response,
+                     std::vector<cmd::Command>& out) {
+    if (state::feature_level(state) < kNodePoolsLevel) return;
+    RowList<NodePools> changed;
+    KeyList removed;
+    copy_table<NodePools>(state, response.node_pools(), changed, removed);
+    const auto used = removed.empty() ? std::set<std::string>() : node_pools_in_use(state);
+    for (const auto& name : removed)
+        if (!used.contains(name)) out.emplace_back().set_node_pool_remove(name);
+    for (auto& pool : changed) *out.emplace_back().mutable_node_pool_upsert() = std::move(pool);
+}
+
 void copy_namespaces(const State& state, const cluster::ReplicationResponse& response,
                      cmd::NamespaceChange& change) {
     KeyList namespaces, quotas;
@@ -58,6 +74,7 @@ std::optional<std::vector<cmd::Command>> replication_commands(const State& state
     std::vector<cmd::Command> out(1);
     copy_namespaces(state, response, *out[0].mutable_namespace_change());
     if (out[0].namespace_change().ByteSizeLong() == 0) out.clear();
+    copy_node_pools(state, response, out);
     if (!response.access_control()) return out;
     const size_t first = out.size();
     out.resize(first + 2);
@@ -87,7 +104,7 @@ std::optional<std::vector<cmd::Command>> replication_commands(const State& state
             out[first].mutable_access_change()->add_removed_tokens(token->accessor_id());
     });
     std::erase_if(out, [](cmd::Command& command) {
-        if (command.has_namespace_change()) return false;
+        if (!command.has_access_change() && !command.has_login_change()) return false;
         const bool empty =
             command.access_change().ByteSizeLong() + command.login_change().ByteSizeLong() == 0;
         if (command.has_access_change()) command.mutable_access_change()->set_copied(true);
@@ -135,6 +152,9 @@ void RegionReplicator::fetch(uint64_t since) {
     request.mutable_query()->set_region(replica_.authoritative_region);
     request.mutable_query()->set_auth_token(replica_.options.config->acl().replication_token());
     request.mutable_query()->set_min_index(since);
+    // Some objects can be stored only after the feature level rises, which does not wake the query.
+    if (state::feature_level(*replica_.store.snapshot()) < model::kFeatureLevel)
+        request.mutable_query()->set_max_wait_ns(kUpgradePollNs);
     ports::call<cluster::ReplicationResponse>(
         *cluster, "Replication.Read", std::move(request),
         [this, self = term_.shared_from_this(), since](Result<cluster::ReplicationResponse> response) {

@@ -12,6 +12,7 @@
 #include "server-lite/scheduler/node_cache.h"
 #include "server-lite/scheduler/place_inside.h"
 #include "server-lite/scheduler/preempt.h"
+#include "server-lite/state/node_pools.h"
 
 namespace drover::server {
 
@@ -45,8 +46,8 @@ Placer::~Placer() = default;
 
 Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended, int64_t now)
     : state_(state), job_(job), seeded_(seeded), quota_(state, job), contended_(contended), now_(now) {
-    spread_algorithm_ = state.config().scheduler_algorithm() == "spread";
-    oversubscription_ = state.config().memory_oversubscription_enabled();
+    spread_algorithm_ = uses_spread_algorithm(state, job);
+    oversubscription_ = oversubscribes_memory(state, job);
     preempts_ = may_preempt(state.config(), job.type());
     const auto& cache = node_cache_ = node_cache_of(state);
     std::vector<bool> taken;  // by kind

@@ -3,6 +3,7 @@
 
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
+#include "server-lite/state/node_pools.h"
 
 namespace drover::server {
 
@@ -86,7 +87,7 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
     // A job with live allocations may free quota by replacing them, so it needs a full evaluation.
     if (headroom.name() != eval.quota_limit_reached() || state.job_of_live_alloc(job.namespace_(), job.id()))
         return false;
-    const bool oversubscribed = state.config().memory_oversubscription_enabled();
+    const bool oversubscribed = oversubscribes_memory(state, job);
     return std::all_of(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),
                        [&](const auto& failed) {
                            const auto* group = model::find_group(job, failed.first);

@@ -8,6 +8,7 @@
 #include "server-lite/scheduler/feasible.h"
 #include "server-lite/scheduler/hardware_offer.h"
 #include "server-lite/scheduler/volume_match.h"
+#include "server-lite/state/node_pools.h"
 
 namespace drover::server {
 namespace {
@@ -142,7 +143,7 @@ void note_resources(const State& state, const Job& job, std::vector<std::string>
         for (const auto& task : group.tasks()) {
             const auto& resources = task.resources();
             const int64_t max = resources.memory_max_mb();
-            if (max != 0 && max != resources.memory_mb() && !state.config().memory_oversubscription_enabled())
+            if (max != 0 && max != resources.memory_mb() && !oversubscribes_memory(state, job))
                 notes.push_back(
                     fmt::format("group \"{}\": task \"{}\": memory_max has no effect, the limit is memory "
                                 "({} MB): the scheduler's "

@@ -7,6 +7,7 @@ drover_server_module(
     history.cpp
     job_health.cpp
     namespaces.cpp
+    node_pools.cpp
     scores.cpp
     state.cpp
     state_store.cpp

@@ -93,7 +93,7 @@ class Volumes(TwoNodes):
         server.cli("job", "stop", "-detach", "db")
         server.wait_status("db", "complete")
         second.kill9()  # the client must carry out the deletion after its restart
-        server.delete(f"/v1/volume/host/{made['ID']}")
+        server.delete(f"/v1/volume/host/{made['ID']}?wait=1ms")
         self.assertTrue(os.path.exists(path))
         second.start()
         wait_for("the volume is gone", lambda: server.get("/v1/volumes?type=host") == [])

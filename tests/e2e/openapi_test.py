@@ -196,6 +196,8 @@ class Responses(unittest.TestCase):
             self.wait("/v1/node/{node_id}/devices")
             self.get("/v1/", "nodes?resources=true&os=true", "node/{node_id}", "node/{node_id}/allocations",
                      "node/{node_id}/devices", "client/stats", "client/identity", "client/gc", "plugins")
+            self.call("PUT /v1/client/metadata", {"Meta": {"rack": "r1", "connect.log_level": None}})
+            self.call("GET /v1/client/metadata")
             self.get("/v1/node/pool", "s", "/{name}", "/{name}/nodes", "/{name}/jobs")
             self.ids["name"] = "gpu"
             self.call("PUT /v1/node/pools", {"Name": "gpu"})

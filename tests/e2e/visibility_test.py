@@ -118,7 +118,7 @@ class Visibility(unittest.TestCase):
             for who in POLICIES:
                 self.assertEqual([one["Name"] for one in json.loads(self.ask(who, "/v1/acl/policies")[1])], [who])
         with self.subTest("search"):
-            every = ["allocs", "deployment", "evals", "jobs", "namespaces", "nodes", "vars"]
+            every = ["allocs", "deployment", "evals", "jobs", "namespaces", "node_pools", "nodes", "vars"]
             for who, contexts in zip(WHO, ([], ["nodes"], every, every)):
                 found = json.loads(self.ask(who, "/v1/search", {"Prefix": "", "Context": "all"})[1])["Matches"]
                 self.assertEqual(sorted(name for name, ids in found.items() if ids), contexts, who)

@@ -8,6 +8,7 @@
 
 #include "agent/allocdir/secret_socket.h"
 #include "agent/allocdir/task_files.h"
+#include "agent/common/default_meta.h"
 #include "agent/integrations/consul/attributes.h"
 #include "agent/integrations/consul/mesh_access.h"
 #include "agent/integrations/consul/relay.h"
@@ -23,7 +24,6 @@
 namespace drover::agent {
 namespace {
 
-constexpr const char* kEnvoyImage = "docker.io/envoyproxy/envoy:v${NOMAD_envoy_version}";
 // Base numbers of Envoy's admin and readiness ports. Each task adds its index in the group to them.
 constexpr int kAdminPortFirst = 19000;
 constexpr int kReadyPortFirst = 19100;
@@ -34,9 +34,7 @@ void add_envoy_settings(TaskContext& context, const std::string& cluster) {
     const auto version = node->attributes().find(consul_attribute(cluster, "envoy_version"));
     const std::string envoy = version != node->attributes().end() ? version->second : "";
     context.set_env("NOMAD_envoy_version", envoy);
-    for (const auto& [key, fallback] :
-         {std::pair("connect.sidecar_image", kEnvoyImage), std::pair("connect.gateway_image", kEnvoyImage),
-          std::pair("connect.log_level", "info"), std::pair("connect.proxy_concurrency", "1")}) {
+    for (const auto& [key, fallback] : default_node_meta()) {
         auto& value = (*node->mutable_meta())[key];
         value = replace_all(value.empty() ? fallback : value, "${NOMAD_envoy_version}", envoy);
     }

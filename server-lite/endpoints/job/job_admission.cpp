@@ -11,6 +11,7 @@
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
+#include "server-lite/state/node_pools.h"
 
 namespace drover::server {
 namespace {
@@ -127,16 +128,10 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     if (const auto errors = driver_configs.validate(state, job, places); !errors.empty())
         return Error(Code::InvalidArgument, model::format_errors(errors));
     DROVER_CHECK(admit_to_namespace(state, job));
-    if (job.node_pool() != model::kNodePoolDefault && job.node_pool() != model::kNodePoolAll) {
-        bool known = false;
-        state.nodes.each([&](std::string_view, const NodePtr& node) {
-            known = node->node_pool() == job.node_pool();
-            return !known;
-        });
-        if (!known && !state.node_pools.get(job.node_pool()))
-            return make_error(Code::InvalidArgument, "job \"{}\" is in nonexistent node pool \"{}\"",
-                              job.id(), job.node_pool());
-    }
+    if (!is_built_in_pool(job.node_pool()) && !all_node_pools(state).get(job.node_pool()))
+        return make_error(Code::InvalidArgument,
+                          "job {:?} is in nonexistent node pool {:?}: create it with `drover node pool apply`",
+                          job.id(), job.node_pool());
     const auto existing = state.job(job.namespace_(), job.id());
     return existing ? may_follow(*existing, job) : Status();
 }

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Scaling service: changes task group counts, and lists scaling policies for autoscalers.
-#include "base/hash.h"
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/scaling.pb.h"
 #include "server-lite/endpoints/common.h"
-#include "server-lite/scheduler/place.h"
+#include "server-lite/endpoints/job/scaling_policies.h"
 
 namespace drover::server {
 namespace {
@@ -133,28 +132,6 @@ Result<uint64_t> scale_status(const cluster::JobGetRequest& request, const State
             status.set_unhealthy(status.unhealthy() + 1);
     }
     return index;
-}
-
-// Calls fn(policy) for each scaling policy in the job. IDs are derived from the policy's target, so they are
-// stable across job versions.
-template <class Fn>
-void each_policy(const model::Job& job, Fn&& fn) {
-    const auto visit = [&](model::ScalingPolicy policy, const std::string& group, const std::string& task) {
-        const auto name =
-            fmt::format("{}\n{}\n{}\n{}\n{}", job.namespace_(), job.id(), group, task, policy.type());
-        policy.set_id(Seeded(fnv64(name.data(), name.size())).uuid());
-        policy.set_namespace_(job.namespace_());
-        if (job.stop()) policy.set_enabled(false);
-        policy.set_create_index(job.create_index());
-        policy.set_modify_index(job.job_modify_index());
-        fn(std::move(policy));
-    };
-    if (!job.parent_id().empty()) return;  // dispatched and periodic child jobs are not scaled
-    for (const auto& group : job.task_groups()) {
-        if (group.has_scaling()) visit(group.scaling(), group.name(), "");
-        for (const auto& task : group.tasks())
-            for (const auto& policy : task.scaling_policies()) visit(policy, group.name(), task.name());
-    }
 }
 
 Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const ListFilter& scope,

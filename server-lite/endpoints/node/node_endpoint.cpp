@@ -362,12 +362,29 @@ model::NodeListStub stub_of(const Node& node, const cluster::NodeListRequest& r)
     return stub;
 }
 
-Status node_list(const cluster::NodeListRequest& r, const State& s, const ListFilter&,
+// Adds the ready dynamic volumes that the caller may read to the node's static host volumes.
+NodePtr with_dynamic_volumes(const State& state, const Caller& caller, const NodePtr& node) {
+    static const auto kRead = acl::RequiredCapability::parse("host-volume-read").value();
+    std::shared_ptr<Node> copy;
+    for (const auto& volume : state.volumes.in(Volumes::ByNode, node->id())) {
+        if (volume->state() != model::kVolumeReady || !caller.rights.may(kRead, volume->namespace_())) continue;
+        model::HostVolumeInfo info;
+        info.set_id(volume->id());
+        info.set_name(volume->name());
+        info.set_path(volume->host_path());
+        if (!copy) copy = std::make_shared<Node>(*node);
+        copy->mutable_host_volumes()->insert({volume->name(), info});
+    }
+    return copy ? copy : node;
+}
+
+Status node_list(const cluster::NodeListRequest& r, const State& s, const ListFilter& scope,
                  cluster::NodeListResponse& out) {
     static const Filter::View kViews[] = {{Node::descriptor(), ""}, {model::NodeListStub::descriptor(), ""}};
     DROVER_CHECK(check_id_prefix(r.query(), "node"));
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
-    auto add = [&](std::string_view, const NodePtr& node) {
+    auto add = [&](std::string_view, const NodePtr& stored) {
+        const auto node = with_dynamic_volumes(s, scope.caller(), stored);
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
             if (view == 1) return std::make_shared<model::NodeListStub>(stub_of(*node, r));
             if (!node->has_drain_strategy()) return node;
@@ -426,10 +443,11 @@ void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_he
     e.list<NodeListRequest, NodeListResponse>("Node.List", {TableId::Nodes}, node_list);
     e.look_up<NodeGetRequest, NodeGetResponse>(
         "Node.Get", [](const auto& r) { return Keys{watch::row<Nodes>(r.node_id())}; },
-        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto node = s.node(r.node_id());
             if (!node) return s.table(TableId::Nodes);
-            *out.mutable_node() = *node;
+            DROVER_TRY(const auto caller, e.resolver().resolve(s, r.query().auth_token()));
+            *out.mutable_node() = *with_dynamic_volumes(s, *caller, node);
             out.mutable_node()->clear_secret_id();
             out.mutable_node()->set_drain(node->has_drain_strategy());
             return node->modify_index();

@@ -7,7 +7,9 @@
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/state/csi_plugins.h"
+#include "server-lite/state/node_pools.h"
 
 namespace drover::server {
 namespace {
@@ -17,13 +19,12 @@ constexpr int kMatchesMax = 20;
 // Selects the contexts (object types) to search: the requested one, or all.
 class Contexts {
  public:
-    static Result<Contexts> of(const Endpoints& e, const cluster::QueryOptions& query,
+    static Result<Contexts> of(Endpoints& e, const State& state, const cluster::QueryOptions& query,
                                const std::string& requested) {
-        DROVER_TRY(auto jobs, e.list_filter(query, "read-job"));
-        DROVER_TRY(auto nodes, e.list_filter(query, "node:read"));
-        DROVER_TRY(auto variables, e.list_filter(query, "variables:list"));
-        return Contexts(requested.empty() ? "all" : requested, std::move(jobs), std::move(nodes),
-                        std::move(variables));
+        DROVER_TRY(const auto caller, e.resolver().resolve(state, query.auth_token()));
+        return Contexts(requested.empty() ? "all" : requested, [&](std::string_view capability) {
+            return ListFilter(caller, acl::RequiredCapability::parse(capability).value(), namespace_of(query));
+        });
     }
     // Returns true if the object type `name` should be searched. If `permitted` is false, the type is
     // skipped; if the request named that type explicitly, end() also fails.
@@ -33,29 +34,45 @@ class Contexts {
         refused_ = !permitted && requested_ == name;
         return permitted;
     }
-    Status end() const {
-        if (refused_) return permission_denied();
+    Status end() const { return refused_ ? Status(permission_denied()) : check_known(); }
+    Status check_known() const {
         if (known_) return {};
-        for (std::string_view none : {"node_pools", "plugins", "volumes", "scaling_policy"})
-            if (requested_ == none) return {};
         return make_error(Code::InvalidArgument, "invalid context: {}", requested_);
     }
-    bool is_known() const { return known_; }
-    const std::string& requested() const { return requested_; }
+    bool includes_pool(std::string_view name) const {
+        static const auto kRead = acl::RequiredCapability::parse("node_pool:read").value();
+        return jobs.caller().rights.may(kRead, name);
+    }
 
-    const ListFilter jobs, nodes, variables;
+    const ListFilter jobs, nodes, variables, csi_volumes, host_volumes, plugins, scaling_policies;
 
  private:
-    Contexts(std::string requested, ListFilter of_jobs, ListFilter of_nodes, ListFilter of_variables)
-        : jobs(std::move(of_jobs)),
-          nodes(std::move(of_nodes)),
-          variables(std::move(of_variables)),
+    Contexts(std::string requested, const std::function<ListFilter(std::string_view)>& filter)
+        : jobs(filter("read-job")),
+          nodes(filter("node:read")),
+          variables(filter("variables:list")),
+          csi_volumes(filter(capability_of("CSI.ListVolumes"))),
+          host_volumes(filter(capability_of("Volumes.List"))),
+          plugins(filter(capability_of("CSI.ListPlugins"))),
+          scaling_policies(filter(capability_of("Scaling.Policies"))),
           requested_(std::move(requested)),
           known_(requested_ == "all") {}
 
     std::string requested_;
     bool known_, refused_ = false;
 };
+
+// Returns the IDs of the visible scaling policies that begin with `prefix`.
+std::set<std::string> scaling_policy_ids(const State& state, const ListFilter& scope, const std::string& prefix) {
+    std::set<std::string> ids;
+    state.jobs.each([&](std::string_view, const JobPtr& job) {
+        if (!scope.includes(job->namespace_())) return;
+        each_policy(*job, [&](const model::ScalingPolicy& policy) {
+            if (policy.id().starts_with(prefix)) ids.insert(policy.id());
+        });
+    });
+    return ids;
+}
 
 // ---- prefix search
 
@@ -78,9 +95,9 @@ void match(const Table<Value>& table, const std::string& prefix, cluster::Search
     });
 }
 
-Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, const State& s,
+Result<uint64_t> search(Endpoints& e, const cluster::SearchRequest& r, const State& s,
                         cluster::SearchResponse& out) {
-    DROVER_TRY(auto contexts, Contexts::of(e, r.query(), r.context()));
+    DROVER_TRY(auto contexts, Contexts::of(e, s, r.query(), r.context()));
     const auto &jobs = contexts.jobs, &variables = contexts.variables;
     auto& found = *out.mutable_contexts();
     if (contexts.in("jobs", jobs.permitted()))
@@ -111,19 +128,29 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
         match<RowPtr<Quotas>>(s.quotas, r.prefix(), found["quotas"], [&](const auto& quota) {
             return can_read_quota(s, jobs.caller(), quota->name());
         });
-    DROVER_TRY(const auto volumes, e.list_filter(r.query(), capability_of("CSI.ListVolumes")));
+    const auto& volumes = contexts.csi_volumes;
     if (contexts.in("volumes", volumes.permitted()))
         s.csi_volumes.each(
             [&, &matches = found["volumes"]](std::string_view, const RowPtr<CsiVolumes>& volume) {
                 return !volumes.includes(volume->namespace_()) || add_id(volume->id(), r.prefix(), matches);
             });
-    DROVER_TRY(const auto plugins, e.list_filter(r.query(), capability_of("CSI.ListPlugins")));
-    if (contexts.in("plugins", plugins.permitted())) {
+    if (contexts.in("host_volumes", contexts.host_volumes.permitted()))
+        match<RowPtr<Volumes>>(s.volumes, r.prefix(), found["host_volumes"], [&](const auto& volume) {
+            return contexts.host_volumes.includes(volume->namespace_());
+        });
+    if (contexts.in("node_pools"))
+        match<RowPtr<NodePools>>(all_node_pools(s), r.prefix(), found["node_pools"],
+                                 [&](const auto& pool) { return contexts.includes_pool(pool->name()); });
+    if (contexts.in("scaling_policy", contexts.scaling_policies.permitted())) {
+        auto& matches = found["scaling_policy"];
+        for (const auto& id : scaling_policy_ids(s, contexts.scaling_policies, r.prefix()))
+            add_id(id, r.prefix(), matches);
+    }
+    if (contexts.in("plugins", contexts.plugins.permitted())) {
         auto& matches = found["plugins"];
         for (const auto& [id, plugin] : csi_plugins(s)) add_id(id, r.prefix(), matches);
     }
     DROVER_CHECK(contexts.end());
-    if (!contexts.is_known()) found[contexts.requested()];
     return s.index;
 }
 
@@ -132,7 +159,22 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
 // Keeps the best substring matches per context, ranked by match position and then by name length.
 class FuzzyMatcher {
  public:
-    FuzzyMatcher(std::string_view text, size_t limit) : text_(to_lower(text)), limit_(limit) {}
+    FuzzyMatcher(std::string_view text, const agentconfig::Search& rules)
+        : text_(to_lower(text)),
+          limit_(static_cast<size_t>(std::max<int64_t>(rules.limit_results(), 1))),
+          scan_limit_(rules.limit_query() > 0 ? rules.limit_query() : INT64_MAX) {}
+
+    // Calls examine(row) for the rows with visible(row), up to `limit_query` of them. Other rows do not count,
+    // so a truncated result reveals nothing about them.
+    template <class Row, class Visible, class Examine>
+    void scan(const std::string& context, const Table<Row>& table, Visible visible, Examine examine) {
+        int64_t left = scan_limit_;
+        table.each([&](std::string_view, const Row& row) {
+            if (visible(*row) && --left >= 0) examine(*row);
+            return left >= 0;
+        });
+        if (left < 0) found_[context].truncated = true;
+    }
 
     void add(const std::string& context, std::string_view name, std::vector<std::string> scope = {}) {
         const auto at = to_lower(name).find(text_);
@@ -162,6 +204,7 @@ class FuzzyMatcher {
     };
     std::string text_;
     size_t limit_;
+    int64_t scan_limit_;
     std::map<std::string, Found> found_;
 };
 
@@ -195,7 +238,78 @@ void search_job(const model::Job& job, const Parts& parts, FuzzyMatcher& matcher
     }
 }
 
-Result<uint64_t> search_names(const Endpoints& e, const agentconfig::Search& rules,
+auto in_namespaces(const ListFilter& scope) {
+    return [&scope](const auto& row) { return scope.includes(row.namespace_()); };
+}
+
+void search_workloads(const State& s, Contexts& contexts, FuzzyMatcher& matcher) {
+    const auto& jobs = contexts.jobs;
+    Parts parts;
+    if (contexts.in("jobs", jobs.permitted()))
+        parts = {std::begin(kParts), std::end(kParts)}, parts.insert("jobs");
+    for (const auto part : kParts)
+        if (contexts.in(part, jobs.permitted())) parts.insert(part);
+    if (!parts.empty())
+        matcher.scan("jobs", s.jobs, in_namespaces(jobs), [&](const auto& job) { search_job(job, parts, matcher); });
+    if (contexts.in("allocs", jobs.permitted()))
+        matcher.scan("allocs", s.allocs, [&](const auto& record) { return jobs.includes(record.brief.ns); },
+            [&](const auto& record) {
+                const auto& alloc = record.brief;
+                matcher.add("allocs", alloc.name, {std::string(alloc.ns), std::string(alloc.id)});
+            });
+}
+
+void search_storage(const State& s, Contexts& contexts, FuzzyMatcher& matcher) {
+    if (contexts.in("vars"))
+        matcher.scan("vars", s.variables,
+            [&](const auto& variable) {
+                return contexts.variables.includes_variable(variable.meta().namespace_(), variable.meta().path());
+            },
+            [&](const auto& variable) {
+                const auto& meta = variable.meta();
+                matcher.add("vars", meta.path(), {meta.namespace_(), meta.path()});
+            });
+    if (contexts.in("volumes", contexts.csi_volumes.permitted()))
+        matcher.scan("volumes", s.csi_volumes, in_namespaces(contexts.csi_volumes), [&](const auto& volume) {
+            matcher.add("volumes", volume.id(), {volume.namespace_()});
+        });
+    if (contexts.in("plugins", contexts.plugins.permitted()))
+        for (const auto& [id, plugin] : csi_plugins(s)) matcher.add("plugins", id);
+}
+
+void search_cluster(const State& s, Contexts& contexts, FuzzyMatcher& matcher) {
+    const auto& caller = contexts.jobs.caller();
+    if (contexts.in("nodes", contexts.nodes.permitted()))
+        matcher.scan("nodes", s.nodes, [](const auto&) { return true; },
+            [&](const auto& node) { matcher.add("nodes", node.name(), {node.id()}); });
+    if (contexts.in("node_pools"))
+        matcher.scan("node_pools", all_node_pools(s), [&](const auto& pool) { return contexts.includes_pool(pool.name()); },
+            [&](const auto& pool) { matcher.add("node_pools", pool.name(), {pool.name()}); });
+    if (contexts.in("namespaces"))
+        matcher.scan("namespaces", s.namespaces, [&](const auto& one) { return caller.rights.may_see_namespace(one.name()); },
+            [&](const auto& one) { matcher.add("namespaces", one.name()); });
+    if (contexts.in("quotas"))
+        matcher.scan("quotas", s.quotas, [&](const auto& quota) { return can_read_quota(s, caller, quota.name()); },
+            [&](const auto& quota) { matcher.add("quotas", quota.name()); });
+}
+
+// Objects without a unique name match by ID prefix.
+void search_uuids(const State& s, const std::string& prefix, Contexts& contexts, FuzzyMatcher& matcher) {
+    const auto search_table = [&](const char* context, const auto& table, const ListFilter& scope) {
+        if (!contexts.in(context, scope.permitted())) return;
+        table.scan_prefix(prefix, [&](std::string_view id, const auto& row) {
+            if (scope.includes(row->namespace_())) matcher.add(context, id);
+        });
+    };
+    search_table("evals", s.evals, contexts.jobs);
+    search_table("deployment", s.deployments, contexts.jobs);
+    search_table("host_volumes", s.volumes, contexts.host_volumes);
+    if (contexts.in("scaling_policy", contexts.scaling_policies.permitted()))
+        for (const auto& id : scaling_policy_ids(s, contexts.scaling_policies, prefix))
+            matcher.add("scaling_policy", id);
+}
+
+Result<uint64_t> search_names(Endpoints& e, const agentconfig::Search& rules,
                               const cluster::FuzzySearchRequest& r, const State& s,
                               cluster::FuzzySearchResponse& out) {
     if (!rules.fuzzy_enabled())
@@ -204,52 +318,14 @@ Result<uint64_t> search_names(const Endpoints& e, const agentconfig::Search& rul
     if (static_cast<int64_t>(r.text().size()) < rules.min_term_length())
         return make_error(Code::InvalidArgument, "fuzzy search query must be at least {} characters, got {}",
                           rules.min_term_length(), r.text().size());
-    DROVER_TRY(auto contexts, Contexts::of(e, r.query(), r.context()));
-    const auto& jobs = contexts.jobs;
-    FuzzyMatcher matcher(r.text(), static_cast<size_t>(std::max<int64_t>(rules.limit_results(), 1)));
-    Parts parts;
-    if (contexts.in("jobs", jobs.permitted()))
-        parts = {std::begin(kParts), std::end(kParts)}, parts.insert("jobs");
-    for (const auto part : kParts)
-        if (contexts.in(part, jobs.permitted())) parts.insert(part);
-    if (!parts.empty())
-        s.jobs.each([&](std::string_view, const JobPtr& job) {
-            if (jobs.includes(job->namespace_())) search_job(*job, parts, matcher);
-        });
-    if (contexts.in("allocs", jobs.permitted()))
-        s.allocs.each([&](std::string_view id, const AllocPtr& record) {
-            const std::string ns(record->brief.ns);
-            if (jobs.includes(ns)) matcher.add("allocs", record->brief.name, {ns, std::string(id)});
-        });
-    if (contexts.in("nodes", contexts.nodes.permitted()))
-        s.nodes.each(
-            [&](std::string_view, const NodePtr& node) { matcher.add("nodes", node->name(), {node->id()}); });
-    // Evaluations and deployments have no names, so they match by ID prefix.
-    if (contexts.in("evals", jobs.permitted()))
-        s.evals.scan_prefix(r.text(), [&](std::string_view id, const EvalPtr& eval) {
-            if (jobs.includes(eval->namespace_())) matcher.add("evals", id);
-            return true;
-        });
-    if (contexts.in("deployment", jobs.permitted()))
-        s.deployments.scan_prefix(r.text(), [&](std::string_view id, const DeploymentPtr& deployment) {
-            if (jobs.includes(deployment->namespace_())) matcher.add("deployment", id);
-            return true;
-        });
-    if (contexts.in("vars"))
-        s.variables.each([&](std::string_view, const RowPtr<Variables>& variable) {
-            const auto& meta = variable->meta();
-            if (contexts.variables.includes_variable(meta.namespace_(), meta.path()))
-                matcher.add("vars", meta.path(), {meta.namespace_()});
-        });
-    if (contexts.in("namespaces"))
-        s.namespaces.each([&](std::string_view name, const RowPtr<Namespaces>&) {
-            if (jobs.caller().rights.may_see_namespace(name)) matcher.add("namespaces", name);
-        });
-    if (contexts.in("quotas"))
-        s.quotas.each([&](std::string_view name, const RowPtr<Quotas>&) {
-            if (can_read_quota(s, jobs.caller(), name)) matcher.add("quotas", name);
-        });
-    DROVER_CHECK(contexts.end());
+    DROVER_TRY(auto contexts, Contexts::of(e, s, r.query(), r.context()));
+    FuzzyMatcher matcher(r.text(), rules);
+    search_workloads(s, contexts, matcher);
+    search_storage(s, contexts, matcher);
+    search_cluster(s, contexts, matcher);
+    search_uuids(s, r.text(), contexts, matcher);
+    // As in Nomad, a fuzzy search of all namespaces is filtered but never denied.
+    DROVER_CHECK(contexts.jobs.all_namespaces() ? contexts.check_known() : contexts.end());
     matcher.put_into(out);
     return s.index;
 }

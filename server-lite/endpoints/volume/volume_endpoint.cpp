@@ -135,6 +135,7 @@ Status list_volumes(const VolumeQuery& r, const State& s, const ListFilter& scop
                     cluster::VolumeListResponse& out) {
     static const Filter::View kViews[] = {{HostVolume::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
+    if (!scope.permitted()) return {};
     const auto& prefix = r.query().prefix();
     each_by_key(s.volumes, "", r.query().next_token(), r.query().reverse(),
                 [&](std::string_view, const RowPtr<Volumes>& volume) {
@@ -173,8 +174,12 @@ void volume_work(Replica& replica, const cluster::VolumeWorkRequest& r,
                          done = std::move(done)](const Result<uint64_t>& written) {
         if (!written) return done(written.error());
         cluster::VolumeListResponse out;
-        for (const auto& volume : replica.store.snapshot()->volumes.in(Volumes::ByNode, id))
+        const auto now = replica.store.snapshot();
+        for (const auto& volume : now->volumes.in(Volumes::ByNode, id)) {
+            // The data of a deleted volume stays until the last allocation that uses it has stopped.
+            if (volume->state() == model::kVolumeDeleted && !now->volume_allocs(*volume).empty()) continue;
             if (model::awaits_node(*volume)) *out.add_volumes() = *volume;
+        }
         done(std::move(out));
     };
     cmd::Command command;
