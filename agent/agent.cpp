@@ -151,9 +151,8 @@ Status ClientAgent::Impl::start() {
     }
     DROVER_TRY(boot_id_, current_boot_id());
     DROVER_TRY(identity_, load_identity(client_.state_dir(), boot_id_));
-    metadata_ = std::make_unique<NodeMetadata>(client_.state_dir(), [this] {
-        change_node([this](model::Node& own) { metadata_->apply(own); });
-    });
+    metadata_ = std::make_unique<NodeMetadata>(
+        client_.state_dir(), [this] { change_node([this](model::Node& own) { metadata_->apply(own); }); });
     DROVER_CHECK(metadata_->load());
     DROVER_CHECK(open_state());
     give_up_refused_cgroups();

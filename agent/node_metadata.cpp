@@ -18,7 +18,8 @@ bool is_meta_key(const std::string& key) {
     const auto begins = [](unsigned char c) { return std::isalpha(c) || c == '_' || c >= 0x80; };
     const auto continues = [&](unsigned char c) { return begins(c) || std::isdigit(c) || c == '-'; };
     return !key.empty() && std::ranges::all_of(split(key, '.'), [&](const auto& part) {
-        return !part.empty() && begins(static_cast<unsigned char>(part[0])) && std::ranges::all_of(part, continues);
+        return !part.empty() && begins(static_cast<unsigned char>(part[0])) &&
+               std::ranges::all_of(part, continues);
     });
 }
 
@@ -26,11 +27,12 @@ Status check_meta(const google::protobuf::Map<std::string, model::Value>& meta) 
     for (const auto& [key, value] : meta) {
         if (value.has_null_value()) continue;
         if (!is_meta_key(key))
-            return make_error(Code::InvalidArgument,
-                              "invalid metadata key {:?}: expected identifiers separated by dots, such as rack.row_1", key);
+            return make_error(
+                Code::InvalidArgument,
+                "invalid metadata key {:?}: expected identifiers separated by dots, such as rack.row_1", key);
         if (!value.has_string_value())
-            return make_error(Code::InvalidArgument, "metadata key {:?} is {:.80}, expected a string or null", key,
-                              model::json::encode_value(value));
+            return make_error(Code::InvalidArgument, "metadata key {:?} is {:.80}, expected a string or null",
+                              key, model::json::encode_value(value));
     }
     return {};
 }
@@ -83,8 +85,8 @@ Status NodeMetadata::update(const model::NodeMetaRequest& request) {
     const auto text = model::json::encode_value(next);
     if (text.size() > kDynamicMetaBytesMax)
         return make_error(Code::InvalidArgument,
-                          "dynamic metadata would have {} bytes, expected at most {}: unset some keys", text.size(),
-                          kDynamicMetaBytesMax);
+                          "dynamic metadata would have {} bytes, expected at most {}: unset some keys",
+                          text.size(), kDynamicMetaBytesMax);
     DROVER_CHECK(write_file_durable(path_, text));
     {
         const std::lock_guard lock(mutex_);

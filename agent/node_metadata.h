@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node's metadata: the static keys of its configuration, overridden by the dynamic keys of `node meta apply`.
-// Dynamic keys are stored in node_meta.json in the state directory, as one JSON object. Thread-safe.
+// A node's metadata: the static keys of its configuration, overridden by the dynamic keys of `node meta
+// apply`. Dynamic keys are stored in node_meta.json in the state directory, as one JSON object. Thread-safe.
 #pragma once
 #include <functional>
 #include <map>
@@ -17,8 +17,8 @@ class NodeMetadata {
     // `changed` is called after each update. It may call apply().
     NodeMetadata(const std::string& state_dir, std::function<void()> changed);
 
-    // Reads the stored keys. Fails on a damaged file, because registering without them would stop the system
-    // jobs that they select.
+    // Reads the stored keys. Fails on a damaged file, because registering without them would silently change
+    // which jobs the node receives.
     Status load();
     // Takes the static keys from a freshly fingerprinted node.
     void set_static(const model::Node& node);

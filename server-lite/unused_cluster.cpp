@@ -22,7 +22,8 @@ bool has_user_data(State state) {
     });
     for (const auto& name : node_pools_in_use(state))
         if (const auto pool = state.node_pools.get(name);
-            pool && pool->SerializeAsString() == new_node_pool(name, pool->create_index()).SerializeAsString())
+            pool &&
+            pool->SerializeAsString() == new_node_pool(name, pool->create_index()).SerializeAsString())
             state.node_pools.remove(name);  // a node's registration created it
     const size_t automatic = 1 /* the default namespace */ + state.config_rows.size() +
                              state.autopilot_rows.size() + state.nodes.size() + state.evals.size() +

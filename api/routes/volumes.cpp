@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes for dynamic host volumes and their claims.
+#include "model/volumes.h"
 #include "api/routes/csi.h"
 #include "api/server/context.h"
 #include "api/server/router.h"
 #include "base/clock.h"
-#include "model/volumes.h"
 #include "proto/cluster/volumes.pb.h"
 
 namespace drover::api {
@@ -66,15 +66,16 @@ void await_volume(const ExchangePtr& exchange, const cluster::VolumeQuery& reque
 }
 
 // Builds the query for await_volume(). Responds with 400 and returns false if a parameter is invalid.
-bool read_volume_wait(const ExchangePtr& exchange, const cluster::WriteOptions& write, int64_t default_wait_ns,
-                      cluster::VolumeQuery& request) {
+bool read_volume_wait(const ExchangePtr& exchange, const cluster::WriteOptions& write,
+                      int64_t default_wait_ns, cluster::VolumeQuery& request) {
     cluster::QueryOptions given;
     if (!read_query(exchange, given)) return false;
     auto& query = *request.mutable_query();
     query.set_region(write.region());
     query.set_namespace_(write.namespace_());
     query.set_auth_token(write.auth_token());
-    query.set_max_wait_ns(given.max_wait_ns() > 0 ? std::min(given.max_wait_ns(), 10 * kMinute) : default_wait_ns);
+    query.set_max_wait_ns(given.max_wait_ns() > 0 ? std::min(given.max_wait_ns(), 10 * kMinute)
+                                                  : default_wait_ns);
     return true;
 }
 
@@ -119,9 +120,11 @@ void delete_volume(const ExchangePtr& exchange) {
     cluster::VolumeQuery query;
     query.set_id(request.id());
     if (!read_volume_wait(exchange, request.write(), kVolumeDeleteWaitNs, query)) return;
-    ask<cluster::WriteMeta>(exchange, "Volumes.Delete", std::move(request), [query](const ExchangePtr& on, auto& meta) {
-        await_volume(on, query, [on, meta](const model::HostVolume*) { answer_volume_deleted(on, meta); });
-    });
+    ask<cluster::WriteMeta>(
+        exchange, "Volumes.Delete", std::move(request), [query](const ExchangePtr& on, auto& meta) {
+            await_volume(on, query,
+                         [on, meta](const model::HostVolume*) { answer_volume_deleted(on, meta); });
+        });
 }
 
 void list_claims(const ExchangePtr& exchange) {

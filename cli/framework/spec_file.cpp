@@ -41,10 +41,12 @@ Status read_spec_file(const Invocation& in, const std::string& path, google::pro
     return model::json::decode(text, out).context(name);
 }
 
-int write_example_spec(Invocation& in, std::string_view kind, const std::string& default_path, std::string_view text, bool quiet) {
+int write_example_spec(Invocation& in, std::string_view kind, const std::string& default_path,
+                       std::string_view text, bool quiet) {
     const auto& path = in.args.empty() ? default_path : in.args[0];
     if (path_exists(path)) return fail(in, "File {:?} already exists", path);
-    if (auto written = write_file(path, text, 0644); !written) return fail_text(in, written.error().message());
+    if (auto written = write_file(path, text, 0644); !written)
+        return fail_text(in, written.error().message());
     if (!quiet) in.io.line(fmt::format("Example {} specification written to {}", kind, path));
     return kExitOk;
 }

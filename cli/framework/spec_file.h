@@ -18,6 +18,7 @@ Status read_spec_file(const Invocation& in, const std::string& path, google::pro
 
 // Writes an example specification of a `kind` of object to the file that the first argument names, or to
 // `default_path`. Fails if the file exists. Returns the exit code.
-int write_example_spec(Invocation& in, std::string_view kind, const std::string& default_path, std::string_view text, bool quiet = false);
+int write_example_spec(Invocation& in, std::string_view kind, const std::string& default_path,
+                       std::string_view text, bool quiet = false);
 
 }  // namespace drover::cli

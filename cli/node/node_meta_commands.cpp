@@ -18,7 +18,8 @@ int node_meta_apply(Invocation& in) {
     auto& meta = *request.mutable_meta();
     for (const auto& pair : in.args) {
         const auto equals = pair.find('=');
-        meta[pair.substr(0, equals)].set_string_value(equals == std::string::npos ? "" : pair.substr(equals + 1));
+        meta[pair.substr(0, equals)].set_string_value(equals == std::string::npos ? ""
+                                                                                  : pair.substr(equals + 1));
     }
     for (const auto& keys : in.list("unset"))
         for (const auto& key : split(keys, ','))
@@ -52,19 +53,22 @@ int node_meta_read(Invocation& in) {
         dynamic.emplace_back(key, value.has_string_value() ? value.string_value() : "<unset>");
     in.io.line(meta_section(in, "All Meta", {node.meta().begin(), node.meta().end()}));
     in.io.line("\n" + meta_section(in, "Dynamic Meta", std::move(dynamic)));
-    in.io.line("\n" + meta_section(in, "Static Meta", {node.static_meta().begin(), node.static_meta().end()}));
+    in.io.line("\n" +
+               meta_section(in, "Static Meta", {node.static_meta().begin(), node.static_meta().end()}));
     return kExitOk;
 }
 
 }  // namespace
 
 std::vector<Command> node_meta_commands() {
-    const Flag node_id{"node-id", kText, "The node's ID or a prefix of it. Default: the addressed agent's node."};
+    const Flag node_id{"node-id", kText,
+                       "The node's ID or a prefix of it. Default: the addressed agent's node."};
     return {
         {.name = "node meta apply",
          .synopsis = "Sets or unsets a node's dynamic metadata",
          .usage = "[options] [<key>=<value>...]",
-         .description = "Dynamic keys override those of the agent's configuration, and persist across restarts.",
+         .description =
+             "Dynamic keys override those of the agent's configuration, and persist across restarts.",
          .flags = {node_id, {"unset", kList, "Keys to unset, separated by commas."}},
          .args = {0, kUnlimitedArgs},
          .run = node_meta_apply},

@@ -63,8 +63,8 @@ int list_in_pool(Invocation& in, std::string_view what, Show show) {
     if (!client) return kExitError;
     const auto pool = find_node_pool(in, *client);
     if (!pool) return kExitError;
-    const auto reply =
-        client->get(fmt::format("/v1/node/pool/{}/{}", api::escape_segment(pool->name()), what), page_query(in));
+    const auto reply = client->get(
+        fmt::format("/v1/node/pool/{}/{}", api::escape_segment(pool->name()), what), page_query(in));
     if (!reply) return fail(in, "Error querying {}: {}", what, reply.error().message());
     if (wants_data(in)) return print_data(in, reply->body);
     const auto stubs = read_list<Stub>(reply->body);
@@ -101,7 +101,8 @@ std::string pool_settings_text(const model::NodePool& pool) {
     const auto& settings = pool.scheduler_configuration();
     KeyValues pairs = {{"Scheduler Algorithm", settings.scheduler_algorithm()}};
     if (settings.has_memory_oversubscription_enabled())
-        pairs.emplace_back("Memory Oversubscription Enabled", true_or_false(settings.memory_oversubscription_enabled()));
+        pairs.emplace_back("Memory Oversubscription Enabled",
+                           true_or_false(settings.memory_oversubscription_enabled()));
     return key_values(pairs);
 }
 
@@ -167,9 +168,11 @@ std::vector<Command> node_pool_commands() {
         {.name = "node pool init",
          .synopsis = "Writes an example node pool specification",
          .usage = "[options] [<filename>]",
-         .description = "The default name is pool.nomad.hcl or pool.nomad.json. An existing file is never overwritten.",
+         .description =
+             "The default name is pool.nomad.hcl or pool.nomad.json. An existing file is never overwritten.",
          .general = General::None,
-         .flags = {{"out", kText, "The format: hcl or json.", "hcl"}, {"quiet", kBool, "Print nothing on success."}},
+         .flags = {{"out", kText, "The format: hcl or json.", "hcl"},
+                   {"quiet", kBool, "Print nothing on success."}},
          .args = {0, 1, "This command takes no arguments or one: <filename>"},
          .run = node_pool_init},
         {.name = "node pool info",

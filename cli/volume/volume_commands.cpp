@@ -165,7 +165,9 @@ int submit_volume(Invocation& in, std::string_view action, std::string_view done
     request.set_policy_override(in.on("policy-override"));
     cluster::VolumeWriteResponse response;
     // Ask the API not to wait for the node, so that the ID is printed at once.
-    if (auto sent = client->put_message(fmt::format("/v1/volume/host/{}", action), request, response, {{"wait", "1ms"}}); !sent)
+    if (auto sent = client->put_message(fmt::format("/v1/volume/host/{}", action), request, response,
+                                        {{"wait", "1ms"}});
+        !sent)
         return fail(in, "Error submitting volume: {}", sent.error().message());
     auto& stored = *response.mutable_volume();
     in.io.line(fmt::format("{} host volume {} with ID {}", done, stored.name(), stored.id()));
@@ -214,7 +216,9 @@ int volume_init(Invocation& in) {
     if (auto known = check_volume_type(in.text("type")); !known)
         return fail_text(in, known.error().message());
     const bool csi = in.text("type") == "csi";
-    if (in.on("json")) return write_example_spec(in, "volume", "volume.json", csi ? kCsiVolumeExampleJson : kVolumeExampleJson);
+    if (in.on("json"))
+        return write_example_spec(in, "volume", "volume.json",
+                                  csi ? kCsiVolumeExampleJson : kVolumeExampleJson);
     return write_example_spec(in, "volume", "volume.hcl", csi ? kCsiVolumeExample : kVolumeExample);
 }
 
@@ -334,7 +338,8 @@ std::vector<Command> volume_commands() {
         {.name = "volume init",
          .synopsis = "Writes an example volume specification",
          .usage = "[options] [<filename>]",
-         .description = "The default name is volume.hcl or volume.json. An existing file is never overwritten.",
+         .description =
+             "The default name is volume.hcl or volume.json. An existing file is never overwritten.",
          .general = General::None,
          .flags = {type, {"json", kBool, "Write JSON instead of HCL."}},
          .args = {0, 1, "This command takes no arguments or one: <filename>"},

@@ -154,7 +154,8 @@ void release_volumes(StateWriter& w, const AllocRecord& finished) {
     for (const auto& volume : w.state().volumes.in(Volumes::ByNode, finished.brief.node_id)) {
         if (volume->state() != model::kVolumeDeleted) continue;
         const auto& used = finished.alloc->volumes();
-        if (std::any_of(used.begin(), used.end(), [&](const auto& one) { return one.second.id() == volume->id(); }))
+        if (std::any_of(used.begin(), used.end(),
+                        [&](const auto& one) { return one.second.id() == volume->id(); }))
             put_volume(w, *volume);
     }
 }

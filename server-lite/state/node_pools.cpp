@@ -40,7 +40,8 @@ Rows<NodePools> all_node_pools(const State& state) {
     if (state::feature_level(state) >= kNodePoolsLevel) return pools;
     state.nodes.each([&](std::string_view, const NodePtr& node) {
         if (pools.get(node->node_pool())) return;
-        pools.put(std::make_shared<const model::NodePool>(new_node_pool(node->node_pool(), node->create_index())));
+        pools.put(
+            std::make_shared<const model::NodePool>(new_node_pool(node->node_pool(), node->create_index())));
     });
     return pools;
 }

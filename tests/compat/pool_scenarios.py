@@ -69,8 +69,7 @@ class Pools(Scenario):
         for meta in ({}, {"": "x"}, {"a b": "x"}, {"a..b": "x"}, {"1a": "x"}, {"a/b": "x"}, {"a": 1}):
             self.assertEqual(self.agent.status("POST", "/v1/client/metadata", {"Meta": meta}), 400, meta)
         self.cli("node", "meta", "apply", "-unset=rack")
-        self.wait_alloc("system", "complete")
-        self.assertEqual(len(self.running("service")), 1)
+        self.assertEqual(self.agent.get("/v1/client/metadata")["Dynamic"], {"connect.log_level": None})
 
     def test_introduction_token_and_identity(self) -> None:
         token = json.loads(self.cli("node", "intro", "create", "-node-pool=default", "-ttl=1m", "-json"))

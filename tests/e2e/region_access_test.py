@@ -59,6 +59,12 @@ server {{
         for agent in (west, east):
             wait_for("the namespace", lambda: "shop" in self.cli(agent, SECRET, "namespace", "list").stdout)
 
+        self.cli(east, SECRET, "node", "pool", "apply", "-", ok=True, stdin='node_pool "gpu" {}')
+        self.cli(west, SECRET, "node", "pool", "info", "gpu", ok=True)
+        wait_for("the pool", lambda: "gpu" in self.cli(east, SECRET, "node", "pool", "list").stdout)
+        self.cli(east, SECRET, "node", "pool", "delete", "gpu", ok=True)
+        wait_for("its removal", lambda: "gpu" not in self.cli(east, SECRET, "node", "pool", "list", ok=True).stdout)
+
         # East works without west, also after a restart, and replication resumes when west returns.
         west.kill9()
         east.kill9()

@@ -129,9 +129,10 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         return Error(Code::InvalidArgument, model::format_errors(errors));
     DROVER_CHECK(admit_to_namespace(state, job));
     if (!is_built_in_pool(job.node_pool()) && !all_node_pools(state).get(job.node_pool()))
-        return make_error(Code::InvalidArgument,
-                          "job {:?} is in nonexistent node pool {:?}: create it with `drover node pool apply`",
-                          job.id(), job.node_pool());
+        return make_error(
+            Code::InvalidArgument,
+            "job {:?} is in nonexistent node pool {:?}: create it with `drover node pool apply`", job.id(),
+            job.node_pool());
     const auto existing = state.job(job.namespace_(), job.id());
     return existing ? may_follow(*existing, job) : Status();
 }

@@ -367,7 +367,8 @@ NodePtr with_dynamic_volumes(const State& state, const Caller& caller, const Nod
     static const auto kRead = acl::RequiredCapability::parse("host-volume-read").value();
     std::shared_ptr<Node> copy;
     for (const auto& volume : state.volumes.in(Volumes::ByNode, node->id())) {
-        if (volume->state() != model::kVolumeReady || !caller.rights.may(kRead, volume->namespace_())) continue;
+        if (volume->state() != model::kVolumeReady || !caller.rights.may(kRead, volume->namespace_()))
+            continue;
         model::HostVolumeInfo info;
         info.set_id(volume->id());
         info.set_name(volume->name());

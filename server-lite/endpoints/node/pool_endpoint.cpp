@@ -55,8 +55,8 @@ Result<cmd::Command> pool_command(TokenResolver& resolver, const State& state,
     if (const auto& algorithm = pool.scheduler_configuration().scheduler_algorithm();
         !algorithm.empty() && algorithm != "binpack" && algorithm != "spread")
         return make_error(Code::InvalidArgument,
-                          "node pool {:?}: scheduler_algorithm is {:?}, expected binpack or spread", pool.name(),
-                          algorithm);
+                          "node pool {:?}: scheduler_algorithm is {:?}, expected binpack or spread",
+                          pool.name(), algorithm);
     if (pool.ByteSizeLong() > kNodePoolBytesMax)
         return make_error(Code::InvalidArgument, "node pool {:?} has {} bytes, expected at most {}",
                           pool.name(), pool.ByteSizeLong(), kNodePoolBytesMax);
@@ -66,7 +66,8 @@ Result<cmd::Command> pool_command(TokenResolver& resolver, const State& state,
 Result<cmd::Command> pool_command(TokenResolver& resolver, const State& state,
                                   const cluster::DeleteByNameRequest& r) {
     DROVER_CHECK(may_change_pool(resolver, state, r.write(), "node_pool:delete", r.name()));
-    if (!all_node_pools(state).get(r.name())) return make_error(Code::NotFound, "node pool {:?} not found", r.name());
+    if (!all_node_pools(state).get(r.name()))
+        return make_error(Code::NotFound, "node pool {:?} not found", r.name());
     cmd::Command command;
     command.set_node_pool_remove(r.name());
     return command;

@@ -23,7 +23,8 @@ class Contexts {
                                const std::string& requested) {
         DROVER_TRY(const auto caller, e.resolver().resolve(state, query.auth_token()));
         return Contexts(requested.empty() ? "all" : requested, [&](std::string_view capability) {
-            return ListFilter(caller, acl::RequiredCapability::parse(capability).value(), namespace_of(query));
+            return ListFilter(caller, acl::RequiredCapability::parse(capability).value(),
+                              namespace_of(query));
         });
     }
     // Returns true if the object type `name` should be searched. If `permitted` is false, the type is
@@ -63,7 +64,8 @@ class Contexts {
 };
 
 // Returns the IDs of the visible scaling policies that begin with `prefix`.
-std::set<std::string> scaling_policy_ids(const State& state, const ListFilter& scope, const std::string& prefix) {
+std::set<std::string> scaling_policy_ids(const State& state, const ListFilter& scope,
+                                         const std::string& prefix) {
     std::set<std::string> ids;
     state.jobs.each([&](std::string_view, const JobPtr& job) {
         if (!scope.includes(job->namespace_())) return;
@@ -164,8 +166,8 @@ class FuzzyMatcher {
           limit_(static_cast<size_t>(std::max<int64_t>(rules.limit_results(), 1))),
           scan_limit_(rules.limit_query() > 0 ? rules.limit_query() : INT64_MAX) {}
 
-    // Calls examine(row) for the rows with visible(row), up to `limit_query` of them. Other rows do not count,
-    // so a truncated result reveals nothing about them.
+    // Calls examine(row) for the rows with visible(row), up to `limit_query` of them. Other rows do not
+    // count, so a truncated result reveals nothing about them.
     template <class Row, class Visible, class Examine>
     void scan(const std::string& context, const Table<Row>& table, Visible visible, Examine examine) {
         int64_t left = scan_limit_;
@@ -250,9 +252,11 @@ void search_workloads(const State& s, Contexts& contexts, FuzzyMatcher& matcher)
     for (const auto part : kParts)
         if (contexts.in(part, jobs.permitted())) parts.insert(part);
     if (!parts.empty())
-        matcher.scan("jobs", s.jobs, in_namespaces(jobs), [&](const auto& job) { search_job(job, parts, matcher); });
+        matcher.scan("jobs", s.jobs, in_namespaces(jobs),
+                     [&](const auto& job) { search_job(job, parts, matcher); });
     if (contexts.in("allocs", jobs.permitted()))
-        matcher.scan("allocs", s.allocs, [&](const auto& record) { return jobs.includes(record.brief.ns); },
+        matcher.scan(
+            "allocs", s.allocs, [&](const auto& record) { return jobs.includes(record.brief.ns); },
             [&](const auto& record) {
                 const auto& alloc = record.brief;
                 matcher.add("allocs", alloc.name, {std::string(alloc.ns), std::string(alloc.id)});
@@ -261,18 +265,19 @@ void search_workloads(const State& s, Contexts& contexts, FuzzyMatcher& matcher)
 
 void search_storage(const State& s, Contexts& contexts, FuzzyMatcher& matcher) {
     if (contexts.in("vars"))
-        matcher.scan("vars", s.variables,
+        matcher.scan(
+            "vars", s.variables,
             [&](const auto& variable) {
-                return contexts.variables.includes_variable(variable.meta().namespace_(), variable.meta().path());
+                return contexts.variables.includes_variable(variable.meta().namespace_(),
+                                                            variable.meta().path());
             },
             [&](const auto& variable) {
                 const auto& meta = variable.meta();
                 matcher.add("vars", meta.path(), {meta.namespace_(), meta.path()});
             });
     if (contexts.in("volumes", contexts.csi_volumes.permitted()))
-        matcher.scan("volumes", s.csi_volumes, in_namespaces(contexts.csi_volumes), [&](const auto& volume) {
-            matcher.add("volumes", volume.id(), {volume.namespace_()});
-        });
+        matcher.scan("volumes", s.csi_volumes, in_namespaces(contexts.csi_volumes),
+                     [&](const auto& volume) { matcher.add("volumes", volume.id(), {volume.namespace_()}); });
     if (contexts.in("plugins", contexts.plugins.permitted()))
         for (const auto& [id, plugin] : csi_plugins(s)) matcher.add("plugins", id);
 }
@@ -280,16 +285,22 @@ void search_storage(const State& s, Contexts& contexts, FuzzyMatcher& matcher) {
 void search_cluster(const State& s, Contexts& contexts, FuzzyMatcher& matcher) {
     const auto& caller = contexts.jobs.caller();
     if (contexts.in("nodes", contexts.nodes.permitted()))
-        matcher.scan("nodes", s.nodes, [](const auto&) { return true; },
+        matcher.scan(
+            "nodes", s.nodes, [](const auto&) { return true; },
             [&](const auto& node) { matcher.add("nodes", node.name(), {node.id()}); });
     if (contexts.in("node_pools"))
-        matcher.scan("node_pools", all_node_pools(s), [&](const auto& pool) { return contexts.includes_pool(pool.name()); },
+        matcher.scan(
+            "node_pools", all_node_pools(s),
+            [&](const auto& pool) { return contexts.includes_pool(pool.name()); },
             [&](const auto& pool) { matcher.add("node_pools", pool.name(), {pool.name()}); });
     if (contexts.in("namespaces"))
-        matcher.scan("namespaces", s.namespaces, [&](const auto& one) { return caller.rights.may_see_namespace(one.name()); },
+        matcher.scan(
+            "namespaces", s.namespaces,
+            [&](const auto& one) { return caller.rights.may_see_namespace(one.name()); },
             [&](const auto& one) { matcher.add("namespaces", one.name()); });
     if (contexts.in("quotas"))
-        matcher.scan("quotas", s.quotas, [&](const auto& quota) { return can_read_quota(s, caller, quota.name()); },
+        matcher.scan(
+            "quotas", s.quotas, [&](const auto& quota) { return can_read_quota(s, caller, quota.name()); },
             [&](const auto& quota) { matcher.add("quotas", quota.name()); });
 }
 
