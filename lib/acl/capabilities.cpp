@@ -174,7 +174,7 @@ std::optional<RequiredCapability> RequiredCapability::parse(std::string_view tex
     static constexpr std::pair<std::string_view, Scope> kScopes[] = {
         {"variables", Scope::Variables}, {"node_pool", Scope::NodePool}, {"host_volume", Scope::HostVolume},
         {"agent", Scope::Agent},         {"node", Scope::Node},          {"operator", Scope::Operator},
-        {"quota", Scope::Quota},         {"plugin", Scope::Plugin},
+        {"quota", Scope::Quota},         {"plugin", Scope::Plugin},      {"sentinel", Scope::Sentinel},
     };
     RequiredCapability out;
     std::optional<Scope> scope;

@@ -209,6 +209,8 @@ std::string_view event_type(const cmd::Command& command) {
         case Command::kAccessChange:
         case Command::kSigningKeyChange:
         case Command::kNamespaceChange:
+        case Command::kAdmissionPolicyUpsert:
+        case Command::kAdmissionPolicyRemove:
         case Command::kLoginChange:
         case Command::kPeriodicBegins:
         case Command::kJobVersionMark:
@@ -314,6 +316,12 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return signing_key_change(w, command.signing_key_change());
         case Command::kNamespaceChange:
             return namespace_change(w, command.namespace_change());
+        case Command::kAdmissionPolicyUpsert:
+            put_row<AdmissionPolicies>(w, command.admission_policy_upsert());
+            return {};
+        case Command::kAdmissionPolicyRemove:
+            w.remove<AdmissionPolicies>(command.admission_policy_remove());
+            return {};
         case Command::kLoginChange:
             return login_change(w, command.login_change());
         case Command::kJobLaunch:

@@ -119,12 +119,14 @@ struct State {
     Rows<ClusterCa> cluster_ca;
     Rows<JoinTokens> join_tokens;
     Rows<Machines> machines;
+    Rows<AdmissionPolicies> admission_policies;
     auto all() {
         return std::tie(jobs, versions, submissions, summaries, evals, nodes, allocs, deployments,
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
                         access_policies, access_tokens, access_roles, access_bootstrap, signing_keys,
                         namespaces, quotas, auth_methods, binding_rules, one_time_tokens, periodic_launches,
-                        scaling, volumes, csi_volumes, node_pools, cluster_ca, join_tokens, machines);
+                        scaling, volumes, csi_volumes, node_pools, cluster_ca, join_tokens, machines,
+                        admission_policies);
     }
     template <class T>
     Rows<T>& of() {

@@ -20,6 +20,7 @@
 #include <tuple>
 #include <vector>
 
+#include "proto/model/admission.pb.h"
 #include "proto/model/autopilot.pb.h"
 #include "proto/model/csi.pb.h"
 #include "proto/model/host_volume.pb.h"
@@ -73,7 +74,8 @@ enum class TableId {
     NodePools,
     ClusterCa,
     JoinTokens,
-    Machines
+    Machines,
+    AdmissionPolicies
 };
 
 // Defaults for a table: no secondary indexes and no events.
@@ -301,12 +303,16 @@ struct Machines : TableOf<cluster::Machine, TableId::Machines, 34> {
     static std::string key(const Row& machine) { return machine.id(); }
 };
 
+struct AdmissionPolicies : TableOf<model::AdmissionPolicy, TableId::AdmissionPolicies, 36> {
+    static std::string key(const Row& policy) { return policy.name(); }
+};
+
 // All tables of the state, in the order of their TableId values.
 using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
                           ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies,
                           AccessTokens, AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas,
                           AuthMethods, BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes,
-                          CsiVolumes, NodePools, ClusterCa, JoinTokens, Machines>;
+                          CsiVolumes, NodePools, ClusterCa, JoinTokens, Machines, AdmissionPolicies>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for each table declaration T.
