@@ -8,6 +8,8 @@
 #include <openssl/pem.h>
 #include <openssl/x509.h>
 
+#include <algorithm>
+
 #include <nlohmann/json.hpp>
 
 #include "base/escape.h"
@@ -102,6 +104,31 @@ Result<SigningKey> SigningKey::read(std::string_view secret) {
     if (cjose_jwk_get_kty(out.key_.get(), nullptr) != CJOSE_JWK_KTY_RSA ||
         !show(out.key_, true).contains("d"))
         return bad_key("the key is not a private RSA key");
+    return out;
+}
+
+Result<SigningKey> SigningKey::from_pem(std::string_view text) {
+    if (text.size() > kJwksBytesMax) return bad_key("a PEM text has more than {} bytes", kJwksBytesMax);
+    const std::unique_ptr<BIO, decltype(&BIO_free)> in(
+        BIO_new_mem_buf(text.data(), static_cast<int>(text.size())), BIO_free);
+    pem_password_cb* const no_password = [](char*, int, int, void*) { return -1; };
+    const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key(
+        in ? PEM_read_bio_PrivateKey(in.get(), nullptr, no_password, nullptr) : nullptr, EVP_PKEY_free);
+    if (!key || EVP_PKEY_get_base_id(key.get()) != EVP_PKEY_RSA)
+        return bad_key("expected an unencrypted RSA private key in PEM");
+    auto n = number_of(key.get(), OSSL_PKEY_PARAM_RSA_N), e = number_of(key.get(), OSSL_PKEY_PARAM_RSA_E),
+         d = number_of(key.get(), OSSL_PKEY_PARAM_RSA_D);
+    if (std::max({n.size(), e.size(), d.size()}) * 8 > kRsaBitsMax)
+        return bad_key("the key has more than {} bits", kRsaBitsMax);
+    cjose_jwk_rsa_keyspec spec{};
+    spec.n = n.data(), spec.nlen = n.size(), spec.e = e.data(), spec.elen = e.size();
+    spec.d = d.data(), spec.dlen = d.size();
+    cjose_err error{};
+    auto* made = cjose_jwk_create_RSA_spec(&spec, &error);
+    OPENSSL_cleanse(d.data(), d.size());
+    if (!made) return bad_key("the key cannot be used ({})", error.message);
+    SigningKey out;
+    out.key_ = own(made);
     return out;
 }
 

@@ -21,6 +21,8 @@ class SigningKey {
     static Result<SigningKey> make(const std::string& id);
     // Parses the output of secret(). Error messages never include the key material.
     static Result<SigningKey> read(std::string_view secret);
+    // Parses an unencrypted RSA private key. Its tokens have no `kid`.
+    static Result<SigningKey> from_pem(std::string_view text);
 
     std::string secret() const;      // JWK with the private key; store it encrypted
     std::string public_key() const;  // JWK for publishing in a JWKS
