@@ -18,6 +18,7 @@ struct AgentFlags {
     bool help = false;
     std::vector<std::string> config_paths;
     std::string intro_token;
+    bool dev_connect = false, dev_consul = false, dev_vault = false;  // each implies `dev`
 };
 
 // Parses Go-style flags (-flag value, -flag=value, --flag) into `flags` and `layer`. InvalidArgument names

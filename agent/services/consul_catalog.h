@@ -79,6 +79,7 @@ class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<
     Backoff backoff_{kSecond, 15 * kSecond};
     int64_t retry_delay_ns_ = 0;                  // 0 while Consul is reachable
     std::map<std::string, std::string> refused_;  // Consul's last rejection message, keyed by service ID
+    std::map<std::string, std::function<void(const std::string&)>> on_rejected_;  // by service ID
 };
 
 }  // namespace drover::agent

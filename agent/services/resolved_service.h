@@ -46,6 +46,8 @@ struct ResolvedService {
     model::Service spec;  // the interpolated block, without its checks
     std::vector<ResolvedCheck> checks;
     std::shared_ptr<const consul::Registration> mesh = {};  // extra Consul fields; see mesh_service.h
+    // Receives, on any thread, the reason why the catalog does not register the service. May be null.
+    std::function<void(const std::string&)> on_rejected = {};
 };
 
 // Resolves a port label or number to the port inside the allocation's network.

@@ -32,6 +32,7 @@ struct ServiceOwner {
     // Called when the result of CheckResults::healthy() changes.
     std::function<void()> health_changed;
     std::function<std::string(std::string_view)> redact = {};  // removes secrets; may be null
+    std::function<void(const std::string&)> report = {};       // emits a task event; may be null
 };
 
 class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
@@ -70,6 +71,7 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
     void run_script(const std::string& id, const std::function<void(Result<ScriptResult>)>& done);
     void ran(const CheckResult& result, bool changed);
     void publish(Entry& entry);
+    void rejected(const std::string& id, const std::string& reason);
     void store_result(const KnownCheck& check) const;
 
     const Strand strand_;

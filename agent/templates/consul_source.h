@@ -26,6 +26,8 @@ struct ConsulAccess {
     std::shared_ptr<const ConsulClient> consul;
     std::string token = {};    // empty selects the agent's token
     int64_t max_stale_ns = 0;  // 0: only the leader may respond
+    int64_t wait_ns = 0;       // the wait time of blocking queries; 0 selects Consul's default
+    bool use_agent_token = true;
 };
 void fetch_from_consul(ConsulAccess access, const Strand& strand, const templates::Dependency& question,
                        uint64_t index, const std::shared_ptr<ports::CancelToken>& cancel,

@@ -54,6 +54,8 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
         std::function<std::string()> consul_token;  // the task's token, or empty to use the agent's
         std::shared_ptr<VaultSource> vault;
         int64_t consul_max_stale_ns = 0;
+        int64_t consul_wait_ns = 0;
+        bool use_agent_consul_token = true;
     };
     DependencyWatcher(Strand strand, boost::asio::thread_pool& pool, Sources sources, TaskIdentity task,
                       FileVersion file_version, OnResult on_result);

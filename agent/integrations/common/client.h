@@ -21,7 +21,7 @@ class IntegrationClient {
         std::string name;         // for errors and the log: "Consul"
         std::string component;    // log component
         std::string outage_note;  // appended to the log message about an outage
-        std::string url;          // without the path
+        std::string url;          // the base URL, to which "/v1/..." is appended
         http::ClientOptions http = {};
         http::Headers headers = {};  // sent with every request
         std::string token_header;
@@ -40,6 +40,7 @@ class IntegrationClient {
         http::Headers headers = {};
         int64_t wait_ns = 0;  // added to the timeout, for blocking queries
         std::shared_ptr<http::Canceller> canceller = {};
+        bool use_agent_token = true;  // if false, an empty `token` sends none
     };
     // Sends the request and calls `done` once, asynchronously, on the strand. A 404 or a status below 300 is
     // returned as a response. Other statuses become errors with the server's message (see
