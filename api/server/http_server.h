@@ -37,6 +37,7 @@ struct AgentHooks {
     std::function<Status()> reload;                           // SIGHUP by HTTP
     std::function<Status()> shut_down_node;                   // SIGPWR by HTTP
     std::function<std::vector<std::string>()> servers;  // host:port of the servers that the client knows
+    std::function<Status(const std::vector<std::string>&)> set_servers;  // replaces them; may block
     std::function<std::map<std::string, std::map<std::string, std::string>>()>
         stats;  // more sections of agent-info
     std::function<std::map<std::string, double>()> gauges;  // added to /v1/metrics for every caller
