@@ -38,6 +38,7 @@ class SqliteStatement {
 class Sqlite {
  public:
     static Result<Sqlite> open(const std::string& path);
+    static Result<Sqlite> open_read_only(const std::string& path);
     void hold_reserve(const std::string& path);  // sqlite/disk_reserve.h; once it has its tables
     void skip_checkpoint_on_close();
     Sqlite(Sqlite&& other) noexcept;
