@@ -41,8 +41,7 @@ void ExpiryMonitor::check() {
         const bool expired = expiry.expired(now);
         quiet_until = now + kExpiryWarningIntervalNs;
         if (!expired) quiet_until = std::min(quiet_until, expiry.expires);
-        const auto write = expired ? log::error : log::warn;
-        write("agent.tls",
+        log::write(expired ? log::Level::Error : log::Level::Warn, "agent.tls",
               fmt::format("the {} {}", expiry.is_ca ? "CA" : "certificate",
                           expired ? "has expired" : "expires soon"),
               {{"name", expiry.name}, {"expires", format_rfc3339(expiry.expires)}, {"fix", expiry.fix()}});

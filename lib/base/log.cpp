@@ -170,7 +170,8 @@ void set_filter(Filter filter) {
     state().filter = std::move(filter);
 }
 
-void write(Level level, std::string_view component, std::string_view raw_message, Fields raw_fields) {
+void write(Level level, std::string_view component, std::string_view raw_message, Fields raw_fields,
+           Location /*location*/) {
     std::string message(raw_message);
     std::vector<Field> fields(raw_fields);
     if (const auto filter = current_filter()) filter(component, message, fields);

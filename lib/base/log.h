@@ -30,6 +30,7 @@ struct Options {
     bool colour = false;  // only ever on terminals
     int indent = 0;       // blanks before each line, in no `file`
     int fd = 2;           // where lines go when `file` is empty (the agent writes to stdout, as Nomad does)
+    bool include_location = false;  // adds the source file and line of the call
 };
 void configure(const Options& options);
 void set_level(Level level);
@@ -44,27 +45,40 @@ struct Field {
 };
 using Fields = std::initializer_list<Field>;
 
-void write(Level level, std::string_view component, std::string_view message, Fields fields = {});
+// The source position of a call. Unlike std::source_location, it works with older compilers of plugins.
+struct Location {
+    const char* file = "";
+    int line = 0;
+    static Location current(const char* in = __builtin_FILE(), int at = __builtin_LINE()) { return {in, at}; }
+};
+
+void write(Level level, std::string_view component, std::string_view message, Fields fields = {},
+           Location location = Location::current());
 
 // A sink beside the configured one (`drover monitor`, tests); returns an id for remove_tap. Called with whole
 // lines.
 int add_tap(Level level, std::function<void(std::string_view line)> tap);
 void remove_tap(int id);
 
-inline void trace(std::string_view component, std::string_view message, Fields fields = {}) {
-    if (enabled(Level::Trace)) write(Level::Trace, component, message, fields);
+inline void trace(std::string_view component, std::string_view message, Fields fields = {},
+                  Location location = Location::current()) {
+    if (enabled(Level::Trace)) write(Level::Trace, component, message, fields, location);
 }
-inline void debug(std::string_view component, std::string_view message, Fields fields = {}) {
-    if (enabled(Level::Debug)) write(Level::Debug, component, message, fields);
+inline void debug(std::string_view component, std::string_view message, Fields fields = {},
+                  Location location = Location::current()) {
+    if (enabled(Level::Debug)) write(Level::Debug, component, message, fields, location);
 }
-inline void info(std::string_view component, std::string_view message, Fields fields = {}) {
-    if (enabled(Level::Info)) write(Level::Info, component, message, fields);
+inline void info(std::string_view component, std::string_view message, Fields fields = {},
+                 Location location = Location::current()) {
+    if (enabled(Level::Info)) write(Level::Info, component, message, fields, location);
 }
-inline void warn(std::string_view component, std::string_view message, Fields fields = {}) {
-    if (enabled(Level::Warn)) write(Level::Warn, component, message, fields);
+inline void warn(std::string_view component, std::string_view message, Fields fields = {},
+                 Location location = Location::current()) {
+    if (enabled(Level::Warn)) write(Level::Warn, component, message, fields, location);
 }
-inline void error(std::string_view component, std::string_view message, Fields fields = {}) {
-    if (enabled(Level::Error)) write(Level::Error, component, message, fields);
+inline void error(std::string_view component, std::string_view message, Fields fields = {},
+                  Location location = Location::current()) {
+    if (enabled(Level::Error)) write(Level::Error, component, message, fields, location);
 }
 
 }  // namespace drover::log
