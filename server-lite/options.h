@@ -39,6 +39,9 @@ struct ServerOptions {
     std::function<Status(const std::string& schema, const model::MapValue& config, const Places& places)>
         check_config;
 
+    // A token that reads all metrics and nothing else, for the agent's own exporter. Empty: none.
+    std::string metrics_token;
+
     // The rest is for tests and simulations.
     Runtime* runtime = nullptr;  // must outlive the server; null: system_runtime()
     int64_t eval_nack_timeout_ns = 60 * kSecond;

@@ -17,6 +17,9 @@
 #include "base/result.h"
 #include "http/tls_server.h"
 
+namespace drover::agentconfig {
+class AgentConfig;
+}  // namespace drover::agentconfig
 namespace drover::model {
 class AgentHealthResponse;
 }  // namespace drover::model
@@ -32,6 +35,7 @@ namespace drover::api {
 // What only the agent itself knows. Each may be empty; all are called from the server's threads and must be
 // thread-safe and quick.
 struct AgentHooks {
+    std::function<std::shared_ptr<const agentconfig::AgentConfig>()> config;  // as of the last reload
     std::function<std::string()> config_json;  // the "config" object of /v1/agent/self, as JSON text
     std::function<void(model::AgentHealthResponse&)> health;  // absent parts are left out
     std::function<Status()> reload;                           // SIGHUP by HTTP
@@ -56,6 +60,7 @@ struct HttpLimits {
 
 class AuditTrail;
 class Exchange;
+struct Services;
 
 struct HttpOptions {
     std::vector<std::string> bind;  // "127.0.0.1:4646", "[::1]:0", "unix:///run/drover/api.sock" (mode 0600)
@@ -98,6 +103,7 @@ class HttpServer {
     static Result<std::unique_ptr<HttpServer>> start(HttpOptions options);  // both
     ~HttpServer();                                                          // stops
 
+    const Services& services() const;  // after serve()
     bool beyond_this_machine() const;  // others can reach it
     // As bound, "host:port" or "unix:///path", in the order of options.bind; port 0 has become the real one.
     const std::vector<std::string>& addresses() const;

@@ -42,13 +42,31 @@ ServerMetrics::Timer ServerMetrics::scheduling(std::string_view job_type) {
     return job_type == model::kJobTypeSysBatch ? Timer::ScheduleSysBatch : Timer::ScheduleService;
 }
 
+void ServerMetrics::Summary::add(Sample sample) {
+    min = count == 0 ? sample.value : std::min(min, sample.value);
+    max = std::max(max, sample.value);
+    sum += sample.value;
+    sum_of_squares += sample.value * sample.value;
+    if (newest.size() < kTimerSamplesMax) newest.emplace_back();
+    newest[count++ % kTimerSamplesMax] = sample;
+}
+
+void ServerMetrics::Summary::write(const std::string& name, cluster::MetricsResponse& out) const {
+    ports::add_counter(out, name + ".sum", {}, sum);
+    ports::add_counter(out, name + ".count", {}, count);
+    auto& distribution = *out.mutable_counters()->rbegin()->mutable_distribution();
+    distribution.set_min(min);
+    distribution.set_max(max);
+    distribution.set_sum(sum);
+    distribution.set_sum_of_squares(sum_of_squares);
+    for (uint64_t i = count - newest.size(); i < count; ++i)
+        distribution.add_recent(newest[i % kTimerSamplesMax].value);
+}
+
 void ServerMetrics::observe(Timer timer, int64_t ns) {
-    const Sample sample{runtime_.mono_now(), std::max<int64_t>(ns, 0)};
+    const Sample sample{runtime_.mono_now(), static_cast<double>(std::max<int64_t>(ns, 0)) / kMillisecond};
     const std::lock_guard lock(mutex_);
-    auto& summary = summaries_[static_cast<size_t>(timer)];
-    if (summary.newest.size() < kTimerSamplesMax) summary.newest.emplace_back();
-    summary.newest[summary.count++ % kTimerSamplesMax] = sample;
-    summary.sum_ms += static_cast<double>(sample.ns) / kMillisecond;
+    summaries_[static_cast<size_t>(timer)].add(sample);
 }
 
 void ServerMetrics::since(Timer timer, int64_t mono) {
@@ -61,7 +79,7 @@ void ServerMetrics::observe(Latency latency, int64_t ns) {
     const std::lock_guard lock(mutex_);
     auto& histogram = histograms_[static_cast<size_t>(latency)];
     ++histogram.within[static_cast<size_t>(bucket)];
-    histogram.sum_seconds += seconds;
+    histogram.summary.add({0, seconds});
 }
 
 void ServerMetrics::write(cluster::MetricsResponse& out) const {
@@ -79,21 +97,18 @@ void ServerMetrics::write_summary(size_t index, cluster::MetricsResponse& out) c
     std::unique_lock lock(mutex_);
     auto summary = summaries_[index];
     lock.unlock();
+    const std::string name = kTimerNames[index];
+    summary.write(name, out);
     const int64_t oldest = runtime_.mono_now() - kMinute;
     auto& samples = summary.newest;
     std::erase_if(samples, [oldest](const Sample& sample) { return sample.at < oldest; });
-    std::ranges::sort(samples, {}, &Sample::ns);
-    const std::string name = kTimerNames[index];
+    std::ranges::sort(samples, {}, &Sample::value);
     for (const size_t percent : {50u, 90u, 99u}) {
         const double ms =
-            samples.empty()
-                ? std::nan("")
-                : static_cast<double>(samples[(samples.size() * percent + 99) / 100 - 1].ns) / kMillisecond;
+            samples.empty() ? std::nan("") : samples[(samples.size() * percent + 99) / 100 - 1].value;
         ports::add_gauge(out, name, {{"quantile", fmt::format("{}", static_cast<double>(percent) / 100)}},
                          ms);
     }
-    ports::add_counter(out, name + ".sum", {}, summary.sum_ms);
-    ports::add_counter(out, name + ".count", {}, summary.count);
 }
 
 void ServerMetrics::write_histogram(size_t index, cluster::MetricsResponse& out) const {
@@ -107,8 +122,7 @@ void ServerMetrics::write_histogram(size_t index, cluster::MetricsResponse& out)
         const auto bound = i < kBoundsSeconds.size() ? fmt::format("{}", kBoundsSeconds[i]) : "+Inf";
         ports::add_counter(out, name + ".bucket", {{"le", bound}}, total);
     }
-    ports::add_counter(out, name + ".sum", {}, histogram.sum_seconds);
-    ports::add_counter(out, name + ".count", {}, total);
+    histogram.summary.write(name, out);
 }
 
 }  // namespace drover::server

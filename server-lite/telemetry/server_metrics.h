@@ -6,6 +6,7 @@
 #include <atomic>
 #include <cstdint>
 #include <mutex>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -54,17 +55,21 @@ class ServerMetrics {
     static constexpr std::array kBoundsSeconds = {0.005, 0.01, 0.025, 0.05, 0.1,  0.25,  0.5,   1.0,
                                                   2.5,   5.0,  10.0,  30.0, 60.0, 300.0, 900.0, 3600.0};
     struct Sample {
-        int64_t at = 0, ns = 0;
+        int64_t at = 0;
+        double value = 0;
     };
     struct Summary {
         uint64_t count = 0;
-        double sum_ms = 0;
+        double sum = 0, sum_of_squares = 0, min = 0, max = 0;
         std::vector<Sample> newest;  // ring buffer
+
+        void add(Sample sample);
+        void write(const std::string& name, cluster::MetricsResponse& out) const;
     };
     struct Histogram {
         // the number of samples in each bucket; not cumulative
         std::array<uint64_t, kBoundsSeconds.size() + 1> within{};
-        double sum_seconds = 0;
+        Summary summary;
     };
     void write_summary(size_t index, cluster::MetricsResponse& out) const;
     void write_histogram(size_t index, cluster::MetricsResponse& out) const;
