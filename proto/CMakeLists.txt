@@ -37,6 +37,7 @@ list(TRANSFORM model PREPEND proto/model/)
 list(TRANSFORM model APPEND .proto)
 drover_protos(TARGET drover_proto FILES ${model} proto/cluster/cluster.proto proto/cluster/policy.proto
   proto/cluster/access.proto proto/cluster/dispatch.proto proto/cluster/home.proto proto/cluster/identities.proto proto/cluster/login.proto proto/cluster/namespaces.proto proto/cluster/operator.proto proto/cluster/regions.proto proto/cluster/replication.proto proto/cluster/restart.proto proto/cluster/search.proto proto/agent/config.proto proto/cluster/root_keys.proto
+  proto/cluster/workers.proto
   proto/cluster/node_pools.proto proto/cluster/rollouts.proto proto/cluster/scaling.proto proto/cluster/job_versions.proto
   proto/cluster/volumes.proto proto/model/device_use.proto proto/cluster/job_statuses.proto proto/cluster/node_evals.proto proto/cluster/node_identities.proto
   proto/cluster/csi.proto proto/cluster/enrollment.proto proto/csi/spec.proto)
@@ -63,6 +64,7 @@ add_dependencies(drover_proto_vault drover_proto)
 
 # The log's commands and snapshots, of server-lite alone.
 drover_protos(TARGET drover_proto_raft FILES proto/raft/access.proto proto/raft/command.proto proto/raft/launch.proto proto/raft/login.proto proto/raft/namespace.proto proto/raft/request.proto proto/raft/signing.proto proto/raft/snapshot.proto
+  proto/cluster/scheduling.proto
   proto/raft/cluster_ca.proto proto/raft/feature_level.proto proto/raft/variable.proto)
 target_link_libraries(drover_proto_raft PUBLIC drover_proto)
 add_dependencies(drover_proto_raft drover_proto)

@@ -19,6 +19,11 @@ class Rows : public Table<RowPtr<T>> {
     using Base = Table<RowPtr<T>>;
 
  public:
+    using Keys = Table<std::monostate>;  // a set; one type for all tables, so that it is compiled once
+
+    // Returns a secondary index: the row keys for each value.
+    const Table<Keys>& index(typename T::Group group) const { return groups_[group]; }
+
     RowPtr<T> get(std::string_view key) const {
         const auto* found = Base::find(key);
         return found ? *found : nullptr;
@@ -71,7 +76,6 @@ class Rows : public Table<RowPtr<T>> {
     using Base::set;
     static constexpr size_t kGroups =
         std::tuple_size_v<decltype(T::groups(std::declval<const typename T::Row&>()))>;
-    using Keys = Table<std::monostate>;  // a set; one type for all tables, so that it is compiled once
 
     // Maps each value of a secondary index to the positions of the rows that have it.
     using Members = boost::unordered_flat_map<std::string, std::vector<uint32_t>>;

@@ -77,6 +77,23 @@ std::string job_key(std::string_view ns, std::string_view id) {
     return pair_key(ns, id);
 }
 
+std::string ordered_key(std::string_view partition, uint64_t index) {
+    std::array<char, sizeof index> big_endian{};
+    for (size_t i = big_endian.size(); i-- > 0; index >>= 8U) big_endian.at(i) = static_cast<char>(index);
+    return pair_key(partition, {big_endian.data(), big_endian.size()});
+}
+
+std::array<std::string, 2> Jobs::groups(const Row& job) {
+    const auto& ns = job.namespace_();
+    const auto& token = job.dispatch_idempotency_token();
+    return {ordered_key(job.parent_id().empty() ? ns : ns + kChildren, job.modify_index()),
+            token.empty() ? "" : token_key(ns, job.parent_id(), token)};
+}
+
+std::string Jobs::token_key(std::string_view ns, std::string_view parent, std::string_view token) {
+    return pair_key(job_key(ns, parent), token);
+}
+
 std::string version_key(std::string_view ns, std::string_view id, uint64_t version) {
     auto key = pair_key(pair_key(ns, id), "");
     for (int shift = 56; shift >= 0; shift -= 8) key.push_back(static_cast<char>((version >> shift) & 0xff));

@@ -93,6 +93,13 @@ class Table {
         if (root_) walk(*root_, from, fn);
     }
 
+    // Calls fn(key, value) in descending order for all keys < end, until it returns false. An empty `end`
+    // starts at the last key.
+    template <class Fn>
+    void scan_back(std::string_view end, const Fn& fn) const {
+        if (root_) walk_back(*root_, end, fn);
+    }
+
     // All keys that start with `prefix`; fn may answer void, or false to end.
     template <class Fn>
     void scan_prefix(std::string_view prefix, Fn&& fn) const {
@@ -234,6 +241,18 @@ class Table {
         for (size_t at = from.empty() ? 0 : node.keys.last_up_to(from); at < size; ++at) {
             if (at + 1 < size) fetched(slots<Link>(node)[at + 1]);
             if (!walk(*slots<Link>(node)[at], std::exchange(from, {}), fn)) return false;
+        }
+        return true;
+    }
+
+    template <class Fn>
+    static bool walk_back(const Node& node, std::string_view end, const Fn& fn) {
+        size_t at = node.keys.size();
+        if (!end.empty()) at = node.is_leaf ? node.keys.below(end) : node.keys.last_up_to(end) + 1;
+        while (at-- > 0) {
+            const bool more = node.is_leaf ? fn(node.keys[at], slots<V>(node)[at])
+                                           : walk_back(*slots<Link>(node)[at], std::exchange(end, {}), fn);
+            if (!more) return false;
         }
         return true;
     }

@@ -40,6 +40,8 @@ namespace drover::server {
 std::string pair_key(std::string_view a, std::string_view b);  // joins a and b with a NUL byte
 std::string job_key(std::string_view ns, std::string_view id);
 std::string version_key(std::string_view ns, std::string_view id, uint64_t version);
+// A secondary index value that sorts by `partition`, usually a namespace, and then by log index.
+std::string ordered_key(std::string_view partition, uint64_t index);
 
 enum class TableId {
     Jobs,
@@ -90,6 +92,11 @@ using EventKeys = std::vector<std::string>;
 
 struct Jobs : TableOf<model::Job, TableId::Jobs> {
     static std::string key(const Row& job) { return job_key(job.namespace_(), job.id()); }
+    enum Group : size_t { ByChange, ByIdempotencyToken };
+    static std::array<std::string, 2> groups(const Row& job);
+    // In ByChange, child jobs have their own partition: the namespace followed by this suffix.
+    static constexpr char kChildren = '/';
+    static std::string token_key(std::string_view ns, std::string_view parent, std::string_view token);
     static constexpr std::string_view kTopic = "Job";
     static constexpr bool kEmitsRemoval = true;
     static EventKeys event_keys(const Row& job) { return {job.id()}; }
@@ -113,9 +120,10 @@ struct Summaries : TableOf<model::JobSummary, TableId::Summaries> {
 
 struct Evals : TableOf<model::Evaluation, TableId::Evals> {
     static std::string key(const Row& eval) { return eval.id(); }
-    enum Group : size_t { ByJob };
-    static std::array<std::string, 1> groups(const Row& eval) {
-        return {job_key(eval.namespace_(), eval.job_id())};
+    enum Group : size_t { ByJob, ByCreation };
+    static std::array<std::string, 2> groups(const Row& eval) {
+        return {job_key(eval.namespace_(), eval.job_id()),
+                ordered_key(eval.namespace_(), eval.create_index())};
     }
     static constexpr std::string_view kTopic = "Evaluation";
     static EventKeys event_keys(const Row& eval) { return {eval.id(), eval.job_id(), eval.deployment_id()}; }
@@ -132,10 +140,11 @@ struct Nodes : TableOf<model::Node, TableId::Nodes> {
 
 struct Allocs : TableOf<AllocRecord, TableId::Allocs> {
     static std::string key(const Row& record) { return std::string(record.brief.id); }
-    enum Group : size_t { ByJob, ByNode, ByEval };
-    static std::array<std::string, 3> groups(const Row& record) {
+    enum Group : size_t { ByJob, ByNode, ByEval, ByCreation };
+    static std::array<std::string, 4> groups(const Row& record) {
         const auto& alloc = record.brief;
-        return {job_key(alloc.ns, alloc.job_id), std::string(alloc.node_id), std::string(alloc.eval_id)};
+        return {job_key(alloc.ns, alloc.job_id), std::string(alloc.node_id), std::string(alloc.eval_id),
+                ordered_key(alloc.ns, alloc.create_index)};
     }
     static constexpr std::string_view kTopic = "Allocation";
     static EventKeys event_keys(const Row& record) {
@@ -145,9 +154,10 @@ struct Allocs : TableOf<AllocRecord, TableId::Allocs> {
 
 struct Deployments : TableOf<model::Deployment, TableId::Deployments> {
     static std::string key(const Row& deployment) { return deployment.id(); }
-    enum Group : size_t { ByJob };
-    static std::array<std::string, 1> groups(const Row& deployment) {
-        return {job_key(deployment.namespace_(), deployment.job_id())};
+    enum Group : size_t { ByJob, ByCreation };
+    static std::array<std::string, 2> groups(const Row& deployment) {
+        return {job_key(deployment.namespace_(), deployment.job_id()),
+                ordered_key(deployment.namespace_(), deployment.create_index())};
     }
     static constexpr std::string_view kTopic = "Deployment";
     static EventKeys event_keys(const Row& deployment) { return {deployment.id(), deployment.job_id()}; }
@@ -204,8 +214,10 @@ struct AccessPolicies : TableOf<model::ACLPolicy, TableId::AccessPolicies> {
 
 struct AccessTokens : TableOf<model::ACLToken, TableId::AccessTokens> {
     static std::string key(const Row& token) { return token.accessor_id(); }
-    enum Group : size_t { BySecret };
-    static std::array<std::string, 1> groups(const Row& token) { return {token.secret_id()}; }
+    enum Group : size_t { BySecret, ByCreation };
+    static std::array<std::string, 2> groups(const Row& token) {
+        return {token.secret_id(), ordered_key("", token.create_index())};
+    }
 };
 
 struct AccessRoles : TableOf<model::ACLRole, TableId::AccessRoles> {
@@ -265,9 +277,9 @@ struct Scaling : TableOf<model::ScalingHistory, TableId::Scaling, 28> {
 // Host volumes that were created or registered through the API.
 struct Volumes : TableOf<model::HostVolume, TableId::Volumes, 29> {
     static std::string key(const Row& volume) { return volume.id(); }
-    enum Group : size_t { ByNode, ByName };
-    static std::array<std::string, 2> groups(const Row& volume) {
-        return {volume.node_id(), pair_key(volume.namespace_(), volume.name())};
+    enum Group : size_t { ByNode, ByName, ByNamespace };
+    static std::array<std::string, 3> groups(const Row& volume) {
+        return {volume.node_id(), pair_key(volume.namespace_(), volume.name()), volume.namespace_()};
     }
 };
 
