@@ -41,6 +41,10 @@ class Rows : public Table<RowPtr<T>> {
         each_in(group, of, [&](const RowPtr<T>& row) { out.push_back(row); });
         return out;
     }
+    size_t count_in(typename T::Group group, std::string_view of) const {
+        const auto* keys = groups_[group].find(of);
+        return keys ? keys->size() : 0;
+    }
 
     // Inserts all rows. Uses a fast bulk load if the table is empty.
     void put_all(std::vector<RowPtr<T>> rows, const Parallel& parallel) {

@@ -83,11 +83,11 @@ std::string ordered_key(std::string_view partition, uint64_t index) {
     return pair_key(partition, {big_endian.data(), big_endian.size()});
 }
 
-std::array<std::string, 2> Jobs::groups(const Row& job) {
+std::array<std::string, 3> Jobs::groups(const Row& job) {
     const auto& ns = job.namespace_();
     const auto& token = job.dispatch_idempotency_token();
     return {ordered_key(job.parent_id().empty() ? ns : ns + kChildren, job.modify_index()),
-            token.empty() ? "" : token_key(ns, job.parent_id(), token)};
+            token.empty() ? "" : token_key(ns, job.parent_id(), token), job.status()};
 }
 
 std::string Jobs::token_key(std::string_view ns, std::string_view parent, std::string_view token) {

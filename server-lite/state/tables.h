@@ -92,8 +92,8 @@ using EventKeys = std::vector<std::string>;
 
 struct Jobs : TableOf<model::Job, TableId::Jobs> {
     static std::string key(const Row& job) { return job_key(job.namespace_(), job.id()); }
-    enum Group : size_t { ByChange, ByIdempotencyToken };
-    static std::array<std::string, 2> groups(const Row& job);
+    enum Group : size_t { ByChange, ByIdempotencyToken, ByStatus };
+    static std::array<std::string, 3> groups(const Row& job);
     // In ByChange, child jobs have their own partition: the namespace followed by this suffix.
     static constexpr char kChildren = '/';
     static std::string token_key(std::string_view ns, std::string_view parent, std::string_view token);
