@@ -317,7 +317,7 @@ struct Machines : TableOf<cluster::Machine, TableId::Machines, 34> {
     static std::string key(const Row& machine) { return machine.id(); }
 };
 
-struct AdmissionPolicies : TableOf<model::AdmissionPolicy, TableId::AdmissionPolicies, 36> {
+struct AdmissionPolicies : TableOf<model::AdmissionPolicy, TableId::AdmissionPolicies, 35> {
     static std::string key(const Row& policy) { return policy.name(); }
 };
 
