@@ -9,6 +9,7 @@
 #include "agent/alloc/hooks/factories.h"
 #include "agent/allocdir/user_pool.h"
 #include "agent/artifacts/artifacts.h"
+#include "agent/cgroup_parent.h"
 #include "agent/common/client_config.h"
 #include "agent/common/strand.h"
 #include "agent/devices/device_manager.h"
@@ -35,7 +36,6 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "cgroup/services.h"
 #include "fingerprint/fingerprint.h"
 #include "proto/agent/config.pb.h"
 
@@ -49,7 +49,6 @@ constexpr int kRemovalThreads = 2;
 constexpr int64_t kSettleNs = 5 * kSecond;  // registration waits so long for the first fingerprints
 constexpr int64_t kDevStopNs = 60 * kSecond;
 constexpr int64_t kEndSlackNs = 10 * kSecond;  // for what comes after the tasks' kill timeouts
-constexpr int64_t kCgroupRemoveNs = 5 * kSecond;
 constexpr int64_t kFlushNs = 5 * kSecond;
 
 }  // namespace
@@ -75,7 +74,6 @@ class ClientAgent::Impl {
 
  private:
     Status open_state();
-    void give_up_refused_cgroups();
     Status start_host();
     void start_threads();
     void make_networks();
@@ -155,7 +153,7 @@ Status ClientAgent::Impl::start() {
         client_.state_dir(), [this] { change_node([this](model::Node& own) { metadata_->apply(own); }); });
     DROVER_CHECK(metadata_->load());
     DROVER_CHECK(open_state());
-    give_up_refused_cgroups();
+    give_up_refused_cgroups(client_);
     DROVER_TRY(logd_,
                LogdClient::open(
                    {.state_dir = client_.state_dir() + "/logd",
@@ -249,18 +247,6 @@ Status ClientAgent::Impl::open_state() {
     if (!contents_.set_aside.empty())
         log::error(kComponent, "state file cannot be used", {{"error", contents_.set_aside}});
     return {};
-}
-
-// The drivers that cannot do without say so.
-void ClientAgent::Impl::give_up_refused_cgroups() {
-    if (client_.cgroup_parent().empty() || cgroup::mounted().version == cgroup::Version::None) return;
-    const std::string first = client_.cgroup_parent() + "/logd";
-    static_cast<void>(cgroup::make_service_group(first));  // refusal() says why not
-    const auto refused = cgroup::refusal(first);
-    if (!refused) return;
-    log::warn(kComponent, "no control groups can be made: tasks run without limits and figures of their own",
-              {{"cgroup_parent", client_.cgroup_parent()}, {"error", refused->message()}});
-    client_.clear_cgroup_parent();
 }
 
 void ClientAgent::Impl::start_threads() {
@@ -469,11 +455,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     if (kind == StopKind::Dev)
         for (const auto& path : {client_.alloc_dir(), client_.state_dir()})
             if (auto status = remove_tree(path); !status) log::warn(kComponent, status.error().message());
-    if (client_.cgroup_parent().empty()) return;
-    // Plugins, shims and logd's processes are gone or going: remove() waits for the kernel to take them out.
-    auto group = cgroup::Cgroup::open(client_.cgroup_parent());
-    auto removed = group ? group->remove(kCgroupRemoveNs) : Status(group.error());
-    if (!removed) log::warn(kComponent, removed.error().message());
+    remove_cgroup_parent(client_);
 }
 
 Result<std::unique_ptr<ClientAgent>> ClientAgent::start(ClientOptions options, ports::ClusterPort& cluster) {

@@ -107,7 +107,7 @@ void register_volume(const ExchangePtr& exchange) {
 }
 
 void answer_volume_deleted(const ExchangePtr& on, const cluster::WriteMeta& meta) {
-    on->reply_json(model::json::encode(meta), index_header(meta.index()));
+    on->reply_json(model::json::encode(meta));
 }
 
 void delete_volume(const ExchangePtr& exchange) {
