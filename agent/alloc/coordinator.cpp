@@ -10,6 +10,13 @@ bool is_sidecar(const TaskView& task) {
     return task.role == TaskRole::PrestartSidecar || task.role == TaskRole::PoststartSidecar;
 }
 
+// Returns false for a prestart task that later tasks must still wait for.
+bool prestart_ready(const TaskView& task) {
+    if (task.role == TaskRole::Prestart) return task.dead && !task.failed;
+    if (task.role == TaskRole::PrestartSidecar) return task.running || (task.dead && !task.failed);
+    return true;
+}
+
 bool gate_open(const TaskView& task, const std::vector<TaskView>& tasks) {
     const auto all = [&](auto predicate) { return std::all_of(tasks.begin(), tasks.end(), predicate); };
     switch (task.role) {
@@ -17,14 +24,11 @@ bool gate_open(const TaskView& task, const std::vector<TaskView>& tasks) {
         case TaskRole::PrestartSidecar:
             return true;
         case TaskRole::Main:
-            return all([](const TaskView& other) {
-                if (other.role == TaskRole::Prestart) return other.dead && !other.failed;
-                if (other.role == TaskRole::PrestartSidecar)
-                    return other.running || (other.dead && !other.failed);
-                return true;
-            });
+            return all(prestart_ready);
         case TaskRole::Poststart:
         case TaskRole::PoststartSidecar:
+            if (all([](const TaskView& other) { return other.role != TaskRole::Main; }))
+                return all(prestart_ready);
             return all([](const TaskView& other) {
                 return other.role != TaskRole::Main || other.running || other.dead;
             });

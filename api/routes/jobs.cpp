@@ -215,10 +215,13 @@ bool check_job(const ExchangePtr& exchange, const model::Job& job, bool present)
 // into jobs that name none.
 template <class Req>
 bool read_job(const ExchangePtr& exchange, Req& request) {
-    if (!read_body(exchange, request) || !check_job(exchange, request.job(), request.has_job())) return false;
+    constexpr bool kValidating = std::is_same_v<Req, cluster::JobValidateRequest>;
+    if (!read_body(exchange, request)) return false;
+    // Validation reports a missing ID among its findings.
+    if (!(kValidating && request.has_job()) && !check_job(exchange, request.job(), request.has_job())) return false;
     read_write(exchange, *request.mutable_write());
     // Servers use the job's namespace if it has one. Validation never overrides it, as in Nomad.
-    if (!request.write().namespace_().empty() && !std::is_same_v<Req, cluster::JobValidateRequest>)
+    if (!request.write().namespace_().empty() && !kValidating)
         request.mutable_job()->set_namespace_(request.write().namespace_());
     if (!request.job().namespace_().empty())
         request.mutable_write()->set_namespace_(request.job().namespace_());

@@ -89,7 +89,7 @@ int job_run(Invocation& in) {
     bool periodic = model::is_periodic(job);
     if (in.on("detach") || periodic || parameterized || response.eval_id().empty()) {
         in.io.line("Job registration successful");
-        if (model::is_periodic_active(job))
+        if (model::is_periodic_active(job) && !parameterized)
             in.io.line("Approximate next launch time: " + next_launch_text(job.periodic(), in.io.clock()));
         if (!periodic && !parameterized && !response.eval_id().empty())
             in.io.line("Evaluation ID: " + response.eval_id());

@@ -132,7 +132,7 @@ void JobStatus::show_basics(const JobFacts& facts) {
                        {"Status", status},
                        {"Periodic", true_or_false(model::is_periodic(job))},
                        {"Parameterized", true_or_false(model::is_parameterized(job))}};
-    if (model::is_periodic(job))
+    if (model::is_periodic(job) && !model::is_parameterized(job))
         pairs.emplace_back("Next Periodic Launch", job.stop() ? "none (job stopped)"
                                                    : !model::is_periodic_active(job)
                                                        ? "none (enabled = false)"

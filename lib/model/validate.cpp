@@ -124,6 +124,7 @@ void check_placement(const Job& job, const ValidateOptions& options, Findings& f
 void check_groups(const Job& job, const ValidateOptions& options, Findings& findings) {
     if (job.task_groups().empty()) findings.add("the job has no group");
     std::map<std::string, int> seen;
+    const int64_t count_max = options.count_max > 0 ? options.count_max : INT32_MAX;
     int64_t total = 0;
     for (int i = 0; i < job.task_groups_size(); i++) {
         const auto& group = job.task_groups(i);
@@ -139,14 +140,10 @@ void check_groups(const Job& job, const ValidateOptions& options, Findings& find
                 "group \"{}\" has count {}: a system job runs once on each node, so that only 0 and 1 are "
                 "allowed",
                 group.name(), group.count());
-        if (group.count() > 0 && group.count() <= options.count_max)
-            total += group.count();
-        else if (group.count() > options.count_max)
-            total = options.count_max + 1;
+        total += std::clamp<int64_t>(group.count(), 0, count_max + 1);
     }
-    if (total > options.count_max)
-        findings.add("the groups' counts add up to more than {}, the most that is allowed",
-                     options.count_max);
+    if (total > count_max)
+        findings.add("the groups' counts add up to more than {}, the most that is allowed", count_max);
     for (const auto& group : job.task_groups())
         findings.nest(fmt::format("Task group {} validation failed", group.name()), check_group(job, group));
 }
@@ -186,8 +183,6 @@ void check_parameterized(const Job& job, Findings& findings) {
     if (!both.empty())
         findings.add("meta keys are required and optional at once: {}; write each into one of the lists",
                      both);
-    if (is_periodic_active(job))
-        findings.add("the job is periodic and parameterized: remove one of the two blocks");
 }
 
 void check_extras(const Job& job, Findings& findings) {
@@ -253,6 +248,8 @@ void warn_group(const Job& job, const TaskGroup& group, std::vector<std::string>
         out.push_back(fmt::format(format, std::forward<Args>(args)...));
     };
     warn_ports(group, out);
+    if (!group.tasks().empty() && std::ranges::all_of(group.tasks(), &Task::has_lifecycle))
+        add("group \"{}\" has no main task, because every task has a lifecycle block", group.name());
     if (has_services(group) && !has_shutdown_delay(group))
         add("group \"{}\" has services and no shutdown_delay: they may still be called while its tasks stop",
             group.name());

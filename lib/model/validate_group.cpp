@@ -270,7 +270,6 @@ void check_volumes(const Job& job, const TaskGroup& group, Findings& findings) {
 void check_tasks(const Job& job, const TaskGroup& group, Findings& findings) {
     std::map<std::string, int> seen;
     int leaders = 0;
-    bool has_main = false;
     for (int i = 0; i < group.tasks_size(); i++) {
         const auto& task = group.tasks(i);
         if (task.name().empty())
@@ -279,11 +278,8 @@ void check_tasks(const Job& job, const TaskGroup& group, Findings& findings) {
             findings.add("task {} is called \"{}\", as task {} is: each needs a name of its own", i + 1,
                          task.name(), before->second + 1);
         leaders += task.leader() ? 1 : 0;
-        has_main = has_main || !task.has_lifecycle();
     }
     if (leaders > 1) findings.add("{} tasks are leaders: one may be", leaders);
-    if (!group.tasks().empty() && !has_main)
-        findings.add("every task has a lifecycle block: one must do the work, without it");
     for (const auto& task : group.tasks())
         findings.nest(fmt::format("Task {} validation failed", task.name()), check_task(job, group, task));
 }

@@ -141,7 +141,7 @@ Result<CallerPtr> TokenResolver::look_up_workload(const State& state, const std:
 CallerPtr workload_caller(const State& state, const AllocRecord& record, const std::string& task,
                           Workload workload) {
     const auto& alloc = *record.alloc;
-    const auto& parent = record.job->parent_id();
+    const auto parent = model::root_parent_id(*record.job);
     const auto& job = parent.empty() ? alloc.job_id() : parent;
     auto caller = std::make_shared<Caller>();
     state.access_policies.each([&](std::string_view, const RowPtr<AccessPolicies>& policy) {

@@ -72,7 +72,7 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
     }
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = std::move(child);
-    *upsert.mutable_eval() = std::move(*launch.mutable_eval());
+    if (launch.has_eval()) *upsert.mutable_eval() = std::move(*launch.mutable_eval());
     upsert.set_enforce_index(true);  // the child must not exist yet
     return job_upsert(w, upsert);
 }

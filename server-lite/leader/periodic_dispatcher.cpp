@@ -21,6 +21,7 @@ cmd::JobLaunch periodic_launch(Runtime& runtime, const model::Job& parent, int64
     child = parent;
     child.clear_id();
     child.clear_periodic();
+    child.set_dispatch_idempotency_token("");  // a dispatched parent's token must not deduplicate its runs
     child.set_parent_id(parent.id());
     *launch.mutable_eval() = new_eval(runtime, child, model::kTriggerPeriodicJob);
     launch.set_child_at(at);
@@ -48,7 +49,7 @@ void PeriodicDispatcher::reconcile(const JobId& id) {
     if (const auto timer = timers_.extract(id)) term_.cancel(timer.mapped());
     const auto state = replica_.store.snapshot();
     const auto job = state->job(id.first, id.second);
-    if (!job || job->stop() || !model::is_periodic_active(*job)) return;
+    if (!job || job->stop() || !model::is_periodic_active(*job) || model::is_parameterized(*job)) return;
     const int64_t now = replica_.runtime.unix_now();
     const auto last = state->periodic_launches.get(Jobs::key(*job));
     cmd::Command command;

@@ -76,8 +76,8 @@ const char* health_status(const State& state, const model::Job& job, const model
 
 model::JobHealth job_health(const State& state, const model::Job& job) {
     model::JobHealth health;
-    if (model::is_parameterized(job)) health.set_status("on demand");
     if (model::is_periodic(job)) health.set_status("scheduled");
+    if (model::is_parameterized(job)) health.set_status("on demand");
     if (job.stop()) health.set_status("stopped");
     if (!health.status().empty()) return health;
 

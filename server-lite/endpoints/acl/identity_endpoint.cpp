@@ -2,6 +2,7 @@
 // The Identities service: signs workload identity JWTs and publishes the verification keys.
 #include "base/clock.h"
 #include "jwt/token.h"
+#include "model/own_variables.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/identities.pb.h"
@@ -121,7 +122,7 @@ ClaimMap claim_variables(const Replica& replica, const AllocRecord& record, cons
     const auto& job = *record.job;
     ClaimMap variables = {{"job.region", replica.region},
                           {"job.namespace", alloc.namespace_()},
-                          {"job.id", job.parent_id().empty() ? alloc.job_id() : job.parent_id()},
+                          {"job.id", job.parent_id().empty() ? alloc.job_id() : model::root_parent_id(job)},
                           {"job.node_pool", job.node_pool()},
                           {"group.name", alloc.task_group()},
                           {"task.name", task},
@@ -172,7 +173,7 @@ Status add_extra_claims(const Replica& replica, const State& state, const SignId
 jwt::Claims claims_of(const Replica& replica, const SignIdentityRequest& r, const AllocRecord& record,
                       ResolvedIdentity found) {
     const auto& alloc = *record.alloc;
-    const auto& job_id = record.job->parent_id().empty() ? alloc.job_id() : record.job->parent_id();
+    const auto job_id = record.job->parent_id().empty() ? alloc.job_id() : model::root_parent_id(*record.job);
     const int64_t now = replica.runtime.unix_now() / kSecond;
     auto claims = std::move(found.claims);
     claims["nomad_namespace"] = alloc.namespace_();

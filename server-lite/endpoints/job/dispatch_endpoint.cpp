@@ -35,7 +35,7 @@ JobDispatchResponse dispatched(const JobPtr& child, const State& state, uint64_t
     response.set_dispatched_job_id(child->id());
     response.set_job_create_index(index);
     response.set_eval_id(eval_created_at(index, state, child->namespace_(), child->id()));
-    response.set_eval_create_index(index);
+    if (!response.eval_id().empty()) response.set_eval_create_index(index);
     return response;
 }
 
@@ -123,7 +123,8 @@ Result<cmd::JobLaunch> launch_of(const Replica& replica, const Job& parent,
     for (const auto& [key, value] : request.meta()) (*child.mutable_meta())[key] = value;
     for (const auto& key : parent.parameterized_job().meta_optional())
         (*child.mutable_meta())[key];  // optional keys default to ""
-    *launch.mutable_eval() = new_eval(replica.runtime, child, model::kTriggerJobRegister);
+    if (!model::is_periodic_active(child))
+        *launch.mutable_eval() = new_eval(replica.runtime, child, model::kTriggerJobRegister);
     return launch;
 }
 
@@ -174,6 +175,9 @@ void force_periodic(Replica& replica, const std::shared_ptr<const PeriodicForceR
     if (!parent) return done(parent.error());
     if (!model::is_periodic(**parent))
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not periodic", request->job_id()));
+    if (model::is_parameterized(**parent))
+        return done(make_error(Code::InvalidArgument, "job {:?} is parameterized: dispatch it, and force the dispatched job",
+                               request->job_id()));
     if (!model::is_periodic_active(**parent))
         return done(make_error(Code::InvalidArgument,
                                "job \"{}\" is disabled: its periodic block has enabled = false",

@@ -11,6 +11,7 @@
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -123,6 +124,9 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         return make_error(Code::InvalidArgument, "job ID contains a null character");
     DROVER_CHECK(model::validate(job, {replica.config.job_max_priority(), replica.config.job_max_count()}));
     DROVER_CHECK(admit_schedule(replica.runtime, job));
+    if (model::is_periodic_active(job) && model::is_parameterized(job) && state::feature_level(state) < 2)
+        return make_error(Code::FailedPrecondition,
+                          "a job that is both periodic and parameterized needs feature level 2: upgrade all servers first");
     if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
     if (const auto errors = driver_configs.validate(state, job, places); !errors.empty())
         return Error(Code::InvalidArgument, model::format_errors(errors));

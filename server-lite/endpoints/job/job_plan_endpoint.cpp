@@ -61,7 +61,7 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
     const auto existing = copy->job(job.namespace_(), job.id());
     if (existing) response.set_job_modify_index(existing->job_modify_index());
     response.set_index(response.job_modify_index());
-    if (model::is_periodic_active(job))
+    if (model::is_periodic_active(job) && !model::is_parameterized(job))
         response.set_next_periodic_launch(
             model::next_launch(job.periodic(), replica.runtime.unix_now()).value_or(0));
     cmd::Command command;
