@@ -110,9 +110,7 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
         const bool worth = healthy > std::max<int64_t>(0, seen.healthy) || update.reschedule_size() > 0;
         seen.healthy = healthy;
         if (worth) {
-            auto eval = new_eval(replica_.runtime, *job, model::kTriggerDeploymentWatcher);
-            eval.set_deployment_id(deployment_id);
-            *update.mutable_eval() = std::move(eval);
+            *update.mutable_eval() = deployment_eval(replica_.runtime, *job, *deployment);
             write(std::move(command), "advance deployment", deployment_id);
         }
     }
@@ -121,8 +119,7 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
         cmd::Command promote;
         auto& promotion = *promote.mutable_deployment_promotion();
         promotion.set_deployment_id(deployment_id);
-        *promotion.mutable_eval() = new_eval(replica_.runtime, *job, model::kTriggerDeploymentWatcher);
-        promotion.mutable_eval()->set_deployment_id(deployment_id);
+        *promotion.mutable_eval() = deployment_eval(replica_.runtime, *job, *deployment);
         write(std::move(promote), "promote canaries", deployment_id);
     }
     arm(*state, *deployment, seen);
@@ -189,11 +186,7 @@ cmd::DeploymentUpdate failure_of(const Replica& replica, const State& state,
     update.mutable_update()->set_deployment_id(deployment.id());
     update.mutable_update()->set_status(std::string(model::kDeploymentFailed));
     update.mutable_update()->set_description(std::move(description));
-    if (job) {
-        auto eval = new_eval(replica.runtime, *job, model::kTriggerDeploymentWatcher);
-        eval.set_deployment_id(deployment.id());
-        *update.mutable_eval() = std::move(eval);
-    }
+    if (job) *update.mutable_eval() = deployment_eval(replica.runtime, *job, deployment);
     return update;
 }
 

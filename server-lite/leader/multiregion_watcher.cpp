@@ -96,8 +96,7 @@ void MultiregionWatcher::decide(const std::string& deployment_id, std::vector<st
         update.mutable_update()->set_description(step == model::kDeploymentRunning
                                                      ? running_description(*deployment)
                                                      : "Deployment completed successfully");
-        *update.mutable_eval() = new_eval(replica_.runtime, *job, model::kTriggerDeploymentWatcher);
-        update.mutable_eval()->set_deployment_id(deployment_id);
+        *update.mutable_eval() = deployment_eval(replica_.runtime, *job, *deployment);
     }
     term_.propose(std::move(command),
                   [this, deployment_id](const Result<uint64_t>&) { poll_later(deployment_id); });

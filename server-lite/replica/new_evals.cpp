@@ -22,6 +22,13 @@ model::Evaluation new_eval(Runtime& runtime, const model::Job& job, std::string_
     return eval;
 }
 
+model::Evaluation deployment_eval(Runtime& runtime, const model::Job& job, const model::Deployment& deployment) {
+    auto eval = new_eval(runtime, job, model::kTriggerDeploymentWatcher);
+    eval.set_deployment_id(deployment.id());
+    if (deployment.eval_priority() > 0) eval.set_priority(deployment.eval_priority());
+    return eval;
+}
+
 std::vector<model::Evaluation> node_evals(Runtime& runtime, const State& state, const model::Node& node,
                                           std::string_view trigger) {
     std::map<JobId, JobPtr> jobs;

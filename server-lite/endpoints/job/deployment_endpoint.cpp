@@ -27,9 +27,7 @@ Result<DeploymentPtr> active_deployment(const State& state, const std::string& i
 model::Evaluation eval_for(Runtime& runtime, const State& state, const model::Deployment& deployment) {
     const auto job = state.job(deployment.namespace_(), deployment.job_id());
     if (!job) return {};
-    auto eval = new_eval(runtime, *job, model::kTriggerDeploymentWatcher);
-    eval.set_deployment_id(deployment.id());
-    return eval;
+    return deployment_eval(runtime, *job, deployment);
 }
 
 void propose_update(Replica& replica, cmd::Command command, const std::string& request_id,
@@ -125,7 +123,7 @@ void set_alloc_health(Replica& replica, const cluster::DeploymentAllocHealthRequ
     if (!r.unhealthy().empty())
         update = failure_of(replica, *state, *deployment, "Failed due to unhealthy allocations");
     else if (const auto job = state->job(deployment->namespace_(), deployment->job_id()))
-        *update.mutable_eval() = new_eval(replica.runtime, *job, model::kTriggerDeploymentWatcher);
+        *update.mutable_eval() = deployment_eval(replica.runtime, *job, *deployment);
     for (const auto* ids : {&r.healthy(), &r.unhealthy()})
         for (const auto& id : *ids) {
             const auto record = state->alloc(id);
