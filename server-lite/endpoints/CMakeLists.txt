@@ -15,6 +15,7 @@ drover_server_module(
     job/job_plan_endpoint.cpp
     job/job_status_endpoint.cpp
     job/job_version_endpoint.cpp
+    job/nomad_defaults.cpp
     job/scaling_endpoint.cpp
     job/service_endpoint.cpp
     node/client_allocs.cpp

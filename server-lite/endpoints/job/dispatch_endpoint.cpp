@@ -6,6 +6,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/dispatch.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/leader/periodic_dispatcher.h"
 
 namespace drover::server {
@@ -56,8 +57,6 @@ PeriodicForceResponse forced_at(const PeriodicForceRequest& request, const State
 // Returns the parent job. Fails if it is missing or stopped.
 template <class Request>
 Result<JobPtr> launchable_parent(const State& state, const Request& request) {
-    if (state.config().reject_job_registration())
-        return make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled");
     const auto ns = namespace_of(request.write());
     auto job = state.job(ns, request.job_id());
     if (!job)
@@ -128,9 +127,12 @@ Result<cmd::JobLaunch> launch_of(const Replica& replica, const Job& parent,
     return launch;
 }
 
-void dispatch_job(Replica& replica, const std::shared_ptr<const JobDispatchRequest>& request,
+void dispatch_job(Replica& replica, TokenResolver& resolver, const std::shared_ptr<const JobDispatchRequest>& request,
                   Reply<JobDispatchResponse> done) {
-    const auto parent = launchable_parent(*replica.store.snapshot(), *request);
+    const auto before = replica.store.snapshot();
+    const auto caller = resolve_submitter(resolver, *before, request->write());
+    if (!caller) return done(caller.error());
+    const auto parent = launchable_parent(*before, *request);
     if (!parent) return done(parent.error());
     if (!model::is_parameterized(**parent))
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not parameterized: run it instead",
@@ -169,9 +171,12 @@ void dispatch_job(Replica& replica, const std::shared_ptr<const JobDispatchReque
                     });
 }
 
-void force_periodic(Replica& replica, const std::shared_ptr<const PeriodicForceRequest>& request,
+void force_periodic(Replica& replica, TokenResolver& resolver, const std::shared_ptr<const PeriodicForceRequest>& request,
                     Reply<PeriodicForceResponse> done) {
-    const auto parent = launchable_parent(*replica.store.snapshot(), *request);
+    const auto before = replica.store.snapshot();
+    const auto caller = resolve_submitter(resolver, *before, request->write());
+    if (!caller) return done(caller.error());
+    const auto parent = launchable_parent(*before, *request);
     if (!parent) return done(parent.error());
     if (!model::is_periodic(**parent))
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not periodic", request->job_id()));
@@ -190,11 +195,10 @@ void force_periodic(Replica& replica, const std::shared_ptr<const PeriodicForceR
 }  // namespace
 
 void register_dispatch_endpoints(Endpoints& e) {
-    auto& replica = e.replica();
     e.write<JobDispatchRequest, JobDispatchResponse>(
-        "Dispatch.Job", [&replica](auto r, auto done) { dispatch_job(replica, r, done); }, dispatched_at);
+        "Dispatch.Job", [&e](auto r, auto done) { dispatch_job(e.replica(), e.resolver(), r, done); }, dispatched_at);
     e.write<PeriodicForceRequest, PeriodicForceResponse>(
-        "Dispatch.ForcePeriodic", [&replica](auto r, auto done) { force_periodic(replica, r, done); },
+        "Dispatch.ForcePeriodic", [&e](auto r, auto done) { force_periodic(e.replica(), e.resolver(), r, done); },
         forced_at);
 }
 

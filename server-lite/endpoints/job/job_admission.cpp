@@ -7,6 +7,7 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/job/nomad_defaults.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
@@ -29,6 +30,19 @@ model::CanonicalizeOptions defaults_of(const agentconfig::Server& config, const 
     if (const auto of = state.namespaces.get(ns))
         if (const auto& pool = of->node_pool_configuration().default_(); !pool.empty()) out.node_pool = pool;
     return out;
+}
+
+Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state, const cluster::WriteOptions& write) {
+    DROVER_TRY(auto caller, resolver.resolve(state, write.auth_token()));
+    if (state.config().reject_job_registration() && !(resolver.enabled() && caller->rights.management()))
+        return make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled");
+    return caller;
+}
+
+Status check_payload(const State& state, const Job& job) {
+    if (job.payload().empty()) return {};
+    if (const auto stored = state.job(job.namespace_(), job.id()); stored && !stored->payload().empty()) return {};
+    return make_error(Code::InvalidArgument, "job {:?} has a payload: register the parameterized job without it, and dispatch that", job.id());
 }
 
 void keep_parent(const State& state, Job& job) {
@@ -105,6 +119,7 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         return make_error(Code::InvalidArgument, "missing job for registration");
     DROVER_CHECK(model::check_size(job));
     if (job.namespace_().empty()) job.set_namespace_(namespace_of(write));
+    DROVER_CHECK(check_payload(state, job));
     keep_parent(state, job);
     DROVER_CHECK(fit_to_region(job, replica.region));
     // "global" is also what Nomad's clients write into jobs that name no region.
@@ -142,6 +157,7 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
                               job.id(), job.node_pool());
     }
     const auto existing = state.job(job.namespace_(), job.id());
+    if (existing) keep_nomad_defaults(*replica.options.config, *existing, job);
     return existing ? may_follow(*existing, job) : Status();
 }
 

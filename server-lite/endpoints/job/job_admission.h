@@ -18,6 +18,13 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
              model::Job& job, const cluster::WriteOptions& write, const DriverConfigs::Places& places,
              std::string& warnings);
 
+// Returns the caller of a request that registers or changes a job. While reject_job_registration is set, fails
+// for everyone but management tokens.
+Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state, const cluster::WriteOptions& write);
+
+// Fails if a submitted job has a payload, unless it updates a job that was dispatched with one.
+Status check_payload(const State& state, const model::Job& job);
+
 // Sets the fields that tie a dispatched or periodic child to its parent from the stored job with the same ID,
 // so that an update cannot add, change or remove them.
 void keep_parent(const State& state, model::Job& job);

@@ -12,6 +12,7 @@
 #include "proto/agent/config.pb.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/leader/evaluations.h"
 #include "server-lite/state/job_health.h"
@@ -24,6 +25,10 @@ using model::Job;
 
 bool wants_eval(const Job& job) {
     return !model::is_periodic(job) && !model::is_parameterized(job);
+}
+
+std::string accessor_of(const Caller& caller) {
+    return caller.token ? caller.token->accessor_id() : "";
 }
 
 // Keeps what runs: counts (and resources) of groups that exist already.
@@ -98,8 +103,8 @@ bool keeps_source(const agentconfig::Server& config, const model::JobSubmission&
 void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs,
                   const cluster::JobRegisterRequest& request, Reply<JobRegisterResponse> done) {
     const auto state = replica.store.snapshot();
-    if (state->config().reject_job_registration())
-        return done(make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled"));
+    const auto caller = resolve_submitter(resolver, *state, request.write());
+    if (!caller) return done(caller.error());
     Job job = request.job();
     std::string warnings;
     if (auto status = admit(replica, resolver, driver_configs, *state, job, request.write(),
@@ -108,6 +113,7 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
         return done(std::move(status).error());
     if (auto may = may_mount(resolver, *state, request.write().auth_token(), job); !may)
         return done(may.error());
+    job.set_nomad_token_id(accessor_of(**caller));
     preserve(job, state->job(job.namespace_(), job.id()).get(), request);
     cmd::JobUpsert upsert;
     if (wants_eval(job)) {
@@ -185,6 +191,8 @@ void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRev
                 Reply<JobRegisterResponse> done) {
     const auto state = replica.store.snapshot();
     const auto ns = namespace_of(request.write());
+    const auto caller = resolve_submitter(resolver, *state, request.write());
+    if (!caller) return done(caller.error());
     const auto current = state->job(ns, request.job_id());
     if (!current) return done(make_error(Code::NotFound, "job not found"));
     if (request.job_version() == current->version())
@@ -203,6 +211,7 @@ void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRev
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = *wanted;
     upsert.mutable_job()->set_stop(false);
+    upsert.mutable_job()->set_nomad_token_id(accessor_of(**caller));
     keep_parent(*state, *upsert.mutable_job());
     if (wants_eval(upsert.job()))
         *upsert.mutable_eval() = new_eval(replica.runtime, *wanted, model::kTriggerJobRegister);
@@ -281,7 +290,7 @@ Result<uint64_t> job_versions(const cluster::JobVersionsRequest& request, const 
     if (versions.empty()) return state.table(TableId::Jobs);
     uint64_t index = 0;
     for (const auto& job : versions) {
-        *response.add_versions() = full_job(*job);
+        *response.add_versions() = with_scaling_ids(full_job(*job));
         index = std::max(index, job->modify_index());
     }
     if (!request.diffs()) return index;
@@ -365,7 +374,7 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto job = s.job(ns_of(r), r.job_id());
             if (!job) return s.table(TableId::Jobs);
-            *out.mutable_job() = full_job(*job);
+            *out.mutable_job() = with_scaling_ids(full_job(*job));
             return job->modify_index();
         });
     e.list<ListRequest, JobListResponse>("Job.List", {TableId::Jobs, TableId::Summaries}, job_list);

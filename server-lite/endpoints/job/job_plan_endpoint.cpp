@@ -101,6 +101,7 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     if (job.namespace_().empty()) job.set_namespace_(namespace_of(request.write()));
     if (auto fitted = fit_to_region(job, replica.region); !fitted) return done(std::move(fitted).error());
     const auto state = replica.store.snapshot();
+    const auto payload = check_payload(*state, job);
     keep_parent(*state, job);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(replica.config, *state, job.namespace_()));
@@ -110,6 +111,7 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     response.set_driver_config_validated(true);
     auto errors =
         model::validation_errors(job, {replica.config.job_max_priority(), replica.config.job_max_count()});
+    if (!payload) errors.push_back(payload.error().message());
     if (auto may = admit_to_namespace(*state, job); !may) errors.push_back(may.error().message());
     if (errors.empty())
         if (auto may = admit_schedule(replica.runtime, job); !may) errors.push_back(may.error().message());

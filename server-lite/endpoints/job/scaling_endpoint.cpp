@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Scaling service: changes task group counts, and lists scaling policies for autoscalers.
-#include "base/hash.h"
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/scaling.pb.h"
 #include "server-lite/endpoints/common.h"
-#include "server-lite/scheduler/place.h"
+#include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/endpoints/job/scaling_policies.h"
 
 namespace drover::server {
 namespace {
@@ -62,11 +62,11 @@ Result<cmd::JobUpsert> with_count(const Replica& replica, const State& state, co
     return upsert;
 }
 
-void scale(Replica& replica, const std::shared_ptr<const JobScaleRequest>& request,
+void scale(Replica& replica, TokenResolver& resolver, const std::shared_ptr<const JobScaleRequest>& request,
            Reply<JobRegisterResponse> done) {
     const auto state = replica.store.snapshot();
-    if (state->config().reject_job_registration())
-        return done(make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled"));
+    const auto caller = resolve_submitter(resolver, *state, request->write());
+    if (!caller) return done(caller.error());
     const auto ns = namespace_of(request->write());
     const auto job = state->job(ns, request->job_id());
     if (!job) return done(make_error(Code::NotFound, "job {:?} not found", request->job_id()));
@@ -135,18 +135,13 @@ Result<uint64_t> scale_status(const cluster::JobGetRequest& request, const State
     return index;
 }
 
-// Calls fn(policy) for each scaling policy in the job. IDs are derived from the policy's target, so they are
-// stable across job versions.
+// Calls fn(policy) for each scaling policy in the job.
 template <class Fn>
 void each_policy(const model::Job& job, Fn&& fn) {
     const auto visit = [&](model::ScalingPolicy policy, const std::string& group, const std::string& task) {
-        const auto name =
-            fmt::format("{}\n{}\n{}\n{}\n{}", job.namespace_(), job.id(), group, task, policy.type());
-        policy.set_id(Seeded(fnv64(name.data(), name.size())).uuid());
+        identify_scaling_policy(job, group, task, policy);
         policy.set_namespace_(job.namespace_());
         if (job.stop()) policy.set_enabled(false);
-        policy.set_create_index(job.create_index());
-        policy.set_modify_index(job.job_modify_index());
         fn(std::move(policy));
     };
     if (!job.parent_id().empty()) return;  // dispatched and periodic child jobs are not scaled
@@ -190,7 +185,7 @@ Result<uint64_t> find_policy(const Endpoints& e, const cluster::ScalingPolicyQue
 
 void register_scaling_endpoints(Endpoints& e) {
     e.write<JobScaleRequest, JobRegisterResponse>(
-        "Scaling.Scale", [&replica = e.replica()](auto r, auto done) { scale(replica, r, std::move(done)); },
+        "Scaling.Scale", [&e](auto r, auto done) { scale(e.replica(), e.resolver(), r, std::move(done)); },
         scaled_at);
     e.read<cluster::JobGetRequest, cluster::JobScaleStatusResponse>(
         "Scaling.Status",

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// Derives the IDs and indexes of scaling policies, which are not stored.
+#pragma once
+#include "base/hash.h"
+#include "server-lite/scheduler/place.h"
+
+namespace drover::server {
+
+// Sets the ID and indexes. The ID depends only on the policy's target, so it is stable across job versions.
+inline void identify_scaling_policy(const model::Job& job, const std::string& group, const std::string& task,
+                                    model::ScalingPolicy& policy) {
+    const auto name = fmt::format("{}\n{}\n{}\n{}\n{}", job.namespace_(), job.id(), group, task, policy.type());
+    policy.set_id(Seeded(fnv64(name.data(), name.size())).uuid());
+    policy.set_create_index(job.create_index());
+    policy.set_modify_index(job.job_modify_index());
+}
+
+inline model::Job with_scaling_ids(model::Job job) {
+    if (!job.parent_id().empty()) return job;  // child jobs are not scaled
+    for (auto& group : *job.mutable_task_groups()) {
+        if (group.has_scaling()) identify_scaling_policy(job, group.name(), "", *group.mutable_scaling());
+        for (auto& task : *group.mutable_tasks())
+            for (auto& policy : *task.mutable_scaling_policies())
+                identify_scaling_policy(job, group.name(), task.name(), policy);
+    }
+    return job;
+}
+
+}  // namespace drover::server
