@@ -15,6 +15,7 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     exec/exec_socket.cpp
     exec/tunnel.cpp
     routes/acl.cpp
+    routes/admission.cpp
     routes/agent.cpp
     routes/allocs.cpp
     routes/client.cpp

@@ -2,6 +2,7 @@
 drover_room(NAME cli PCH FULL
   SRCS
     acl/acl_commands.cpp
+    acl/admission_commands.cpp
     acl/auth_method_commands.cpp
     acl/login.cpp
     acl/login_callback.cpp

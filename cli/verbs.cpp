@@ -7,6 +7,7 @@
 namespace drover::cli {
 
 std::vector<Command> acl_commands();
+std::vector<Command> admission_commands();
 std::vector<Command> alloc_commands();
 std::vector<Command> alloc_copy_commands();
 std::vector<Command> alloc_exec_commands();
@@ -62,6 +63,7 @@ namespace {
 
 constexpr std::vector<Command> (*kCommandLists[])() = {
     acl_commands,
+    admission_commands,
     alloc_commands,
     alloc_copy_commands,
     alloc_exec_commands,
@@ -126,6 +128,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"acl policy", "Manages ACL policies"},
     {"acl role", "Manages ACL roles"},
     {"acl token", "Manages ACL tokens"},
+    {"admission", "Manages the policies that jobs must satisfy"},
     {"alloc", "Inspects and controls allocations, the instances of task groups", true},
     {"cluster", "Creates a secure cluster and adds machines to it"},
     {"cluster ca", "Inspects and rotates the cluster's certificate authority"},

@@ -3,6 +3,7 @@
 #include <google/protobuf/stubs/logging.h>
 
 #include "proto/raft/peer.pb.h"
+#include "server-lite/admission/rules.h"
 #include "server-lite/auth/login/claims.h"
 #include "server-lite/log/peers_file.h"
 #include "server-lite/log/raft_io/wire.h"
@@ -24,6 +25,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     (void)raft::decode_members(text);
     (void)read_peers(text, {});
 
+    if (const auto rules = admission::parse_rules("policy", text)) (void)admission::check_rules(*rules);
     (void)CreationKey::parse(text);
     (void)check_placeholders(text, true);
     const size_t newline = text.find('\n');

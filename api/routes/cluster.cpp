@@ -183,7 +183,6 @@ constexpr Route kClusterRoutes[] = {
     {"GET", "/.well-known/jwks.json", signing_keys},
     {"GET", "/.well-known/openid-configuration", openid_configuration},
     {"PUT", "/v1/search/fuzzy", search_names},
-    {"*", "/v1/sentinel/**", paid_by_nomad},
     {"*", "/v1/recommendations", paid_by_nomad},
     {"*", "/v1/recommendations/**", paid_by_nomad},
     {"*", "/v1/recommendation", paid_by_nomad},

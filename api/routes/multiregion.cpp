@@ -29,12 +29,23 @@ class RegionFanout : public std::enable_shared_from_this<RegionFanout<Response, 
         ports::call<Response>(exchange_->cluster(), method_, std::move(request),
                               [self = this->shared_from_this(), at](Result<Response> response) {
                                   if (!response) return self->fail(at, response.error());
-                                  if (at == 0) self->response_ = std::move(*response);
+                                  self->merge(at, std::move(*response));
                                   self->call_region(at + 1);
                               });
     }
 
  private:
+    // Keeps the first region's response, and adds warnings that differ in other regions.
+    void merge(size_t at, Response response) {
+        if (at == 0) {
+            response_ = std::move(response);
+        } else if constexpr (requires { response.warnings(); }) {
+            auto& warnings = *response_.mutable_warnings();
+            if (warnings.find(response.warnings()) == std::string::npos)
+                warnings += fmt::format("{}region {:?}: {}", warnings.empty() ? "" : "\n\n", regions_[at], response.warnings());
+        }
+    }
+
     void fail(size_t at, const Error& error) {
         if (at == 0) return exchange_->fail(error);
         const std::vector<std::string> left(regions_.begin() + static_cast<std::ptrdiff_t>(at),

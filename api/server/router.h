@@ -33,6 +33,7 @@ std::span<const Route> enrollment_routes();
 std::span<const Route> eval_routes();
 std::span<const Route> client_routes();
 std::span<const Route> usage_routes();
+std::span<const Route> admission_routes();
 std::span<const Route> agent_routes();
 std::span<const Route> event_routes();
 std::span<const Route> service_routes();

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/job_submit.h"
 #include "cli/job/monitor.h"
 #include "model/json/json.h"
 #include "proto/cluster/dispatch.pb.h"
@@ -26,6 +27,7 @@ int job_dispatch(Invocation& in) {
         request.set_payload(std::move(*payload));
     }
     request.set_id_prefix_template(in.text("id-prefix-template"));
+    request.set_policy_override(in.on("policy-override"));
     request.set_priority(in.number("priority"));
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -37,6 +39,7 @@ int job_dispatch(Invocation& in) {
     cluster::JobDispatchResponse response;
     auto sent = client->put_message(job_path(name->id, "/dispatch"), request, response, query);
     if (!sent) return fail(in, "Failed to dispatch job: {}", sent.error().message());
+    print_warnings(in, response.warnings());
     KeyValues pairs = {{"Dispatched Job ID", response.dispatched_job_id()}};
     if (!response.eval_id().empty())
         pairs.emplace_back("Evaluation ID", limit_id(response.eval_id(), id_length(in)));
@@ -79,6 +82,7 @@ std::vector<Command> job_dispatch_commands() {
                "If a job was already dispatched with this token, return it instead of creating another."},
               {"id-prefix-template", kText, "A string to insert before the timestamp in the new job's ID."},
               {"priority", kInt, "The new job's priority. Default: the parent job's priority."},
+              kPolicyOverride,
               kDetach,
               kVerbose,
               kUi},

@@ -5,6 +5,7 @@
 #include "cli/framework/verb_flags.h"
 #include "cli/job/job_file.h"
 #include "cli/job/job_run_wait.h"
+#include "cli/job/job_submit.h"
 #include "cli/job/monitor.h"
 #include "cli/output/diff_text.h"
 #include "cli/output/show.h"
@@ -18,12 +19,6 @@ namespace drover::cli {
 namespace {
 
 constexpr int kExitPlanError = 255;
-
-void print_warnings(Invocation& in, std::string_view warnings) {
-    if (warnings.empty()) return;
-    auto text = fmt::format("Job Warnings:\n{}", warnings);
-    in.io.line(in.io.colour ? paint(text, "1;33") + "\n" : text + "\n");
-}
 
 std::string yellow(const Invocation& in, std::string_view text) {
     return in.io.colour ? paint(text, "33") : std::string(text);
@@ -270,7 +265,7 @@ std::vector<Command> job_run_commands() {
                         {"check-index", kText,
                          "Submit only if the job has this modify index; 0 means that it must not exist."},
                         {"output", kBool, "Print the job as API JSON instead of submitting it."},
-                        {"policy-override", kBool, kIgnoredFlagHelp},
+                        kPolicyOverride,
                         {"preserve-counts", kBool, "Keep the counts of existing groups."},
                         {"preserve-resources", kBool, "Keep the resources of existing tasks."},
                         {"eval-priority", kInt, "The evaluation's priority. Default: the job's priority."},
@@ -297,7 +292,7 @@ std::vector<Command> job_run_commands() {
               {"diff", kBool, "Show the differences from the registered job.", "true"},
               {"explain", kBool, "Show where each group would be placed, with the scores of the best nodes."},
               {"json-output", kBool, "Print the plan as JSON."},
-              {"policy-override", kBool, kIgnoredFlagHelp}}),
+              kPolicyOverride}),
          .args = one_argument("<path>"),
          .run = job_plan,
          .client_error_exit = 255},

@@ -2,6 +2,7 @@
 // The `job scale`, `job scaling-events` and `scaling policy` commands.
 #include "base/strings.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/job_submit.h"
 #include "cli/job/monitor.h"
 #include "model/json/json.h"
 #include "proto/cluster/scaling.pb.h"
@@ -55,12 +56,14 @@ int job_scale(Invocation& in) {
     request.set_count(*count);
     (*request.mutable_target())["Job"] = name->id;
     (*request.mutable_target())["Group"] = group;
+    request.set_policy_override(in.on("policy-override"));
     request.set_message("submitted using the drover CLI");
     request.set_job_modify_index(static_cast<uint64_t>(std::max<int64_t>(0, in.number("check-index"))));
     cluster::JobRegisterResponse response;
     const auto sent = client->put_message(job_path(name->id, "/scale"), request, response,
                                           {{"namespace", name->namespace_name}});
     if (!sent) return fail(in, "Error submitting scaling request: {}", sent.error().message());
+    print_warnings(in, response.warnings());
     return follow(in, *client, response.eval_id());
 }
 
@@ -146,7 +149,7 @@ std::vector<Command> job_scale_commands() {
          .usage = "[options] <job> [<group>] <count>",
          .description = "The count must be within the limits of the group's scaling block. The group name is "
                         "optional if the job has only one group.",
-         .flags = {{"check-index", kInt, "Scale only if the job has this modify index."}, kDetach, kVerbose},
+         .flags = {{"check-index", kInt, "Scale only if the job has this modify index."}, kPolicyOverride, kDetach, kVerbose},
          .args = {2, 3, "This command requires at least two arguments: <job> [<group>] <count>"},
          .run = job_scale},
         {.name = "job scaling-events",

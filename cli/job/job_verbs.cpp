@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/job_submit.h"
 #include "cli/job/monitor.h"
 #include "cli/output/diff_text.h"
 #include "cli/output/show.h"
@@ -85,11 +86,13 @@ int job_revert(Invocation& in) {
     }
     cluster::JobRevertRequest request;
     request.set_job_id(name->id);
+    request.set_policy_override(in.on("policy-override"));
     request.set_job_version(*version);
     cluster::JobRegisterResponse response;
     auto sent = client->put_message(job_path(name->id, "/revert"), request, response,
                                     {{"namespace", name->namespace_name}});
-    if (!sent) return fail(in, "Error retrieving job versions: {}", sent.error().message());
+    if (!sent) return fail(in, "Error reverting job: {}", sent.error().message());
+    print_warnings(in, response.warnings());
     return follow(in, *client, response.eval_id());
 }
 
@@ -314,7 +317,7 @@ std::vector<Command> job_commands() {
         {.name = "job revert",
          .synopsis = "Reverts a job to an earlier version",
          .usage = "[options] <job> <version|tag>",
-         .flags = {kDetach, kVerbose},
+         .flags = {kPolicyOverride, kDetach, kVerbose},
          .args = {2, 2, "This command takes two arguments: <job> <version>"},
          .run = job_revert},
     };

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `job start` and `job tag` commands.
 #include "cli/framework/verb_flags.h"
+#include "cli/job/job_submit.h"
 #include "cli/job/monitor.h"
 #include "proto/cluster/job_versions.pb.h"
 
@@ -25,6 +26,7 @@ int job_start(Invocation& in) {
         return fail(in, "Job {} is not stopped; drover job restart restarts its tasks", quoted(name->id));
     job.set_stop(false);
     job.clear_version_tag();
+    request.set_policy_override(in.on("policy-override"));
     request.set_enforce_index(true);
     request.set_job_modify_index(job.job_modify_index());
     // Resubmit the original job file too. Stopping the job created a new version without one, so fetch the
@@ -36,6 +38,7 @@ int job_start(Invocation& in) {
     cluster::JobRegisterResponse response;
     if (auto sent = client->put_message("/v1/jobs", request, response, scope); !sent)
         return fail(in, "Error starting job: {}", sent.error().message());
+    print_warnings(in, response.warnings());
     if (response.eval_id().empty() || in.on("detach")) in.io.line("Job start successful");
     return follow(in, *client, response.eval_id());
 }
@@ -83,7 +86,7 @@ std::vector<Command> job_version_commands() {
         {.name = "job start",
          .synopsis = "Starts a stopped job",
          .usage = "[options] <job>",
-         .flags = {kDetach, kVerbose},
+         .flags = {kPolicyOverride, kDetach, kVerbose},
          .args = one_argument("<job>"),
          .run = job_start},
         {.name = "job tag apply",

@@ -5,6 +5,7 @@ namespace drover::server {
 
 // Each of these functions is defined in the *_endpoint.cpp file of its service.
 void register_acl_endpoints(Endpoints&);
+void register_admission_endpoints(Endpoints&);
 void register_alloc_endpoints(Endpoints&, const DutyRef<RollingRestart>&);
 void register_cluster_endpoints(Endpoints&, const Membership&, ServerMetrics&, const DutyRef<Leader>&);
 void register_csi_controller_endpoints(Endpoints&, const DutyRef<CsiCalls>&);
@@ -40,6 +41,7 @@ void register_volume_endpoints(Endpoints&);
 void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     const auto duty = [&](auto member) { return duty_of(deps.leader, member); };
     register_acl_endpoints(e);
+    register_admission_endpoints(e);
     register_alloc_endpoints(e, duty(&Leader::restarts));
     register_cluster_endpoints(e, deps.membership, deps.metrics, deps.leader);
     register_csi_controller_endpoints(e, duty(&Leader::csi_calls));

@@ -5,6 +5,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/admission/enforce.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/canaries.h"
@@ -172,6 +173,8 @@ cmd::DeploymentUpdate failure_of(const Replica& replica, const State& state,
             description += fmt::format(
                 " - not rolling back to stable job version {} as current job has same specification",
                 stable->version());
+        } else if (const auto allowed = admission::recheck(state, *stable); !allowed) {
+            description += fmt::format(" - not rolling back to stable job version {}: {}", stable->version(), allowed.error().message());
         } else {
             description += fmt::format(" - rolling back to job version {}", stable->version());
             *update.mutable_revert()->mutable_job() = *stable;

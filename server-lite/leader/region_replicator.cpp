@@ -38,6 +38,15 @@ void copy_table(const State& state, const RowList<T>& wanted, RowList<T>& change
     });
 }
 
+// Appends additions before removals, so that renaming a policy leaves no gap in enforcement.
+void copy_admission_policies(const State& state, const cluster::ReplicationResponse& response, std::vector<cmd::Command>& commands) {
+    RowList<AdmissionPolicies> changed;
+    KeyList removed;
+    copy_table<AdmissionPolicies>(state, response.admission_policies(), changed, removed);
+    for (const auto& policy : changed) *commands.emplace_back().mutable_admission_policy_upsert() = policy;
+    for (const auto& name : removed) commands.emplace_back().set_admission_policy_remove(name);
+}
+
 void copy_namespaces(const State& state, const cluster::ReplicationResponse& response,
                      cmd::NamespaceChange& change) {
     KeyList namespaces, quotas;
@@ -152,6 +161,8 @@ void RegionReplicator::on_response(uint64_t since, const cluster::ReplicationRes
     auto commands = response.meta().index() < since
                         ? std::nullopt
                         : replication_commands(*replica_.store.snapshot(), response);
+    // These go last: a region with older servers refuses them, and must still receive everything else.
+    if (commands) copy_admission_policies(*replica_.store.snapshot(), response, *commands);
     const uint64_t next = commands ? response.meta().index() : 0;
     if (!commands) commands.emplace();
     write(std::make_shared<const std::vector<cmd::Command>>(std::move(*commands)), 0, next);

@@ -416,6 +416,15 @@ class TablesTest : public ::testing::Test {
         apply(std::move(command));
     }
 
+    void admission_policy() {
+        cmd::Command command;
+        if (pick(3) == 0)
+            command.set_admission_policy_remove(name("policy", 4));
+        else
+            command.mutable_admission_policy_upsert()->set_name(name("policy", 4));
+        apply(std::move(command));
+    }
+
     void enrollment() {
         cmd::Command command;
         auto& change = *command.mutable_enrollment_change();
@@ -444,7 +453,7 @@ class TablesTest : public ::testing::Test {
             &TablesTest::signing_key,  &TablesTest::namespaces, &TablesTest::login,
             &TablesTest::launch,       &TablesTest::scaling,    &TablesTest::volume,
             &TablesTest::version_mark, &TablesTest::csi_volume, &TablesTest::node_pool,
-            &TablesTest::enrollment};
+            &TablesTest::enrollment,   &TablesTest::admission_policy};
         (this->*kCommands[pick(kCommands.size())])();
     }
 

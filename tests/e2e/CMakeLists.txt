@@ -52,6 +52,7 @@ drover_python_test(NAME etcd LABEL e2e SCRIPT servers_in_etcd_test.py TIMEOUT 60
 drover_python_test(NAME etcd_recovery LABEL e2e SCRIPT etcd_recovery_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_ca LABEL e2e SCRIPT cluster_ca_test.py TIMEOUT 600)
 drover_python_test(NAME backup_page LABEL e2e SCRIPT backup_page_test.py TIMEOUT 600)
+drover_python_test(NAME admission_policies LABEL e2e SCRIPT admission_policies_test.py TIMEOUT 600)
 drover_python_test(NAME namespaces LABEL e2e SCRIPT namespaces_test.py TIMEOUT 600)
 drover_python_test(NAME access LABEL e2e SCRIPT access_test.py TIMEOUT 600)
 drover_python_test(NAME identities LABEL e2e SCRIPT identities_test.py TIMEOUT 600)

@@ -270,6 +270,14 @@ class Responses(unittest.TestCase):
             self.call(register, {"Volumes": [{**volume, "ExternalID": created["ExternalID"]}]})
         self.call("DELETE /v1/volume/csi/{volume_id}/delete")
 
+    def test_admission_policies(self) -> None:
+        with self.covering("Admission policies"):
+            self.ids["name"] = "any"
+            rules = 'rule "any" {\n condition = true\n error_message = "never"\n}'
+            self.call("PUT /v1/sentinel/policy/{name}", {"Name": "any", "EnforcementLevel": "advisory", "Policy": rules})
+            self.get("/v1/sentinel", "/policies", "/policy/{name}")
+            self.call("DELETE /v1/sentinel/policy/{name}")
+
     def test_namespaces(self) -> None:
         with self.covering("Namespaces and quotas"):
             self.ids["name"] = "team"

@@ -5,6 +5,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/dispatch.pb.h"
+#include "server-lite/admission/enforce.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/leader/periodic_dispatcher.h"
@@ -156,18 +157,23 @@ void dispatch_job(Replica& replica, TokenResolver& resolver, const std::shared_p
     if (respond_if_duplicate()) return;
     auto launch = launch_of(replica, **parent, *request);
     if (!launch) return done(std::move(launch).error());
+    std::string warnings;
+    if (auto allowed = admission::enforce(*before, {launch->child(), **caller, "dispatch", request->policy_override()}, warnings); !allowed)
+        return done(std::move(allowed).error());
     auto command = command_for(request->write());
     const auto id = launch->child().id();
     *command.mutable_job_launch() = std::move(*launch);
     replica.propose(std::move(command),
-                    [&replica, request, id, done, respond_if_duplicate](const Result<uint64_t>& index) {
+                    [&replica, request, id, warnings, done, respond_if_duplicate](const Result<uint64_t>& index) {
                         if (!index) {
                             // A concurrent request with the same idempotency token may have won.
                             if (!respond_if_duplicate()) done(index.error());
                             return;
                         }
                         const auto state = replica.store.snapshot();
-                        done(dispatched(state->job(namespace_of(request->write()), id), *state, *index));
+                        auto response = dispatched(state->job(namespace_of(request->write()), id), *state, *index);
+response.set_warnings(warnings);
+done(std::move(response));
                     });
 }
 
@@ -187,6 +193,7 @@ void force_periodic(Replica& replica, TokenResolver& resolver, const std::shared
         return done(make_error(Code::InvalidArgument,
                                "job \"{}\" is disabled: its periodic block has enabled = false",
                                request->job_id()));
+    if (auto allowed = admission::recheck(*before, **parent); !allowed) return done(std::move(allowed).error());
     auto command = command_for(request->write());
     *command.mutable_job_launch() = periodic_launch(replica.runtime, **parent, replica.runtime.unix_now());
     propose_and_reply(replica, std::move(command), std::move(done), std::bind_front(forced_at, *request));

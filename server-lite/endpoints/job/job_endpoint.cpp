@@ -10,6 +10,7 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/admission/enforce.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
@@ -115,6 +116,8 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
         return done(may.error());
     job.set_nomad_token_id(accessor_of(**caller));
     preserve(job, state->job(job.namespace_(), job.id()).get(), request);
+    if (auto allowed = admission::enforce(*state, {job, **caller, "register", request.policy_override()}, warnings); !allowed)
+        return done(std::move(allowed).error());
     cmd::JobUpsert upsert;
     if (wants_eval(job)) {
         *upsert.mutable_eval() = new_eval(replica.runtime, job, model::kTriggerJobRegister);
@@ -213,6 +216,9 @@ void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRev
     upsert.mutable_job()->set_stop(false);
     upsert.mutable_job()->set_nomad_token_id(accessor_of(**caller));
     keep_parent(*state, *upsert.mutable_job());
+    std::string warnings;
+    if (auto allowed = admission::enforce(*state, {upsert.job(), **caller, "revert", request.policy_override()}, warnings); !allowed)
+        return done(std::move(allowed).error());
     if (wants_eval(upsert.job()))
         *upsert.mutable_eval() = new_eval(replica.runtime, *wanted, model::kTriggerJobRegister);
     auto submission = state->submission(ns, request.job_id(), wanted->version());
@@ -221,7 +227,7 @@ void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRev
     if (submission) *upsert.mutable_submission() = *submission;
     upsert.set_enforce_index(true);
     upsert.set_job_modify_index(current->job_modify_index());
-    put_job(replica, std::move(upsert), request.write().request_id(), "", std::move(done));
+    put_job(replica, std::move(upsert), request.write().request_id(), std::move(warnings), std::move(done));
 }
 
 model::JobListStub stub_of(const State& state, const Job& job) {
@@ -349,7 +355,7 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
         "Job.Register",
         [&replica, &resolver, &driver_configs](auto r, auto done) {
             // The calling thread may be one that serves connections.
-            if (!model::has_expressions(r->job()))
+            if (!model::has_expressions(r->job()) && replica.store.snapshot()->admission_policies.size() == 0)
                 return job_register(replica, resolver, driver_configs, *r, done);
             if (!replica.pool.post([&replica, &resolver, &driver_configs, r, done] {
                     job_register(replica, resolver, driver_configs, *r, done);

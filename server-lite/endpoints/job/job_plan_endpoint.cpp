@@ -6,6 +6,7 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/admission/enforce.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
@@ -58,6 +59,10 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
                             request.config_places(), *response.mutable_warnings());
         !status)
         return done(std::move(status).error());
+    const auto caller = resolver.resolve(*copy, request.write().auth_token());
+    if (!caller) return done(caller.error());
+    if (auto allowed = admission::enforce(*copy, {job, **caller, "register", request.policy_override()}, *response.mutable_warnings()); !allowed)
+        return done(std::move(allowed).error());
     const auto existing = copy->job(job.namespace_(), job.id());
     if (existing) response.set_job_modify_index(existing->job_modify_index());
     response.set_index(response.job_modify_index());

@@ -4,6 +4,7 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/scaling.pb.h"
+#include "server-lite/admission/enforce.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
@@ -88,14 +89,21 @@ void scale(Replica& replica, TokenResolver& resolver, const std::shared_ptr<cons
     event.set_message(request->message());
     event.set_error(request->error());
     if (request->has_meta()) *event.mutable_meta() = request->meta();
+    std::string warnings;
     if (request->has_count()) {
         auto upsert = with_count(replica, *state, *job, group->name(), *request);
         if (!upsert) return done(std::move(upsert).error());
+    if (auto allowed = admission::enforce(*state, {upsert->job(), **caller, "scale", request->policy_override()}, warnings); !allowed)
+        return done(std::move(allowed).error());
         event.set_count(request->count());
         if (upsert->has_eval()) event.set_eval_id(upsert->eval().id());
         *scaling.mutable_job() = std::move(*upsert);
     }
-    propose_and_reply(replica, std::move(command), std::move(done), std::bind_front(scaled_at, *request));
+    propose_and_reply(replica, std::move(command), std::move(done), [request, warnings](const State& after, uint64_t index) {
+ auto response = scaled_at(*request, after, index);
+ response.set_warnings(warnings);
+ return response;
+});
 }
 
 // Reports each task group's desired and actual allocation counts. Canaries are not counted, because they run

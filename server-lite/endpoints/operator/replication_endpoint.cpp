@@ -18,9 +18,10 @@ void register_replication_endpoints(Endpoints& e) {
     e.list<ListRequest, ReplicationResponse>(
         "Replication.Read",
         {TableId::Namespaces, TableId::Quotas, TableId::AccessPolicies, TableId::AccessRoles,
-         TableId::AccessTokens, TableId::AuthMethods, TableId::BindingRules},
+         TableId::AccessTokens, TableId::AuthMethods, TableId::BindingRules, TableId::AdmissionPolicies},
         [&resolver = e.resolver()](const ListRequest& r, const State& s, const ListFilter&,
                                    ReplicationResponse& out) -> Status {
+            copy_rows<AdmissionPolicies>(s, *out.mutable_admission_policies());
             copy_rows<Namespaces>(s, *out.mutable_namespaces());
             copy_rows<Quotas>(s, *out.mutable_quotas());
             out.set_access_control(resolver.enabled());

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routes for admission policies. They have the paths of Nomad's Sentinel API, so that its clients can manage them.
+#include "api/routes/acl.h"
+#include "api/server/router.h"
+#include "proto/cluster/admission.pb.h"
+
+namespace drover::api {
+namespace {
+
+void list_admission_policies(const ExchangePtr& exchange) {
+    list_acl(exchange, "Admission.List", &cluster::AdmissionPolicyListResponse::policies);
+}
+
+void get_admission_policy(const ExchangePtr& exchange) {
+    get_acl(exchange, "Admission.Get", exchange->args[0], "admission policy not found",
+            &cluster::AdmissionPolicyResponse::has_policy, &cluster::AdmissionPolicyResponse::policy);
+}
+
+void put_admission_policy(const ExchangePtr& exchange) {
+    cluster::PutAdmissionPolicyRequest request;
+    if (!read_body(exchange, *request.mutable_policy())) return;
+    if (request.policy().name() != exchange->args[0])
+        return exchange->fail(400, fmt::format("the policy's name is {:?} in the body, but {:?} in the path", request.policy().name(), exchange->args[0]));
+    read_write(exchange, *request.mutable_write());
+    call_acl<cluster::WriteMeta>(exchange, "Admission.Put", std::move(request), answer_done);
+}
+
+void delete_admission_policy(const ExchangePtr& exchange) {
+    remove_acl(exchange, "Admission.Delete");
+}
+
+constexpr Route kAdmissionRoutes[] = {
+    {"GET", "/v1/sentinel/policies", list_admission_policies},
+    {"GET", "/v1/sentinel/policy/**", get_admission_policy},
+    {"PUT", "/v1/sentinel/policy/**", put_admission_policy},
+    {"DELETE", "/v1/sentinel/policy/**", delete_admission_policy},
+};
+
+}  // namespace
+
+std::span<const Route> admission_routes() {
+    return kAdmissionRoutes;
+}
+
+}  // namespace drover::api
