@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes for admission policies. They have the paths of Nomad's Sentinel API, so that its clients can manage them.
+// Routes for admission policies. They have the paths of Nomad's Sentinel API, so that its clients can manage
+// them.
 #include "api/routes/acl.h"
 #include "api/server/router.h"
 #include "proto/cluster/admission.pb.h"
@@ -20,7 +21,8 @@ void put_admission_policy(const ExchangePtr& exchange) {
     cluster::PutAdmissionPolicyRequest request;
     if (!read_body(exchange, *request.mutable_policy())) return;
     if (request.policy().name() != exchange->args[0])
-        return exchange->fail(400, fmt::format("the policy's name is {:?} in the body, but {:?} in the path", request.policy().name(), exchange->args[0]));
+        return exchange->fail(400, fmt::format("the policy's name is {:?} in the body, but {:?} in the path",
+                                               request.policy().name(), exchange->args[0]));
     read_write(exchange, *request.mutable_write());
     call_acl<cluster::WriteMeta>(exchange, "Admission.Put", std::move(request), answer_done);
 }

@@ -218,7 +218,8 @@ bool read_job(const ExchangePtr& exchange, Req& request) {
     constexpr bool kValidating = std::is_same_v<Req, cluster::JobValidateRequest>;
     if (!read_body(exchange, request)) return false;
     // Validation reports a missing ID among its findings.
-    if (!(kValidating && request.has_job()) && !check_job(exchange, request.job(), request.has_job())) return false;
+    if (!(kValidating && request.has_job()) && !check_job(exchange, request.job(), request.has_job()))
+        return false;
     read_write(exchange, *request.mutable_write());
     // Servers use the job's namespace if it has one. Validation never overrides it, as in Nomad.
     if (!request.write().namespace_().empty() && !kValidating)

@@ -42,7 +42,8 @@ class RegionFanout : public std::enable_shared_from_this<RegionFanout<Response, 
         } else if constexpr (requires { response.warnings(); }) {
             auto& warnings = *response_.mutable_warnings();
             if (warnings.find(response.warnings()) == std::string::npos)
-                warnings += fmt::format("{}region {:?}: {}", warnings.empty() ? "" : "\n\n", regions_[at], response.warnings());
+                warnings += fmt::format("{}region {:?}: {}", warnings.empty() ? "" : "\n\n", regions_[at],
+                                        response.warnings());
         }
     }
 

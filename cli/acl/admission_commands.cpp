@@ -13,7 +13,8 @@ std::string admission_path(const std::string& name) {
 
 int admission_apply(Invocation& in) {
     // There is no default level, so that updating a policy cannot weaken it by accident.
-    if (!in.given("level")) return usage_error(in, "-level is required: advisory, soft-mandatory or hard-mandatory");
+    if (!in.given("level"))
+        return usage_error(in, "-level is required: advisory, soft-mandatory or hard-mandatory");
     constexpr uint64_t kBytesRead = 1 << 20;  // the servers enforce the actual limit
     auto text = read_input(in, in.args[1], kBytesRead);
     if (!text) return fail(in, "Error reading the policy: {}", text.error().message());
@@ -46,7 +47,9 @@ int admission_info(Invocation& in) {
     if (auto got = client->get_message(admission_path(in.args[0]), policy); !got)
         return fail(in, "Error reading admission policy: {}", got.error().message());
     if (wants_data(in)) return print_data(in, model::json::encode(policy));
-    in.io.line(key_values({{"Name", policy.name()}, {"Level", policy.enforcement_level()}, {"Description", policy.description()}}));
+    in.io.line(key_values({{"Name", policy.name()},
+                           {"Level", policy.enforcement_level()},
+                           {"Description", policy.description()}}));
     in.io.line("\n" + policy.policy());
     return kExitOk;
 }
@@ -58,7 +61,8 @@ int admission_list(Invocation& in) {
     if (!policies) return fail(in, "Error listing admission policies: {}", policies.error().message());
     if (wants_data(in)) return print_data(in, model::json::encode_list(*policies));
     std::vector<Row> rows = {{"Name", "Level", "Description"}};
-    for (const auto& policy : *policies) rows.push_back({policy.name(), policy.enforcement_level(), policy.description()});
+    for (const auto& policy : *policies)
+        rows.push_back({policy.name(), policy.enforcement_level(), policy.description()});
     in.io.line(policies->empty() ? "No admission policies found" : table(rows));
     return kExitOk;
 }
@@ -70,7 +74,8 @@ std::vector<Command> admission_commands() {
         {.name = "admission apply",
          .synopsis = "Creates or replaces an admission policy",
          .usage = "[options] <name> <path>",
-         .description = "Reads HCL rules from a file, or from standard input with \"-\". Jobs that are already registered keep running.",
+         .description = "Reads HCL rules from a file, or from standard input with \"-\". Jobs that are "
+                        "already registered keep running.",
          .flags = {{"level", kText, "advisory, soft-mandatory or hard-mandatory (required)."},
                    {"description", kText, "A description of the policy."}},
          .args = {2, 2, "This command takes two arguments: <name> <path>"},

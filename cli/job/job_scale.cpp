@@ -149,7 +149,10 @@ std::vector<Command> job_scale_commands() {
          .usage = "[options] <job> [<group>] <count>",
          .description = "The count must be within the limits of the group's scaling block. The group name is "
                         "optional if the job has only one group.",
-         .flags = {{"check-index", kInt, "Scale only if the job has this modify index."}, kPolicyOverride, kDetach, kVerbose},
+         .flags = {{"check-index", kInt, "Scale only if the job has this modify index."},
+                   kPolicyOverride,
+                   kDetach,
+                   kVerbose},
          .args = {2, 3, "This command requires at least two arguments: <job> [<group>] <count>"},
          .run = job_scale},
         {.name = "job scaling-events",

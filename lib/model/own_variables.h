@@ -7,8 +7,9 @@
 
 namespace drover::model {
 
-// Returns the ID of the registered job that launched `job`, or an empty string if none did. For a periodic run of a
-// dispatched job, this is the grandparent. Workload identities, attached ACL policies and variables use this ID.
+// Returns the ID of the registered job that launched `job`, or an empty string if none did. For a periodic
+// run of a dispatched job, this is the grandparent. Workload identities, attached ACL policies and variables
+// use this ID.
 inline std::string root_parent_id(const Job& job) {
     const auto& parent = job.parent_id();
     if (!job.dispatched() || !job.id().starts_with(parent + "/periodic-")) return parent;

@@ -16,8 +16,8 @@ constexpr const char* kJobScope = "submit-job";
 
 using Violations = std::vector<std::string>;
 
-// Evaluates the policies of one level that changed after the index `since`. Each level has its own budget, so that
-// an expensive advisory policy cannot make a mandatory one fail.
+// Evaluates the policies of one level that changed after the index `since`. Each level has its own budget, so
+// that an expensive advisory policy cannot make a mandatory one fail.
 Violations violations_at(std::string_view level, const State& state, const Submission& submission,
                          const Result<hcl::Value>& job, uint64_t since = 0) {
     const auto context = rule_context(job ? *job : hcl::Value(), submitter_value(state, submission.caller),
@@ -26,9 +26,12 @@ Violations violations_at(std::string_view level, const State& state, const Submi
     state.admission_policies.each([&](std::string_view name, const RowPtr<AdmissionPolicies>& policy) {
         if (policy->enforcement_level() != level || policy->modify_index() <= since) return;
         const auto rules = parse_rules(policy->name(), policy->policy());
-        const auto found = job && rules ? find_violations(*rules, context)
-                                        : Violations{"cannot be evaluated: " + (job ? rules.error() : job.error()).message()};
-        for (const auto& text : found) out.push_back(fmt::format("{} admission policy {:?}: {}", level, name, text));
+        const auto found =
+            job && rules
+                ? find_violations(*rules, context)
+                : Violations{"cannot be evaluated: " + (job ? rules.error() : job.error()).message()};
+        for (const auto& text : found)
+            out.push_back(fmt::format("{} admission policy {:?}: {}", level, name, text));
     });
     return out;
 }
@@ -38,13 +41,18 @@ Violations violations_at(std::string_view level, const State& state, const Submi
 Status validate_policy(const State& state, model::AdmissionPolicy& policy) {
     if (policy.scope().empty()) policy.set_scope(kJobScope);
     if (policy.scope() != kJobScope)
-        return make_error(Code::InvalidArgument, "unsupported scope {:?}: expected {}", policy.scope(), kJobScope);
+        return make_error(Code::InvalidArgument, "unsupported scope {:?}: expected {}", policy.scope(),
+                          kJobScope);
     const auto& level = policy.enforcement_level();
     if (level != kAdvisory && level != kSoftMandatory && level != kHardMandatory)
-        return make_error(Code::InvalidArgument, "unknown enforcement level {:?}: expected {}, {} or {}", level, kAdvisory, kSoftMandatory, kHardMandatory);
+        return make_error(Code::InvalidArgument, "unknown enforcement level {:?}: expected {}, {} or {}",
+                          level, kAdvisory, kSoftMandatory, kHardMandatory);
     if (state.admission_policies.size() >= kPoliciesMax && !state.admission_policies.get(policy.name()))
-        return make_error(Code::FailedPrecondition, "at most {} admission policies are allowed: merge or delete some", kPoliciesMax);
-    DROVER_TRY(const auto rules, parse_rules(policy.name(), policy.policy()).context("invalid policy (expected HCL rule blocks)"));
+        return make_error(Code::FailedPrecondition,
+                          "at most {} admission policies are allowed: merge or delete some", kPoliciesMax);
+    DROVER_TRY(
+        const auto rules,
+        parse_rules(policy.name(), policy.policy()).context("invalid policy (expected HCL rule blocks)"));
     return check_rules(rules);
 }
 
@@ -59,9 +67,12 @@ Status enforce(const State& state, const Submission& submission, std::string& wa
         return Error(Code::InvalidArgument, model::format_errors(hard));
     }
     if (!soft.empty() && !submission.policy_override)
-        return make_error(Code::InvalidArgument, "{}Change the job, or use -policy-override.", model::format_errors(soft));
+        return make_error(Code::InvalidArgument, "{}Change the job, or use -policy-override.",
+                          model::format_errors(soft));
     if (!soft.empty() && !submission.caller.rights.may(kOverride, submission.job.namespace_()))
-        return make_error(Code::PermissionDenied, "Permission denied: overriding an admission policy needs the sentinel-override capability in namespace {:?}",
+        return make_error(Code::PermissionDenied,
+                          "Permission denied: overriding an admission policy needs the sentinel-override "
+                          "capability in namespace {:?}",
                           submission.job.namespace_());
     auto notes = violations_at(kAdvisory, state, submission, job);
     for (const auto& text : soft) notes.push_back("overridden: " + text);
@@ -74,7 +85,8 @@ Status recheck(const State& state, const model::Job& job) {
     if (state.table(TableId::AdmissionPolicies) <= job.job_modify_index()) return {};
     Caller submitter;
     submitter.token = state.access_tokens.get(job.nomad_token_id());
-    const auto found = violations_at(kHardMandatory, state, {job, submitter, "register"}, job_value(job), job.job_modify_index());
+    const auto found = violations_at(kHardMandatory, state, {job, submitter, "register"}, job_value(job),
+                                     job.job_modify_index());
     if (found.empty()) return {};
     return Error(Code::InvalidArgument, found.front());
 }

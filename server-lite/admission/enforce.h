@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Enforces the stored admission policies on a job. Evaluation can take seconds, so it must not run on a thread
-// that serves connections or applies the log.
+// Enforces the stored admission policies on a job. Evaluation can take seconds, so it must not run on a
+// thread that serves connections or applies the log.
 #pragma once
 #include "server-lite/auth/token_resolver.h"
 
@@ -19,8 +19,8 @@ struct Submission {
 // Fails if the job violates a mandatory policy. Appends advisory and overridden violations to `warnings`.
 Status enforce(const State& state, const Submission& submission, std::string& warnings);
 
-// Checks a stored job version against the hard-mandatory policies that have changed since it was admitted, as if
-// its submitter registered it again.
+// Checks a stored job version against the hard-mandatory policies that have changed since it was admitted, as
+// if its submitter registered it again.
 Status recheck(const State& state, const model::Job& job);
 
 }  // namespace drover::server::admission

@@ -77,14 +77,16 @@ class MessageConverter {
             case FieldDescriptor::CPPTYPE_UINT64:
                 return hcl::Number::from_uint64(i < 0 ? r.GetUInt64(m, f) : r.GetRepeatedUInt64(m, f, i));
             case FieldDescriptor::CPPTYPE_DOUBLE:
-                return number_or_null(hcl::Number::from_double(i < 0 ? r.GetDouble(m, f) : r.GetRepeatedDouble(m, f, i)));
+                return number_or_null(
+                    hcl::Number::from_double(i < 0 ? r.GetDouble(m, f) : r.GetRepeatedDouble(m, f, i)));
             case FieldDescriptor::CPPTYPE_STRING: {
                 auto text = i < 0 ? r.GetString(m, f) : r.GetRepeatedString(m, f, i);
                 return f->type() == FieldDescriptor::TYPE_BYTES ? base64_encode(text) : std::move(text);
             }
             case FieldDescriptor::CPPTYPE_MESSAGE:
                 if (i >= 0) return convert(r.GetRepeatedMessage(m, f, i));
-                return r.HasField(m, f) || is_inline(*f->message_type()) ? convert(r.GetMessage(m, f)) : Value();
+                return r.HasField(m, f) || is_inline(*f->message_type()) ? convert(r.GetMessage(m, f))
+                                                                         : Value();
             default:  // jobs have no floats or enums
                 return Value::unknown();
         }
@@ -99,7 +101,8 @@ Result<Value> job_value(const model::Job& job) {
     MessageConverter converter;
     auto value = converter.convert(job);
     if (converter.too_large())
-        return make_error(Code::ResourceExhausted, "the job has more than {} fields: split it into several jobs", kJobValuesMax);
+        return make_error(Code::ResourceExhausted,
+                          "the job has more than {} fields: split it into several jobs", kJobValuesMax);
     return value;
 }
 

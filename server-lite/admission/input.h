@@ -6,8 +6,8 @@
 
 namespace drover::server::admission {
 
-// Returns the job with the field names of the API. Lists and maps are never null, an unset scalar is zero, and an
-// absent block is null. Fails if the job exceeds kJobValuesMax.
+// Returns the job with the field names of the API. Lists and maps are never null, an unset scalar is zero,
+// and an absent block is null. Fails if the job exceeds kJobValuesMax.
 Result<hcl::Value> job_value(const model::Job& job);
 
 // Describes the caller without its secret.

@@ -7,8 +7,9 @@ namespace drover::server::admission {
 
 inline constexpr size_t kPoliciesMax = 100;
 inline constexpr size_t kPolicyBytesMax = 32u << 10;
-inline constexpr size_t kJobValuesMax = 500'000;  // fields and elements; each takes a few hundred bytes in HCL
-inline constexpr size_t kViolationsMax = 10;      // reported per policy
+inline constexpr size_t kJobValuesMax =
+    500'000;                                  // fields and elements; each takes a few hundred bytes in HCL
+inline constexpr size_t kViolationsMax = 10;  // reported per policy
 inline constexpr size_t kViolationCharactersMax = 1000;
 
 }  // namespace drover::server::admission

@@ -15,7 +15,8 @@ using hcl::Value;
 const hcl::Functions& rule_functions() {
     static const auto kFunctions = [] {
         auto all = hcl::job_functions(hcl::closed_environment());
-        for (const char* name : {"abspath", "bcrypt", "file", "filebase64", "fileexists", "fileset", "pathexpand", "rsadecrypt", "uuidv4"})
+        for (const char* name : {"abspath", "bcrypt", "file", "filebase64", "fileexists", "fileset",
+                                 "pathexpand", "rsadecrypt", "uuidv4"})
             all.erase(name);
         return all;
     }();
@@ -23,12 +24,14 @@ const hcl::Functions& rule_functions() {
 }
 
 Rule parse_rule(const hcl::Block& block, hcl::Diagnostics& diagnostics) {
-    const auto content = block.body->content({{{"each"}, {"when"}, {"condition", true}, {"error_message", true}}, {}}, diagnostics);
+    const auto content = block.body->content(
+        {{{"each"}, {"when"}, {"condition", true}, {"error_message", true}}, {}}, diagnostics);
     const auto expression = [&](const char* name) {
         const auto* attribute = content.attribute(name);
         return attribute ? attribute->expression : nullptr;
     };
-    Rule rule{block.labels[0], Rule::Each::Job, expression("when"), expression("condition"), expression("error_message")};
+    Rule rule{block.labels[0], Rule::Each::Job, expression("when"), expression("condition"),
+              expression("error_message")};
     if (const auto each = expression("each")) {
         hcl::EvalContext constant;
         constant.variables_allowed = false;
@@ -39,13 +42,16 @@ Rule parse_rule(const hcl::Block& block, hcl::Diagnostics& diagnostics) {
         else if (value == Value::string("task"))
             rule.each = Rule::Each::Task;
         else if (value.is_known())
-            diagnostics.error("Invalid each", fmt::format(R"(Expected "group" or "task", found {}.)", value.text()), each->range());
+            diagnostics.error("Invalid each",
+                              fmt::format(R"(Expected "group" or "task", found {}.)", value.text()),
+                              each->range());
     }
     return rule;
 }
 
 // Checks the field names in `path` against the schema, up to the first list, map or free-form value.
-void check_fields(const hcl::Traversal& path, const google::protobuf::Descriptor* type, hcl::Diagnostics& diagnostics) {
+void check_fields(const hcl::Traversal& path, const google::protobuf::Descriptor* type,
+                  hcl::Diagnostics& diagnostics) {
     for (size_t at = 1; type && at < path.steps.size(); ++at) {
         const auto& step = path.steps[at];
         if (step.kind != hcl::TraversalStep::Kind::Attribute || type == model::MapValue::descriptor()) return;
@@ -53,18 +59,24 @@ void check_fields(const hcl::Traversal& path, const google::protobuf::Descriptor
         for (int i = 0; i < type->field_count(); ++i) names.push_back(type->field(i)->json_name());
         const auto found = std::ranges::find(names, step.name);
         if (found == names.end())
-            return diagnostics.error("Unknown field", fmt::format("{} has no field {:?}.{}", type->name(), step.name, hcl::suggestion(step.name, names)), step.range);
+            return diagnostics.error("Unknown field",
+                                     fmt::format("{} has no field {:?}.{}", type->name(), step.name,
+                                                 hcl::suggestion(step.name, names)),
+                                     step.range);
         const auto* field = type->field(static_cast<int>(found - names.begin()));
         type = field->is_repeated() ? nullptr : field->message_type();
     }
 }
 
 // Checks every reference, including those that try() or a conditional would hide during evaluation.
-void check_references(const hcl::Expression& expression, const hcl::EvalContext& context, hcl::Diagnostics& diagnostics) {
+void check_references(const hcl::Expression& expression, const hcl::EvalContext& context,
+                      hcl::Diagnostics& diagnostics) {
     for (const auto& path : expression.variables()) {
         if (!context.find_variable(path.root()))
             diagnostics.error("Unknown variable",
-                              fmt::format("Expected job, submitter or operation, or group or task in a rule that sets each; found {:?}.", path.root()),
+                              fmt::format("Expected job, submitter or operation, or group or task in a rule "
+                                          "that sets each; found {:?}.",
+                                          path.root()),
                               path.range);
         else if (path.root() == "job")
             check_fields(path, model::Job::descriptor(), diagnostics);
@@ -80,10 +92,12 @@ Result<Value> evaluate_attribute(const hcl::Expression& expression, const char* 
     hcl::Diagnostics diagnostics;
     auto value = hcl::evaluate_as(expression, context, type, name, diagnostics);
     if (!context.budget().spend(hcl::kStepCost))
-        return Error(Code::ResourceExhausted, "the evaluation limit is exceeded: simplify the policies or split the job");
+        return Error(Code::ResourceExhausted,
+                     "the evaluation limit is exceeded: simplify the policies or split the job");
     if (diagnostics.has_errors()) return Error(Code::InvalidArgument, diagnostics.short_text());
     if (!value.has_value())
-        return make_error(Code::InvalidArgument, "{}: {} is {}, expected a {}", expression.range().text(), name, value.text(), type.friendly_name());
+        return make_error(Code::InvalidArgument, "{}: {} is {}, expected a {}", expression.range().text(),
+                          name, value.text(), type.friendly_name());
     return value;
 }
 
@@ -94,9 +108,11 @@ Result<std::optional<std::string>> evaluate_rule(const Rule& rule, const hcl::Ev
         DROVER_TRY(const auto applies, evaluate_attribute(*rule.when, "when", hcl::Type::boolean(), context));
         if (!applies.as_bool()) return Violation();
     }
-    DROVER_TRY(const auto holds, evaluate_attribute(*rule.condition, "condition", hcl::Type::boolean(), context));
+    DROVER_TRY(const auto holds,
+               evaluate_attribute(*rule.condition, "condition", hcl::Type::boolean(), context));
     if (holds.as_bool()) return Violation();
-    DROVER_TRY(const auto message, evaluate_attribute(*rule.error_message, "error_message", hcl::Type::string(), context));
+    DROVER_TRY(const auto message,
+               evaluate_attribute(*rule.error_message, "error_message", hcl::Type::string(), context));
     return Violation(message.as_string());
 }
 
@@ -117,7 +133,8 @@ bool apply_rule(const Rule& rule, const hcl::EvalContext& context, std::vector<s
 
 Result<std::vector<Rule>> parse_rules(const std::string& name, std::string_view text) {
     if (text.size() > kPolicyBytesMax)
-        return make_error(Code::InvalidArgument, "{}: the policy has {} bytes, expected at most {}", name, text.size(), kPolicyBytesMax);
+        return make_error(Code::InvalidArgument, "{}: the policy has {} bytes, expected at most {}", name,
+                          text.size(), kPolicyBytesMax);
     hcl::Diagnostics diagnostics;
     const auto file = hcl::parse_native(text, name, diagnostics);
     DROVER_CHECK(diagnostics.status());
@@ -158,7 +175,8 @@ Status check_rules(const std::vector<Rule>& rules) {
 hcl::EvalContext rule_context(Value job, Value submitter, Value operation) {
     hcl::EvalContext context;
     context.functions = &rule_functions();
-    context.variables = {{"job", std::move(job)}, {"submitter", std::move(submitter)}, {"operation", std::move(operation)}};
+    context.variables = {
+        {"job", std::move(job)}, {"submitter", std::move(submitter)}, {"operation", std::move(operation)}};
     return context;
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Parses and evaluates the rules of one admission policy (docs/operating/admission-policies.md). Rules cannot read
-// files, the environment, the clock or random numbers.
+// Parses and evaluates the rules of one admission policy (docs/operating/admission-policies.md). Rules cannot
+// read files, the environment, the clock or random numbers.
 #pragma once
 #include <string>
 #include <vector>

@@ -174,7 +174,8 @@ cmd::DeploymentUpdate failure_of(const Replica& replica, const State& state,
                 " - not rolling back to stable job version {} as current job has same specification",
                 stable->version());
         } else if (const auto allowed = admission::recheck(state, *stable); !allowed) {
-            description += fmt::format(" - not rolling back to stable job version {}: {}", stable->version(), allowed.error().message());
+            description += fmt::format(" - not rolling back to stable job version {}: {}", stable->version(),
+                                       allowed.error().message());
         } else {
             description += fmt::format(" - rolling back to job version {}", stable->version());
             *update.mutable_revert()->mutable_job() = *stable;

@@ -39,7 +39,8 @@ void copy_table(const State& state, const RowList<T>& wanted, RowList<T>& change
 }
 
 // Appends additions before removals, so that renaming a policy leaves no gap in enforcement.
-void copy_admission_policies(const State& state, const cluster::ReplicationResponse& response, std::vector<cmd::Command>& commands) {
+void copy_admission_policies(const State& state, const cluster::ReplicationResponse& response,
+                             std::vector<cmd::Command>& commands) {
     RowList<AdmissionPolicies> changed;
     KeyList removed;
     copy_table<AdmissionPolicies>(state, response.admission_policies(), changed, removed);

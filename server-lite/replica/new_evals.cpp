@@ -22,7 +22,8 @@ model::Evaluation new_eval(Runtime& runtime, const model::Job& job, std::string_
     return eval;
 }
 
-model::Evaluation deployment_eval(Runtime& runtime, const model::Job& job, const model::Deployment& deployment) {
+model::Evaluation deployment_eval(Runtime& runtime, const model::Job& job,
+                                  const model::Deployment& deployment) {
     auto eval = new_eval(runtime, job, model::kTriggerDeploymentWatcher);
     eval.set_deployment_id(deployment.id());
     if (deployment.eval_priority() > 0) eval.set_priority(deployment.eval_priority());

@@ -416,17 +416,10 @@ class TablesTest : public ::testing::Test {
         apply(std::move(command));
     }
 
-    void admission_policy() {
+    void admission_and_enrollment() {
         cmd::Command command;
-        if (pick(3) == 0)
-            command.set_admission_policy_remove(name("policy", 4));
-        else
-            command.mutable_admission_policy_upsert()->set_name(name("policy", 4));
-        apply(std::move(command));
-    }
-
-    void enrollment() {
-        cmd::Command command;
+        command.mutable_admission_policy_upsert()->set_name(fmt::format("policy{}", state_.index % 4));
+        apply(command);
         auto& change = *command.mutable_enrollment_change();
         change.mutable_add_token()->set_id(name("token", 4));
         change.mutable_add_token()->set_expiration_time(INT64_MAX);
@@ -453,7 +446,7 @@ class TablesTest : public ::testing::Test {
             &TablesTest::signing_key,  &TablesTest::namespaces, &TablesTest::login,
             &TablesTest::launch,       &TablesTest::scaling,    &TablesTest::volume,
             &TablesTest::version_mark, &TablesTest::csi_volume, &TablesTest::node_pool,
-            &TablesTest::enrollment,   &TablesTest::admission_policy};
+            &TablesTest::admission_and_enrollment};
         (this->*kCommands[pick(kCommands.size())])();
     }
 

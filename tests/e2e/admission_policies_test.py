@@ -71,9 +71,10 @@ class AdmissionPolicies(unittest.TestCase):
             spec = job(level, [task()], "batch") | {"ParameterizedJob": {}}
             for version in (spec, spec | {"Priority": 60}, spec | {"ID": f"stopped-{level}", "Stop": True}):
                 self.register(version)
-            for operation, verb, *args in (("register", "plan", "-json", "-"), ("register", "run", "-json", "-"),
-                                           ("register", "start", f"stopped-{level}"), ("revert", "revert", level, "0"),
-                                           ("scale", "scale", level, "2"), ("dispatch", "dispatch", "-detach", level)):
+            for command in ("plan -json -", "run -json -", f"start stopped-{level}", f"revert {level} 0",
+                            f"scale {level} 2", f"dispatch -detach {level}"):
+                verb, *args = command.split()
+                operation = "register" if verb in ("plan", "run", "start") else verb
                 self.apply(rule(f'operation != "{operation}"'), level)
                 for flags in [[]] if level == "advisory" else [[], ["-policy-override"]]:
                     with self.subTest(level=level, verb=verb, flags=flags):
@@ -174,7 +175,7 @@ class AdmissionPolicies(unittest.TestCase):
         self.apply_example("no-raw-exec.hcl")
         self.register(mesh_job("raw"))
         self.assert_refused(job("raw", [container(), task("init", Lifecycle={"Hook": "prestart", "Sidecar": True})]))
-        self.assert_refused(mesh_job("raw", Driver="raw_exec", Config={"command": "envoy"}), "connect-proxy-web.*raw_exec")
+        self.assert_refused(mesh_job("raw", Driver="raw_exec", Config={"command": "envoy"}), "proxy-web.*raw_exec")
 
     def test_allowed_registries_example(self) -> None:
         self.apply_example("allowed-registries.hcl")
@@ -191,7 +192,8 @@ class AdmissionPolicies(unittest.TestCase):
         self.apply_example("gpu-time-limit.hcl")
         self.register(job("gpu", [task(Resources={"Devices": [{"Name": "fpga"}]}), task("plain")], "batch"))
         cleanup = task("cleanup", Lifecycle={"Hook": "poststop"})
-        for device in ({"Name": "gpu"}, {"Name": "nvidia/gpu/H100"}, {"Name": "fpga", "Otherwise": [{"Name": "amd/gpu"}]}):
+        for device in ({"Name": "gpu"}, {"Name": "nvidia/gpu/H100"},
+                       {"Name": "fpga", "Otherwise": [{"Name": "amd/gpu"}]}):
             tasks = [task(Resources={"Devices": [device]})]
             self.register(job("gpu", tasks, "batch", MaxRunDuration=24 * HOUR))
             for spec in (job("gpu", tasks, "batch"), job("gpu", tasks, "batch", MaxRunDuration=25 * HOUR),

@@ -274,7 +274,8 @@ class Responses(unittest.TestCase):
         with self.covering("Admission policies"):
             self.ids["name"] = "any"
             rules = 'rule "any" {\n condition = true\n error_message = "never"\n}'
-            self.call("PUT /v1/sentinel/policy/{name}", {"Name": "any", "EnforcementLevel": "advisory", "Policy": rules})
+            self.call("PUT /v1/sentinel/policy/{name}",
+                      {"Name": "any", "EnforcementLevel": "advisory", "Policy": rules})
             self.get("/v1/sentinel", "/policies", "/policy/{name}")
             self.call("DELETE /v1/sentinel/policy/{name}")
 

@@ -22,10 +22,16 @@ INDEX = RELEASE.load("index.json")
 SECRETS = INDEX["secrets"]
 SERVERS = ("server-1", "server-2", "server-3")
 RUNNING = [alloc for alloc in RELEASE.response("allocations") if alloc["ClientStatus"] == "running"]
+WEB_VERSIONS = {"job_web": RELEASE.response("job_web")} | {
+    f"job_web_versions.Versions.{i}": job for i, job in enumerate(RELEASE.response("job_web_versions")["Versions"])}
 
 # Fields that the release reported wrongly, with the value required now. A fix adds its rows and their reason, as in
 #     "acl_token.ExpirationTTL": "800000h0m0s",  # the TTL was always reported as zero
 CORRECTED: dict[str, Any] = {
+    # A job's scaling block had no ID or indexes.
+    **{f"{path}.TaskGroups.0.Scaling.{key}": value for path, job in WEB_VERSIONS.items() for key, value in (
+        ("ID", RELEASE.response("scaling_policies")[0]["ID"]), ("CreateIndex", job["CreateIndex"]),
+        ("ModifyIndex", job["JobModifyIndex"]))},
     # The recorded release had no node identities, so it reported NodeIdentityTTL as zero.
     **{f"node_pools.{i}.NodeIdentityTTL": 24 * 3600 * 10**9 for i in range(len(RELEASE.response("node_pools")))},
 }

@@ -34,13 +34,14 @@ std::shared_ptr<DependencyWatcher> make_task_watcher(TaskControl& control, const
                                                      DependencyWatcher::FileVersion version) {
     const auto& context = *control.context();
     const auto& alloc = *context.alloc;
-    TaskIdentity identity{.node_id = context.node->id(),
-                          .node_secret = context.node->secret_id(),
-                          .alloc_id = alloc.id(),
-                          .task = context.task->name(),
-                          .job_namespace = alloc.namespace_().empty() ? "default" : alloc.namespace_(),
-                          .own_variables = model::own_variables(alloc.job().id(), model::root_parent_id(alloc.job()),
-                                                                alloc.task_group(), context.task->name())};
+    TaskIdentity identity{
+        .node_id = context.node->id(),
+        .node_secret = context.node->secret_id(),
+        .alloc_id = alloc.id(),
+        .task = context.task->name(),
+        .job_namespace = alloc.namespace_().empty() ? "default" : alloc.namespace_(),
+        .own_variables = model::own_variables(alloc.job().id(), model::root_parent_id(alloc.job()),
+                                              alloc.task_group(), context.task->name())};
     auto consul_token = [tokens = sources.tokens, owner = Tokens::Owner(alloc.id(), context.task->name())] {
         const auto token = tokens->find(owner, "consul");
         return token ? token->secret() : std::string();

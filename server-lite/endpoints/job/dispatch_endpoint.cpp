@@ -128,8 +128,8 @@ Result<cmd::JobLaunch> launch_of(const Replica& replica, const Job& parent,
     return launch;
 }
 
-void dispatch_job(Replica& replica, TokenResolver& resolver, const std::shared_ptr<const JobDispatchRequest>& request,
-                  Reply<JobDispatchResponse> done) {
+void dispatch_job(Replica& replica, TokenResolver& resolver,
+                  const std::shared_ptr<const JobDispatchRequest>& request, Reply<JobDispatchResponse> done) {
     const auto before = replica.store.snapshot();
     const auto caller = resolve_submitter(resolver, *before, request->write());
     if (!caller) return done(caller.error());
@@ -158,26 +158,29 @@ void dispatch_job(Replica& replica, TokenResolver& resolver, const std::shared_p
     auto launch = launch_of(replica, **parent, *request);
     if (!launch) return done(std::move(launch).error());
     std::string warnings;
-    if (auto allowed = admission::enforce(*before, {launch->child(), **caller, "dispatch", request->policy_override()}, warnings); !allowed)
+    if (auto allowed = admission::enforce(
+            *before, {launch->child(), **caller, "dispatch", request->policy_override()}, warnings);
+        !allowed)
         return done(std::move(allowed).error());
     auto command = command_for(request->write());
     const auto id = launch->child().id();
     *command.mutable_job_launch() = std::move(*launch);
-    replica.propose(std::move(command),
-                    [&replica, request, id, warnings, done, respond_if_duplicate](const Result<uint64_t>& index) {
-                        if (!index) {
-                            // A concurrent request with the same idempotency token may have won.
-                            if (!respond_if_duplicate()) done(index.error());
-                            return;
-                        }
-                        const auto state = replica.store.snapshot();
-                        auto response = dispatched(state->job(namespace_of(request->write()), id), *state, *index);
-response.set_warnings(warnings);
-done(std::move(response));
-                    });
+    replica.propose(std::move(command), [&replica, request, id, warnings, done,
+                                         respond_if_duplicate](const Result<uint64_t>& index) {
+        if (!index) {
+            // A concurrent request with the same idempotency token may have won.
+            if (!respond_if_duplicate()) done(index.error());
+            return;
+        }
+        const auto state = replica.store.snapshot();
+        auto response = dispatched(state->job(namespace_of(request->write()), id), *state, *index);
+        response.set_warnings(warnings);
+        done(std::move(response));
+    });
 }
 
-void force_periodic(Replica& replica, TokenResolver& resolver, const std::shared_ptr<const PeriodicForceRequest>& request,
+void force_periodic(Replica& replica, TokenResolver& resolver,
+                    const std::shared_ptr<const PeriodicForceRequest>& request,
                     Reply<PeriodicForceResponse> done) {
     const auto before = replica.store.snapshot();
     const auto caller = resolve_submitter(resolver, *before, request->write());
@@ -187,13 +190,15 @@ void force_periodic(Replica& replica, TokenResolver& resolver, const std::shared
     if (!model::is_periodic(**parent))
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not periodic", request->job_id()));
     if (model::is_parameterized(**parent))
-        return done(make_error(Code::InvalidArgument, "job {:?} is parameterized: dispatch it, and force the dispatched job",
+        return done(make_error(Code::InvalidArgument,
+                               "job {:?} is parameterized: dispatch it, and force the dispatched job",
                                request->job_id()));
     if (!model::is_periodic_active(**parent))
         return done(make_error(Code::InvalidArgument,
                                "job \"{}\" is disabled: its periodic block has enabled = false",
                                request->job_id()));
-    if (auto allowed = admission::recheck(*before, **parent); !allowed) return done(std::move(allowed).error());
+    if (auto allowed = admission::recheck(*before, **parent); !allowed)
+        return done(std::move(allowed).error());
     auto command = command_for(request->write());
     *command.mutable_job_launch() = periodic_launch(replica.runtime, **parent, replica.runtime.unix_now());
     propose_and_reply(replica, std::move(command), std::move(done), std::bind_front(forced_at, *request));
@@ -203,10 +208,11 @@ void force_periodic(Replica& replica, TokenResolver& resolver, const std::shared
 
 void register_dispatch_endpoints(Endpoints& e) {
     e.write<JobDispatchRequest, JobDispatchResponse>(
-        "Dispatch.Job", [&e](auto r, auto done) { dispatch_job(e.replica(), e.resolver(), r, done); }, dispatched_at);
+        "Dispatch.Job", [&e](auto r, auto done) { dispatch_job(e.replica(), e.resolver(), r, done); },
+        dispatched_at);
     e.write<PeriodicForceRequest, PeriodicForceResponse>(
-        "Dispatch.ForcePeriodic", [&e](auto r, auto done) { force_periodic(e.replica(), e.resolver(), r, done); },
-        forced_at);
+        "Dispatch.ForcePeriodic",
+        [&e](auto r, auto done) { force_periodic(e.replica(), e.resolver(), r, done); }, forced_at);
 }
 
 }  // namespace drover::server

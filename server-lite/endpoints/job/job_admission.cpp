@@ -32,7 +32,8 @@ model::CanonicalizeOptions defaults_of(const agentconfig::Server& config, const 
     return out;
 }
 
-Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state, const cluster::WriteOptions& write) {
+Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state,
+                                    const cluster::WriteOptions& write) {
     DROVER_TRY(auto caller, resolver.resolve(state, write.auth_token()));
     if (state.config().reject_job_registration() && !(resolver.enabled() && caller->rights.management()))
         return make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled");
@@ -41,8 +42,11 @@ Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state,
 
 Status check_payload(const State& state, const Job& job) {
     if (job.payload().empty()) return {};
-    if (const auto stored = state.job(job.namespace_(), job.id()); stored && !stored->payload().empty()) return {};
-    return make_error(Code::InvalidArgument, "job {:?} has a payload: register the parameterized job without it, and dispatch that", job.id());
+    if (const auto stored = state.job(job.namespace_(), job.id()); stored && !stored->payload().empty())
+        return {};
+    return make_error(Code::InvalidArgument,
+                      "job {:?} has a payload: register the parameterized job without it, and dispatch that",
+                      job.id());
 }
 
 void keep_parent(const State& state, Job& job) {
@@ -140,8 +144,9 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     DROVER_CHECK(model::validate(job, {replica.config.job_max_priority(), replica.config.job_max_count()}));
     DROVER_CHECK(admit_schedule(replica.runtime, job));
     if (model::is_periodic_active(job) && model::is_parameterized(job) && state::feature_level(state) < 2)
-        return make_error(Code::FailedPrecondition,
-                          "a job that is both periodic and parameterized needs feature level 2: upgrade all servers first");
+        return make_error(
+            Code::FailedPrecondition,
+            "a job that is both periodic and parameterized needs feature level 2: upgrade all servers first");
     if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
     if (const auto errors = driver_configs.validate(state, job, places); !errors.empty())
         return Error(Code::InvalidArgument, model::format_errors(errors));

@@ -18,9 +18,10 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
              model::Job& job, const cluster::WriteOptions& write, const DriverConfigs::Places& places,
              std::string& warnings);
 
-// Returns the caller of a request that registers or changes a job. While reject_job_registration is set, fails
-// for everyone but management tokens.
-Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state, const cluster::WriteOptions& write);
+// Returns the caller of a request that registers or changes a job. While reject_job_registration is set,
+// fails for everyone but management tokens.
+Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state,
+                                    const cluster::WriteOptions& write);
 
 // Fails if a submitted job has a payload, unless it updates a job that was dispatched with one.
 Status check_payload(const State& state, const model::Job& job);

@@ -116,7 +116,9 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
         return done(may.error());
     job.set_nomad_token_id(accessor_of(**caller));
     preserve(job, state->job(job.namespace_(), job.id()).get(), request);
-    if (auto allowed = admission::enforce(*state, {job, **caller, "register", request.policy_override()}, warnings); !allowed)
+    if (auto allowed =
+            admission::enforce(*state, {job, **caller, "register", request.policy_override()}, warnings);
+        !allowed)
         return done(std::move(allowed).error());
     cmd::JobUpsert upsert;
     if (wants_eval(job)) {
@@ -217,7 +219,9 @@ void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRev
     upsert.mutable_job()->set_nomad_token_id(accessor_of(**caller));
     keep_parent(*state, *upsert.mutable_job());
     std::string warnings;
-    if (auto allowed = admission::enforce(*state, {upsert.job(), **caller, "revert", request.policy_override()}, warnings); !allowed)
+    if (auto allowed = admission::enforce(
+            *state, {upsert.job(), **caller, "revert", request.policy_override()}, warnings);
+        !allowed)
         return done(std::move(allowed).error());
     if (wants_eval(upsert.job()))
         *upsert.mutable_eval() = new_eval(replica.runtime, *wanted, model::kTriggerJobRegister);

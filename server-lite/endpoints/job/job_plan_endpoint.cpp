@@ -61,7 +61,9 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
         return done(std::move(status).error());
     const auto caller = resolver.resolve(*copy, request.write().auth_token());
     if (!caller) return done(caller.error());
-    if (auto allowed = admission::enforce(*copy, {job, **caller, "register", request.policy_override()}, *response.mutable_warnings()); !allowed)
+    if (auto allowed = admission::enforce(*copy, {job, **caller, "register", request.policy_override()},
+                                          *response.mutable_warnings());
+        !allowed)
         return done(std::move(allowed).error());
     const auto existing = copy->job(job.namespace_(), job.id());
     if (existing) response.set_job_modify_index(existing->job_modify_index());

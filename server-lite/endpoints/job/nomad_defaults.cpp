@@ -22,11 +22,11 @@ void each_pair_by_name(const List& stored, List& list, Fn fn) {
         if (const auto found = by_name.find(item.name()); found != by_name.end()) fn(*found->second, item);
 }
 
-// Replaces `list` with `stored` if they differ only in order and in stored items for which is_default() is true.
+// Replaces `list` with `stored` if that only adds items for which is_default() is true, in any order.
 template <class List, class IsDefault>
 void keep_equivalent_list(const List& stored, List& list, IsDefault is_default) {
     constexpr int kItemsMax = 64;  // the comparison is quadratic
-    if (std::max(stored.size(), list.size()) > kItemsMax) return;
+    if (stored.size() <= list.size() || stored.size() > kItemsMax) return;
     const auto has = [](const List& in, const auto& item) {
         return std::ranges::any_of(in, [&](const auto& other) { return model::same_message(item, other); });
     };
@@ -37,13 +37,15 @@ void keep_equivalent_list(const List& stored, List& list, IsDefault is_default) 
 
 // Returns the agent's `vault` or `consul` block with this name, or an empty one.
 template <class Block>
-const Block& integration_block(const google::protobuf::RepeatedPtrField<Block>& blocks, const std::string& name) {
+const Block& integration_block(const google::protobuf::RepeatedPtrField<Block>& blocks,
+                               const std::string& name) {
     for (const auto& block : blocks)
         if ((block.name().empty() ? "default" : block.name()) == name) return block;
     return Block::default_instance();
 }
 
-bool is_default_identity(const WorkloadIdentity& identity, const agentconfig::Identity& configured, const char* audience) {
+bool is_default_identity(const WorkloadIdentity& identity, const agentconfig::Identity& configured,
+                         const char* audience) {
     WorkloadIdentity expected;
     expected.set_name(identity.name());
     expected.set_service_name(identity.service_name());
@@ -60,7 +62,8 @@ void keep_service_defaults(const AgentConfig& config, const std::string& task, c
                            model::Service& service) {
     if (service.task_name().empty() && stored.task_name() == task) service.set_task_name(task);
     each_pair_by_name(stored.checks(), *service.mutable_checks(), [&](const auto& before, auto& check) {
-        if (check.task_name().empty() && before.task_name() == service.task_name()) check.set_task_name(before.task_name());
+        if (check.task_name().empty() && before.task_name() == service.task_name())
+            check.set_task_name(before.task_name());
     });
     const auto& consul = integration_block(config.consul(), service.cluster());
     if (service.provider() == "consul" && !service.has_identity() &&
@@ -68,14 +71,17 @@ void keep_service_defaults(const AgentConfig& config, const std::string& task, c
         *service.mutable_identity() = stored.identity();
 }
 
-void keep_task_defaults(const AgentConfig& config, const model::TaskGroup& group, const model::Task& stored, model::Task& task) {
+void keep_task_defaults(const AgentConfig& config, const model::TaskGroup& group, const model::Task& stored,
+                        model::Task& task) {
     const auto& vault = task.vault().cluster();  // empty without a vault block
     const auto& consul = (task.has_consul() ? task.consul() : group.consul()).cluster();
     keep_equivalent_list(stored.identities(), *task.mutable_identities(), [&](const WorkloadIdentity& one) {
         if (!vault.empty() && one.name() == "vault_" + vault)
-            return is_default_identity(one, integration_block(config.vault(), vault).default_identity(), "vault.io");
+            return is_default_identity(one, integration_block(config.vault(), vault).default_identity(),
+                                       "vault.io");
         return !consul.empty() && one.name() == "consul_" + consul &&
-               is_default_identity(one, integration_block(config.consul(), consul).task_identity(), "consul.io");
+               is_default_identity(one, integration_block(config.consul(), consul).task_identity(),
+                                   "consul.io");
     });
     // Nomad puts Consul constraints on the task, and drover on its group.
     keep_equivalent_list(stored.constraints(), *task.mutable_constraints(), [&](const auto& one) {
@@ -104,8 +110,9 @@ void keep_nomad_defaults(const AgentConfig& config, const model::Job& stored, mo
         each_pair_by_name(old.services(), *group.mutable_services(), [&](const auto& before, auto& service) {
             keep_service_defaults(config, "", before, service);
         });
-        each_pair_by_name(old.tasks(), *group.mutable_tasks(),
-                          [&](const auto& before, auto& task) { keep_task_defaults(config, group, before, task); });
+        each_pair_by_name(old.tasks(), *group.mutable_tasks(), [&](const auto& before, auto& task) {
+            keep_task_defaults(config, group, before, task);
+        });
     });
 }
 

@@ -93,17 +93,20 @@ void scale(Replica& replica, TokenResolver& resolver, const std::shared_ptr<cons
     if (request->has_count()) {
         auto upsert = with_count(replica, *state, *job, group->name(), *request);
         if (!upsert) return done(std::move(upsert).error());
-    if (auto allowed = admission::enforce(*state, {upsert->job(), **caller, "scale", request->policy_override()}, warnings); !allowed)
-        return done(std::move(allowed).error());
+        if (auto allowed = admission::enforce(
+                *state, {upsert->job(), **caller, "scale", request->policy_override()}, warnings);
+            !allowed)
+            return done(std::move(allowed).error());
         event.set_count(request->count());
         if (upsert->has_eval()) event.set_eval_id(upsert->eval().id());
         *scaling.mutable_job() = std::move(*upsert);
     }
-    propose_and_reply(replica, std::move(command), std::move(done), [request, warnings](const State& after, uint64_t index) {
- auto response = scaled_at(*request, after, index);
- response.set_warnings(warnings);
- return response;
-});
+    propose_and_reply(replica, std::move(command), std::move(done),
+                      [request, warnings](const State& after, uint64_t index) {
+                          auto response = scaled_at(*request, after, index);
+                          response.set_warnings(warnings);
+                          return response;
+                      });
 }
 
 // Reports each task group's desired and actual allocation counts. Canaries are not counted, because they run

@@ -9,7 +9,8 @@ namespace drover::server {
 // Sets the ID and indexes. The ID depends only on the policy's target, so it is stable across job versions.
 inline void identify_scaling_policy(const model::Job& job, const std::string& group, const std::string& task,
                                     model::ScalingPolicy& policy) {
-    const auto name = fmt::format("{}\n{}\n{}\n{}\n{}", job.namespace_(), job.id(), group, task, policy.type());
+    const auto name =
+        fmt::format("{}\n{}\n{}\n{}\n{}", job.namespace_(), job.id(), group, task, policy.type());
     policy.set_id(Seeded(fnv64(name.data(), name.size())).uuid());
     policy.set_create_index(job.create_index());
     policy.set_modify_index(job.job_modify_index());

@@ -243,7 +243,8 @@ std::vector<std::string> requested_keys(const cluster::TaskVariablesRequest& r, 
     const auto record = s.alloc(r.alloc_id());
     if (!record) return {};
     const auto& alloc = *record->alloc;
-    auto keys = model::own_variables(alloc.job_id(), model::root_parent_id(*record->job), alloc.task_group(), r.task());
+    auto keys = model::own_variables(alloc.job_id(), model::root_parent_id(*record->job), alloc.task_group(),
+                                     r.task());
     for (auto& key : keys) key = pair_key(alloc.namespace_(), key);
     return keys;
 }
