@@ -59,6 +59,19 @@ void scheduler_config(const ExchangePtr& exchange) {
                                           answer_read<cluster::SchedulerConfigResponse>);
 }
 
+// Lists what depends on Nomad's former token-based Vault login. drover has no such login, and gives every
+// task with a `vault` block an identity, so the lists are empty. The RPC authorizes the request and gives the
+// index.
+void check_vault_identities(const ExchangePtr& exchange) {
+    cluster::ListRequest request;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    ask<cluster::SchedulerConfigResponse>(
+        exchange, "Cluster.SchedulerConfig", std::move(request), [](const ExchangePtr& on, auto& response) {
+            on->reply_json(R"({"JobsWithoutVaultIdentity":[],"OutdatedNodes":[],"VaultTokens":[]})",
+                           meta_headers(response.meta()));
+        });
+}
+
 void set_scheduler_config(const ExchangePtr& exchange) {
     cluster::SetSchedulerConfigRequest request;
     if (!read_body(exchange, *request.mutable_config())) return;
@@ -179,6 +192,7 @@ constexpr Route kClusterRoutes[] = {
     {"PUT", "/v1/system/reconcile/summaries", reconcile_summaries, "management"},
     {"GET", "/v1/operator/scheduler/configuration", scheduler_config},
     {"PUT", "/v1/operator/scheduler/configuration", set_scheduler_config},
+    {"GET", "/v1/operator/upgrade-check/vault-workload-identity", check_vault_identities},
     {"PUT", "/v1/search", search},
     {"GET", "/.well-known/jwks.json", signing_keys},
     {"GET", "/.well-known/openid-configuration", openid_configuration},

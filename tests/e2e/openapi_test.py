@@ -348,6 +348,7 @@ class Responses(unittest.TestCase):
         with self.covering("Operator"):
             scheduler = self.call("GET /v1/operator/scheduler/configuration")["SchedulerConfig"]
             self.call("PUT /v1/operator/scheduler/configuration", scheduler)
+            self.call("GET /v1/operator/upgrade-check/vault-workload-identity")
             self.wait("/v1/operator/autopilot/health")
             self.call("GET /v1/operator/autopilot/health")
             self.call("PUT /v1/operator/autopilot/configuration", self.call("GET /v1/operator/autopilot/configuration"))

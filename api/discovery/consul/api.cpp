@@ -7,6 +7,7 @@
 #include "api/discovery/catalog_cache.h"
 #include "api/discovery/consul/view.h"
 #include "api/discovery/limits.h"
+#include "api/server/context.h"
 #include "api/server/exchange.h"
 #include "base/clock.h"
 #include "base/strings.h"
@@ -242,6 +243,23 @@ Body agent_self(const Query& query) {
         self.server, object({{"Name", self.node_name}, {"Addr", self.address}}));
 }
 
+// Reports drover's servers in place of Consul's. These requests bypass the cache, so they reveal an outage.
+void status_leader(const ExchangePtr& exchange) {
+    api::ask<cluster::LeaderResponse>(exchange, "Cluster.Leader", cluster::StatusRequest(),
+                                      [](const ExchangePtr& on, const auto& response) {
+                                          std::string json;
+                                          model::json::append_quoted(json, response.address());
+                                          on->reply_json(std::move(json));
+                                      });
+}
+
+void status_peers(const ExchangePtr& exchange) {
+    api::ask<cluster::PeersResponse>(
+        exchange, "Cluster.Peers", cluster::StatusRequest(), [](const ExchangePtr& on, const auto& response) {
+            on->reply_json(json_texts({response.addresses().begin(), response.addresses().end()}));
+        });
+}
+
 struct Route {
     // The path below /v1. If it ends in '/', the rest of the request's path becomes Query::subject.
     std::string_view path;
@@ -282,7 +300,7 @@ void refuse(const ExchangePtr& exchange, const std::string& path) {
         {"agent/check/", "checks are registered by the jobs that have them"},
         {"catalog/", "it is read-only"},
     };
-    std::string_view why = "it serves only Consul's catalog, health and agent/self endpoints";
+    std::string_view why = "it serves only Consul's catalog, health, status and agent/self endpoints";
     for (const auto& [prefix, reason] : kMissing)
         if (path.starts_with(prefix)) why = reason;
     exchange->fail(501, fmt::format("{} /v1/{}: not supported: this is drover's service catalog, and {}",
@@ -316,10 +334,12 @@ void Api::handle(const ExchangePtr& exchange) {
     const auto& request = exchange->request;
     if (request.segments.size() < 2 || request.segments[0] != "v1") return exchange->fail(404, "");
     const std::string path = join({request.segments.begin() + 1, request.segments.end()}, "/");
+    const bool reads = request.method == "GET" || request.method == "HEAD";
+    if (reads && path == "status/leader") return status_leader(exchange);
+    if (reads && path == "status/peers") return status_peers(exchange);
     std::string subject;
     const Route* route = find_route(path, subject);
-    if (route == nullptr || (request.method != "GET" && request.method != "HEAD"))
-        return refuse(exchange, path);
+    if (route == nullptr || !reads) return refuse(exchange, path);
 
     const std::string ns = requested_namespace(request);
     if (ns == "*")
