@@ -8,6 +8,7 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
     agent_protection.cpp
     config_validate.cpp
     enrollment.cpp
+    integration_flags.cpp
   DEPS base proto template model jobspec api fingerprint server-lite tls
   LIBS drover_cli)
 

@@ -89,6 +89,9 @@ Status complete_discovery(agentconfig::Discovery& discovery) {
 
 Status complete_addresses(agentconfig::AgentConfig& config, bool dev) {
     if (config.has_discovery()) DROVER_CHECK(complete_discovery(*config.mutable_discovery()));
+    for (auto& consul : *config.mutable_consul())
+        DROVER_CHECK(expand_templates({{"consul.address", consul.mutable_address()},
+                                       {"consul.grpc_address", consul.mutable_grpc_address()}}));
     auto* addresses = config.mutable_addresses();
     for (std::string* one : {addresses->mutable_http(), addresses->mutable_rpc(), addresses->mutable_serf()})
         if (one->empty()) *one = config.bind_addr();

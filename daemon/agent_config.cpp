@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "daemon/agent_address.h"
 #include "daemon/agent_protection.h"
+#include "daemon/integration_flags.h"
 #include "jobspec/agent_config.h"
 #include "jobspec/client_options.h"
 
@@ -32,6 +33,7 @@ Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& laye
     AgentConfig config = flags.dev ? jobspec::dev_agent_config() : jobspec::default_agent_config();
     config.mutable_server()->clear_bootstrap_expect();
     files.clear();
+    apply_dev_integrations(flags, config);
     jobspec::ProtectiveSwitches switches;
     const auto track = [&](const auto& file, const auto& settings) { switches.add(file, settings); };
     for (const std::string& path : flags.config_paths) {

@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "cli/framework/verb_flags.h"
 #include "daemon/agent_main.h"
+#include "daemon/integration_flags.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::cli {
@@ -75,20 +76,46 @@ AgentFlag list(std::string_view name, std::string_view help,
             }};
 }
 
-const std::vector<AgentFlag>& rows() {
-    static const std::vector<AgentFlag> table = {
+AgentFlag dev_mode(std::string_view name, std::string_view help, bool AgentFlags::*mode) {
+    return {name, kBool, help, [name, mode](AgentFlags& f, AgentConfig&, const std::string& v) -> Status {
+                auto value = parse_bool(v);
+                if (!value) return bad(name, "true or false", v);
+                f.*mode = *value;
+                return {};
+            }};
+}
+
+AgentFlag integration_row(const IntegrationFlag& flag) {
+    using google::protobuf::FieldDescriptor;
+    if (flag.key->type() == FieldDescriptor::TYPE_BOOL)
+        return toggle(flag.name, flag.help, [&flag](AgentConfig& c, bool v) {
+            flag.block(c)->GetReflection()->SetBool(flag.block(c), flag.key, v);
+        });
+    if (flag.key->type() == FieldDescriptor::TYPE_INT64)
+        return number(flag.name, flag.help, [&flag](AgentConfig& c, int64_t v) {
+            flag.block(c)->GetReflection()->SetInt64(flag.block(c), flag.key, v);
+        });
+    return {flag.name, kText, flag.help,
+            [&flag](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
+                flag.block(c)->GetReflection()->SetString(flag.block(c), flag.key, v);
+                return {};
+            }};
+}
+
+std::vector<AgentFlag> make_rows() {
+    std::vector<AgentFlag> table = {
         {"config", kList, "A configuration file, or a directory of *.hcl and *.json files.",
          [](AgentFlags& f, AgentConfig&, const std::string& v) -> Status {
              f.config_paths.push_back(v);
              return {};
          }},
-        {"dev", kBool, "Run a server and a client on the loopback interface, with temporary state.",
-         [](AgentFlags& f, AgentConfig&, const std::string& v) -> Status {
-             auto value = parse_bool(v);
-             if (!value) return bad("dev", "true or false", v);
-             f.dev = *value;
-             return {};
-         }},
+        dev_mode("dev", "Run a server and a client on the loopback interface, with temporary state.",
+                 &AgentFlags::dev),
+        dev_mode("dev-connect", "Like -dev, with the local Consul, and task ports on the default interface.",
+                 &AgentFlags::dev_connect),
+        dev_mode("dev-consul", "Like -dev, with the local Consul and workload identities for it.",
+                 &AgentFlags::dev_consul),
+        dev_mode("dev-vault", "Like -dev, with the Vault at http://localhost:8200.", &AgentFlags::dev_vault),
         toggle("server", "Run a server.", [](AgentConfig& c, bool v) { c.mutable_server()->set_enabled(v); }),
         toggle("client", "Run a client.", [](AgentConfig& c, bool v) { c.mutable_client()->set_enabled(v); }),
         number("bootstrap-expect",
@@ -178,7 +205,15 @@ const std::vector<AgentFlag>& rows() {
                [](AgentConfig& c, bool v) { c.set_log_include_location(v); }),
         toggle("acl-enabled", "Enable ACLs, so that requests are authorized by their token.",
                [](AgentConfig& c, bool v) { c.mutable_acl()->set_enabled(v); }),
+        text("acl-replication-token", "The token with which to replicate from the authoritative region.",
+             [](AgentConfig& c) { return c.mutable_acl()->mutable_replication_token(); }),
     };
+    for (const auto& flag : integration_flags()) table.push_back(integration_row(flag));
+    return table;
+}
+
+const std::vector<AgentFlag>& rows() {
+    static const auto table = make_rows();
     return table;
 }
 
@@ -218,6 +253,7 @@ Status parse_agent_flags(const std::vector<std::string>& args, AgentFlags& flags
         }
         DROVER_CHECK(row->set(flags, layer, value));
     }
+    flags.dev = flags.dev || flags.dev_connect || flags.dev_consul || flags.dev_vault;
     return {};
 }
 

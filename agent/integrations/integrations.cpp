@@ -3,6 +3,7 @@
 
 #include "agent/integrations/consul/attributes.h"
 #include "agent/integrations/consul/client.h"
+#include "agent/integrations/consul/unused.h"
 #include "agent/integrations/vault/client.h"
 #include "agent/options.h"
 #include "base/log_filter.h"
@@ -24,6 +25,7 @@ Integrations::Integrations(boost::asio::io_context& io, const ClientOptions& opt
                            const std::string& state_dir)
     : io_(io), tokens_(std::make_shared<Tokens>(io, state_dir, issuers_of(options))) {
     log::set_filter(std::bind_front(&Redactor::redact_log_line, tokens_->secrets().redactor()));
+    warn_of_unused_consul(io, *options.config);
     for (const auto& [name, consul] : options.consuls)
         probes_.push_back(
             {.client = consul,

@@ -57,9 +57,11 @@ void ConsulCatalog::put(std::shared_ptr<const ResolvedService> resolved, Found f
         if (before != self.wanted_.services.end())
             service.needs_registration =
                 before->second.needs_registration ||
+                before->second.registration.kind() != service.registration.kind() ||
                 !std::ranges::equal(before->second.registration.tags(), service.registration.tags());
         self.wanted_.services.insert_or_assign(id, std::move(service));
         self.found_.insert_or_assign(id, found);
+        if (resolved->on_rejected) self.on_rejected_.insert_or_assign(id, resolved->on_rejected);
         self.logins_.begin(*resolved);
         self.sync_after(kDebounceNs);
     });
@@ -69,6 +71,7 @@ void ConsulCatalog::remove(const std::string& id) {
     post([id](ConsulCatalog& self) {
         self.wanted_.services.erase(id);
         self.found_.erase(id);
+        self.on_rejected_.erase(id);
         self.awaited_.erase(id);
         self.refused_.erase(id);
         self.wanted_.removed.insert(id);
@@ -224,12 +227,14 @@ void ConsulCatalog::on_response(const Result<http::Response>& response) {
     if (!response && calls_.back().path == kConsulRegister) notify_registered(id, response.error());
     const bool left_behind = !response && !wanted && deregisters_service(calls_.back());
     if (left_behind) wanted_.removed.insert(id);
-    if (response)
+    if (response) {
         refused_.erase(id);
-    else if ((wanted || left_behind) &&
-             std::exchange(refused_[id], response.error().message()) != response.error().message())
+    } else if ((wanted || left_behind) &&
+               std::exchange(refused_[id], response.error().message()) != response.error().message()) {
         log::warn(kConsul, wanted ? "service not registered" : "service not deregistered; retrying",
                   {{"id", id}, {"error", response.error().message()}});
+        if (on_rejected_.contains(id)) on_rejected_.at(id)(response.error().message());
+    }
     calls_.pop_back();
     send_next();
 }
@@ -248,6 +253,11 @@ void ConsulCatalog::sync_finished(const Status& status) {
         if (retry_delay_ns_ == 0 && is_rejection(status.error().code()))
             log::warn(kConsul, "cannot list Consul's services; registration is delayed",
                       {{"error", status.error().message()}});
+        if (is_rejection(status.error().code()))
+            for (const auto& [id, report] : on_rejected_)
+                if (const auto& reason = status.error().message();
+                    std::exchange(refused_[id], reason) != reason)
+                    report(reason);
         retry_delay_ns_ = backoff_.next();
         return sync_after(retry_delay_ns_);
     }

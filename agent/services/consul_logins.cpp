@@ -50,7 +50,10 @@ void ConsulLogins::begin(const ResolvedService& resolved) {
                 if (before != token.secret())
                     changed_(id, before.empty() ? Token::First : Token::Replacement);
             },
-        .waits = [](const std::string&) {},
+        .waits =
+            [report = resolved.on_rejected](const std::string& reason) {
+                if (report) report("cannot log in: " + reason);
+            },
         .refused = [](const Error&) {}};
     login.last = token(id);
     login.renewer = std::make_shared<TokenRenewer>(strand_, std::move(options), std::move(callbacks));

@@ -175,9 +175,9 @@ ConsulService consul_service(const ResolvedService& resolved, const std::string&
     service.set_enable_tag_override(resolved.spec.enable_tag_override());
     for (const auto& [tag, address] : resolved.spec.tagged_addresses())
         (*service.mutable_tagged_addresses())[tag] = tagged_address(address, row.port());
-    const bool weighs = resolved.spec.has_weights();
-    service.mutable_weights()->set_passing(weighs ? resolved.spec.weights().passing() : 1);
-    service.mutable_weights()->set_warning(weighs ? resolved.spec.weights().warning() : 1);
+    service.mutable_weights()->set_passing(std::max<int64_t>(resolved.spec.weights().passing(), 1));
+    service.mutable_weights()->set_warning(std::max<int64_t>(resolved.spec.weights().warning(), 1));
+    service.set_kind(resolved.spec.kind());
     for (size_t i = 0; i < resolved.checks.size(); ++i) {
         const auto& entry = resolved.checks[i];
         const auto& reported = row.checks(static_cast<int>(i));

@@ -170,10 +170,29 @@ void ServiceSet::publish(Entry& entry) {
         state.set_status(std::string(check_status_text(status)));
         if (status != CheckStatus::Passing) state.set_output(check.result.output);
     }
+    resolved->on_rejected = callback_on(
+        strand_, weak_from_this(), [id = resolved->row.id()](ServiceSet& self, const std::string& reason) {
+            self.rejected(id, reason);
+        });
     catalog.put(std::move(resolved),
                 callback_on(strand_, weak_from_this(),
                             [](ServiceSet& self, const CheckResult& result) { self.ran(result, false); }));
     entry.hold.reset();
+}
+
+// Shows the catalog's reason in a task event, and as the output of the checks that cannot begin.
+void ServiceSet::rejected(const std::string& id, const std::string& reason) {
+    const auto entry = entries_.find(id);
+    if (entry == entries_.end()) return;
+    auto message =
+        fmt::format("cannot register service {:?}: {}", entry->second.resolved.row.service_name(), reason);
+    if (owner_.redact) message = owner_.redact(message);
+    for (auto& [check_id, check] : checks_) {
+        if (check.service != id || check.result.time_ns != 0) continue;
+        check.result.output = message;
+        store_result(check);
+    }
+    if (owner_.report) owner_.report(message);
 }
 
 void ServiceSet::store_result(const KnownCheck& check) const {

@@ -17,8 +17,7 @@ using templates::Dependency;
 using templates::DependencyData;
 
 constexpr int kAbsent = 404;
-constexpr int64_t kWaitNs = 5 * kMinute;
-constexpr int64_t kWaitJitterNs = kWaitNs / 16;  // the jitter that Consul adds to the wait time
+constexpr int64_t kWaitNs = 5 * kMinute, kWaitMaxNs = 10 * kMinute;  // Consul's default and limit
 // Delays between requests when Consul returns without blocking, as some endpoints do.
 constexpr auto kPause = std::chrono::seconds(1);
 constexpr auto kPollPause = std::chrono::seconds(15);
@@ -41,16 +40,18 @@ class ConsulQuery : public std::enable_shared_from_this<ConsulQuery> {
             return fetch_node_name();
         stale_ = access_.max_stale_ns > 0 && !needs_leader_ && !starts_with(path, "/v1/agent/");
         if (stale_) path += path.find('?') == std::string::npos ? "?stale" : "&stale";
+        const int64_t wait_ns = access_.wait_ns > 0 ? std::min(access_.wait_ns, kWaitMaxNs) : kWaitNs;
         if (index_ > 0 && !needs_leader_)
             path += fmt::format("{}index={}&wait={}", path.find('?') == std::string::npos ? '?' : '&', index_,
-                                format_duration(kWaitNs));
+                                format_duration(wait_ns));
         began_ns_ = mono_now();
         access_.consul->call(
             strand_,
             {.path = path,
              .token = access_.token,
-             .wait_ns = index_ > 0 ? kWaitNs + kWaitJitterNs : 0,
-             .canceller = canceller_},
+             .wait_ns = index_ > 0 ? wait_ns + wait_ns / 16 : 0,  // Consul adds jitter
+             .canceller = canceller_,
+             .use_agent_token = access_.use_agent_token},
             [self = shared_from_this()](const Result<http::Response>& answer) { self->on_response(answer); });
     }
     void cancel() {
@@ -62,15 +63,19 @@ class ConsulQuery : public std::enable_shared_from_this<ConsulQuery> {
     // Looks up the name of the local Consul node, which the template function `node` uses when it has no
     // argument.
     void fetch_node_name() {
-        access_.consul->call(
-            strand_, {.path = "/v1/agent/self", .token = access_.token, .canceller = canceller_},
-            [self = shared_from_this()](const Result<http::Response>& answer) {
-                auto known = answer ? consul_attributes(answer->body)
-                                    : Result<std::map<std::string, std::string>>(answer.error());
-                if (!known) return self->end(0, std::move(known).error());
-                self->question_.name = (*known)["unique.consul.name"];
-                self->fetch();
-            });
+        access_.consul->call(strand_,
+                             {.path = "/v1/agent/self",
+                              .token = access_.token,
+                              .canceller = canceller_,
+                              .use_agent_token = access_.use_agent_token},
+                             [self = shared_from_this()](const Result<http::Response>& answer) {
+                                 auto known =
+                                     answer ? consul_attributes(answer->body)
+                                            : Result<std::map<std::string, std::string>>(answer.error());
+                                 if (!known) return self->end(0, std::move(known).error());
+                                 self->question_.name = (*known)["unique.consul.name"];
+                                 self->fetch();
+                             });
     }
 
     void on_response(const Result<http::Response>& answer) {

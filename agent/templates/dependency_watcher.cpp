@@ -214,8 +214,9 @@ void DependencyWatcher::fetch(const Dependency& question, uint64_t index) {
         auto& watch = watches_[question];
         watch.cancel = std::make_shared<ports::CancelToken>();
         const auto token = sources_.consul_token ? sources_.consul_token() : std::string();
-        return fetch_from_consul({sources_.consul, token, sources_.consul_max_stale_ns}, strand_, question,
-                                 index, watch.cancel,
+        return fetch_from_consul({sources_.consul, token, sources_.consul_max_stale_ns,
+                                  sources_.consul_wait_ns, sources_.use_agent_consul_token},
+                                 strand_, question, index, watch.cancel,
                                  [weak = weak_from_this(), question, serial = watch.serial](
                                      uint64_t seen, Result<DependencyData> answer) {
                                      if (const auto self = weak.lock())

@@ -3,6 +3,7 @@
 
 #include "agent/integrations/common/lease.h"
 #include "agent/integrations/vault/lifetime.h"
+#include "agent/integrations/vault/options.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "http/url.h"
@@ -32,11 +33,13 @@ bool writes(const Dependency& question) {
 
 IntegrationClient::Request vault_request(const Dependency& question, const std::string& mount, bool kv_v2) {
     const auto mark = question.name.find('?');
-    auto path = question.name.substr(0, mark);
+    auto path = vault_path(question.name.substr(0, mark));
     const auto query = mark == std::string::npos ? "" : question.name.substr(mark);
     const bool lists = question.kind == Dependency::Kind::VaultSecrets;
     const std::string part = lists ? "metadata/" : "data/";
-    if (kv_v2 && !starts_with(path + "/", mount + part))
+    const bool names_endpoint =
+        !lists && (path.starts_with(mount + "metadata/") || path.starts_with(mount + "subkeys/"));
+    if (kv_v2 && !names_endpoint && !starts_with(path + "/", mount + part))
         path = mount + part + (path.size() > mount.size() ? path.substr(mount.size()) : "");
     IntegrationClient::Request request{.path = "/v1/" + http::escape_path(path) + query};
     if (lists) request.path += query.empty() ? "?list=true" : "&list=true";
@@ -44,11 +47,12 @@ IntegrationClient::Request vault_request(const Dependency& question, const std::
     request.method = "PUT";
     vault::Pairs pairs;
     for (const auto& pair : question.parameters) {
+        if (pair.empty()) continue;
         const auto equals = pair.find('=');
         (*pairs.mutable_all())[pair.substr(0, equals)] = pair.substr(equals + 1);
     }
-    request.body = model::json::encode(pairs);
-    if (kv_v2) request.body = fmt::format("{{\"data\":{}}}", request.body);
+    request.body = pairs.all().empty() ? "{}" : model::json::encode(pairs);
+    if (kv_v2 && !names_endpoint) request.body = fmt::format("{{\"data\":{}}}", request.body);
     return request;
 }
 
@@ -157,16 +161,18 @@ void VaultSource::read(const Dependency& question, Entry& entry) {
     if (entry.mount)
         return call(question, vault_request(question, entry.mount->path, entry.mount->kv_v2),
                     &VaultSource::found);
-    const auto path = question.name.substr(0, question.name.find('?'));
+    const auto path = vault_path(question.name.substr(0, question.name.find('?')));
     call(question, {.path = "/v1/sys/internal/ui/mounts/" + http::escape_path(path)},
          &VaultSource::found_mount);
 }
 
 void VaultSource::found_mount(const Dependency& question, Entry& entry,
                               const Result<http::Response>& answer) {
-    if (!answer) return read_failed(question, entry, answer.error());
+    // A token may read a public path, such as pki/cert/ca, without any access to its mount.
+    if (!answer && answer.error().code() != Code::PermissionDenied)
+        return read_failed(question, entry, answer.error());
     vault::Mount mount;
-    if (!model::json::decode(answer->body, mount)) mount.Clear();
+    if (answer && !model::json::decode(answer->body, mount)) mount.Clear();
     const auto& data = mount.data();
     const auto version = data.options().find("version");
     entry.mount = Mount{data.path(), version != data.options().end() && version->second == "2",
@@ -175,6 +181,8 @@ void VaultSource::found_mount(const Dependency& question, Entry& entry,
 }
 
 void VaultSource::found(const Dependency& question, Entry& entry, const Result<http::Response>& answer) {
+    // Look up an unknown mount again, since it may be created or become visible later.
+    if ((!answer || answer->status == kNotFound) && entry.mount->path.empty()) entry.mount.reset();
     if (!answer) return read_failed(question, entry, answer.error());
     entry.backoff.reset();
     entry.held.Clear();

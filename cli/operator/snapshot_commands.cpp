@@ -9,6 +9,7 @@
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "proto/agent/config.pb.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/backup/data_key.h"
 #include "server-lite/backup/offline.h"
@@ -30,18 +31,7 @@ Result<server::KeyProtection> key_protection(const Invocation& in) {
         if (in.given(flag) && protection.empty())
             return make_error(Code::InvalidArgument, "-{} is empty", flag);
     if (protection.transit_key.empty()) return protection;
-    const auto variable = [](const char* name) {
-        const char* const value = std::getenv(name);
-        return std::string(value ? value : "");
-    };
-    protection.vault = {.address = variable("VAULT_ADDR"),
-                        .token = variable("VAULT_TOKEN"),
-                        .namespace_name = variable("VAULT_NAMESPACE"),
-                        .tls = {.ca_file = variable("VAULT_CACERT"),
-                                .ca_dir = variable("VAULT_CAPATH"),
-                                .cert_file = variable("VAULT_CLIENT_CERT"),
-                                .key_file = variable("VAULT_CLIENT_KEY"),
-                                .server_name = variable("VAULT_TLS_SERVER_NAME")}};
+    DROVER_TRY(protection.vault, server::default_vault(agentconfig::AgentConfig()));
     if (protection.vault.address.empty() || protection.vault.token.empty())
         return Error(Code::InvalidArgument, "-vault-transit-key needs VAULT_ADDR and VAULT_TOKEN");
     return protection;

@@ -3,6 +3,7 @@
 drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
   SRCS
     async.cpp
+    base_url.cpp
     canceller.cpp
     client.cpp
     client_state.cpp

@@ -38,6 +38,15 @@ std::string keyring_name(const Message& block) {
     return name == settings.end() ? "" : name->second.string_value();
 }
 
+// A consul or vault block without a name configures the cluster "default".
+std::string merge_name(const Message& block, const FieldDescriptor* key) {
+    const auto* type = block.GetDescriptor();
+    const auto name = block.GetReflection()->GetString(block, key);
+    const bool cluster =
+        type == agentconfig::Consul::descriptor() || type == agentconfig::Vault::descriptor();
+    return cluster && name.empty() ? "default" : name;
+}
+
 void merge_message(Message& into, const Message& over);
 
 void merge_blocks(Message& into, const Message& over, const FieldDescriptor* field) {
@@ -48,8 +57,7 @@ void merge_blocks(Message& into, const Message& over, const FieldDescriptor* fie
         Message* same = nullptr;
         for (int k = 0; key && k < reflection->FieldSize(into, field); ++k) {
             Message* candidate = reflection->MutableRepeatedMessage(&into, field, k);
-            if (candidate->GetReflection()->GetString(*candidate, key) ==
-                    block.GetReflection()->GetString(block, key) &&
+            if (merge_name(*candidate, key) == merge_name(block, key) &&
                 keyring_name(*candidate) == keyring_name(block))
                 same = candidate;
         }

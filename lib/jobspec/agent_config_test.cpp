@@ -240,8 +240,8 @@ TEST(AgentConfig, SupportOfAKeyCanDependOnItsBlock) {
     EXPECT_EQ(unsupported_keys_in("client { server_join { retry_max = 3 } }"),
               "client.server_join.retry_max");
     EXPECT_EQ(unsupported_keys_in(R"(vault { default_identity { extra_claims { a = "b" } } })"), "");
-    EXPECT_EQ(unsupported_keys_in(R"(consul { task_identity { extra_claims { a = "b" } } })"),
-              "consul.task_identity.extra_claims");
+    EXPECT_EQ(unsupported_keys_in(R"(consul { service_identity { env = true } })"),
+              "consul.service_identity.env");
 }
 
 TEST(AgentConfig, AnUnsupportedBlockIsReportedAsAWhole) {

@@ -79,12 +79,6 @@ std::vector<std::string> unenforced_settings(const agentconfig::AgentConfig& con
     std::vector<std::string> problems;
     if (config.client().enabled()) problems = unenforced_options(config.client());
     if (config.server().enabled()) find_unenforced_server_settings(config, problems);
-    for (const auto& consul : config.consul())
-        if (!consul.namespace_().empty() && consul.namespace_() != "default")
-            problems.push_back(
-                fmt::format("consul.namespace is {:?}, but drover sends no namespace to Consul; use a token "
-                            "of that namespace and remove the key",
-                            consul.namespace_()));
     for (auto& problem : read_ui_policy(config).problems) problems.push_back(std::move(problem));
     std::ranges::sort(problems);
     return problems;

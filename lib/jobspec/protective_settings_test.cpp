@@ -70,7 +70,6 @@ TEST(ProtectiveSettings, WhatCannotBeEnforcedIsReported) {
         {R"(vault { allow_unauthenticated = false })", "vault.allow_unauthenticated"},
         {R"(vault { task_token_ttl = "1h" })", "vault.task_token_ttl"},
         {R"(consul { allow_unauthenticated = false })", "consul.allow_unauthenticated"},
-        {R"(consul { namespace = "team" })", "consul.namespace"},
         {R"(server { job_max_source_size = "none" })", "job_max_source_size"},
         {R"(client { options { "docker.tls.ca" = "/ca.pem" } })", "does not use TLS"},
         {R"(client { options { "users.blacklist" = "root" } })", "no such list"},

@@ -13,6 +13,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     field_path.cpp
     filter.cpp
     implied.cpp
+    integration_env.cpp
     job_compare.cpp
     json/decode.cpp
     json/encode.cpp

@@ -284,6 +284,11 @@ void fill_services_stored(google::protobuf::RepeatedPtrField<Service>& services,
         if (service.namespace_().empty())
             service.set_namespace_(service.provider() == "nomad" ? job.namespace_()
                                                                  : std::string(kNamespaceDefault));
+        if (service.has_weights()) {
+            auto& weights = *service.mutable_weights();
+            if (weights.passing() <= 0) weights.set_passing(1);
+            if (weights.warning() <= 0) weights.set_warning(1);
+        }
         for (auto& check : *service.mutable_checks()) fill_check_stored(check, service);
     }
 }

@@ -47,6 +47,9 @@ template <class Owner>
 void imply_consul_cluster(TaskGroup& group, const Owner& owner) {
     const auto& cluster = owner.consul().cluster();
     if (!cluster.empty() && cluster != "default") imply_consul(group, owner, cluster);
+    const auto& partition =
+        owner.consul().partition().empty() ? group.consul().partition() : owner.consul().partition();
+    if (!partition.empty()) imply(group, attribute_of("consul", cluster, "partition"), "=", partition);
 }
 
 template <class Owner>

@@ -278,7 +278,15 @@ void warn_group(const Job& job, const TaskGroup& group, std::vector<std::string>
     for (const auto& network : group.networks())
         if (network.has_mbits() && network.mbits() > 0)
             add("mbits has no effect: remove it from the network block");
+    const auto warn_consul_namespace = [&](const Consul& consul) {
+        if (!one_of(consul.namespace_(), {"", "default"}))
+            add("Group \"{}\": Consul namespace \"{}\" only sets the identity claim consul_namespace; "
+                "services and templates use the namespace of the agent's configuration or of their token",
+                group.name(), consul.namespace_());
+    };
+    warn_consul_namespace(group.consul());
     for (const auto& task : group.tasks()) {
+        warn_consul_namespace(task.consul());
         for (const auto& network : task.resources().networks())
             if (network.has_mbits() && network.mbits() > 0)
                 add("mbits has no effect: remove it from the network block");

@@ -113,6 +113,11 @@ Findings check_service(const Service& service, bool of_task) {
             service.name());
     if (!one_of(service.provider(), {"consul", "nomad"}))
         findings.add("provider \"{}\" is unknown: write consul or nomad", service.provider());
+    if (service.provider() == "consul" && !one_of(service.kind(), {"", "api-gateway", "ingress-gateway",
+                                                                   "mesh-gateway", "terminating-gateway"}))
+        findings.add(
+            "kind {:?} is unknown: write api-gateway, ingress-gateway, mesh-gateway or terminating-gateway",
+            service.kind());
     if (!one_of(service.address_mode(), {"", "auto", "host", "driver", "alloc", "alloc_ipv6"}))
         findings.add("address_mode \"{}\" is unknown: write auto, host, driver, alloc or alloc_ipv6",
                      service.address_mode());

@@ -44,6 +44,8 @@ Dependency vault_dependency(const Call& c, Dependency::Kind kind) {
         dependency.parameters.push_back(trim_space(pair.text().substr(0, equals)) + "=" +
                                         trim_space(pair.text().substr(equals + 1)));
     }
+    if (kind == Dependency::Kind::VaultSecret && dependency.parameters.empty() && !c.from(1).empty())
+        dependency.parameters.emplace_back();  // `secret PATH ""` is a write without values
     return dependency;
 }
 
@@ -61,6 +63,7 @@ std::string read_label(const std::string& path) {
 std::string write_label(const Dependency& dependency) {
     std::map<std::string, std::string> data;
     for (const auto& pair : dependency.parameters) {
+        if (pair.empty()) continue;
         const auto equals = pair.find('=');
         data[pair.substr(0, equals)] = pair.substr(equals + 1);
     }

@@ -125,10 +125,10 @@ Status BackupSchedule::save(const State& state, const std::string& temporary, co
 
 Result<std::optional<DataKey>> BackupSchedule::data_key() {
     const auto& config = replica_.config.backup();
-    KeyProtection protection{config.passphrase_file(), config.vault_transit_key(),
-                             default_vault(*replica_.options.config)};
+    KeyProtection protection{config.passphrase_file(), config.vault_transit_key(), {}};
     if (protection.empty()) return std::optional<DataKey>();
     if (!protection.transit_key.empty()) {
+        DROVER_TRY(protection.vault, default_vault(*replica_.options.config));
         DROVER_TRY(protection.vault.token, read_secret_file(config.vault_token_file()));
         protection.vault.canceller = &canceller_;
     }

@@ -2,6 +2,7 @@
 drover_server_module(
   SRCS
     acl/acl_endpoint.cpp
+    acl/default_identities.cpp
     acl/identity_endpoint.cpp
     acl/login_endpoint.cpp
     common.cpp

@@ -17,18 +17,15 @@ class KeyringSettings {
     explicit KeyringSettings(const agentconfig::Keyring& block)
         : unread_(block.settings().fields().begin(), block.settings().fields().end()) {}
 
-    // Returns the setting `name`. If the block omits it, falls back to `inherited`, and then to the
-    // environment variable named `variable`.
-    std::string text(const std::string& name, const std::string& inherited = "",
-                     const char* variable = nullptr) {
+    // Returns the setting `name`, or `inherited` if the block omits it.
+    std::string text(const std::string& name, const std::string& inherited = "") {
         if (const auto entry = unread_.extract(name)) {
             const auto& value = entry.mapped();
             if (value.has_bool_value()) return value.bool_value() ? "true" : "false";
             if (!value.has_string_value()) problems_.push_back(name + " must be a string");
             if (!value.string_value().empty()) return value.string_value();
         }
-        const char* from_environment = variable && inherited.empty() ? std::getenv(variable) : nullptr;
-        return from_environment ? from_environment : inherited;
+        return inherited;
     }
 
     bool flag(const std::string& name, bool inherited = false) {
@@ -48,16 +45,17 @@ class KeyringSettings {
     std::vector<std::string> problems_;
 };
 
-Result<TransitKey> read_transit_block(KeyringSettings& settings, VaultAccess vault) {
-    vault.address = settings.text("address", vault.address, "VAULT_ADDR");
-    vault.token = settings.text("token", "", "VAULT_TOKEN");
-    vault.namespace_name = settings.text("namespace", vault.namespace_name, "VAULT_NAMESPACE");
+Result<TransitKey> read_transit_block(KeyringSettings& settings, const agentconfig::AgentConfig& config) {
+    DROVER_TRY(auto vault, default_vault(config));
+    vault.address = settings.text("address", vault.address);
+    vault.token = settings.text("token", vault.token);
+    vault.namespace_name = settings.text("namespace", vault.namespace_name);
     auto& tls = vault.tls;
-    tls.ca_file = settings.text("tls_ca_cert", tls.ca_file, "VAULT_CACERT");
-    tls.ca_dir = settings.text("tls_ca_path", tls.ca_dir, "VAULT_CAPATH");
-    tls.cert_file = settings.text("tls_client_cert", tls.cert_file, "VAULT_CLIENT_CERT");
-    tls.key_file = settings.text("tls_client_key", tls.key_file, "VAULT_CLIENT_KEY");
-    tls.server_name = settings.text("tls_server_name", tls.server_name, "VAULT_TLS_SERVER_NAME");
+    tls.ca_file = settings.text("tls_ca_cert", tls.ca_file);
+    tls.ca_dir = settings.text("tls_ca_path", tls.ca_dir);
+    tls.cert_file = settings.text("tls_client_cert", tls.cert_file);
+    tls.key_file = settings.text("tls_client_key", tls.key_file);
+    tls.server_name = settings.text("tls_server_name", tls.server_name);
     tls.skip_verify = settings.flag("tls_skip_verify", tls.skip_verify);
     const bool renew_token = !settings.flag("disable_renewal");
     const auto mount = settings.text("mount_path");
@@ -86,8 +84,7 @@ Result<std::vector<TransitKey>> read_keyring_blocks(const agentconfig::AgentConf
         if (block.provider() == "aead") continue;
         only_aead = false;
         if (block.provider() == "transit") {
-            DROVER_TRY(auto key,
-                       read_transit_block(settings, default_vault(config)).context("keyring \"transit\""));
+            DROVER_TRY(auto key, read_transit_block(settings, config).context("keyring \"transit\""));
             key.active = active;
             keys.push_back(std::move(key));
         } else if (active) {

@@ -4,7 +4,9 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/strings.h"
+#include "http/base_url.h"
 #include "http/client.h"
+#include "model/integration_env.h"
 #include "model/json/json.h"
 #include "proto/agent/config.pb.h"
 #include "proto/model/value.pb.h"
@@ -31,13 +33,14 @@ constexpr TransitOperation kTransitDecrypt{"decrypt", "ciphertext", "plaintext"}
 Result<model::Value> post_to_vault(const VaultAccess& vault, std::string_view path, std::string body) {
     http::Request request;
     request.method = "POST";
-    request.url = fmt::format("{}{}v1/{}", vault.address, vault.address.ends_with('/') ? "" : "/", path);
+    DROVER_TRY(const auto base, http::parse_base_url(vault.address));
+    request.url = fmt::format("{}/v1/{}", base.url, path);
     request.headers.emplace_back("X-Vault-Token", vault.token);
     if (!vault.namespace_name.empty())
         request.headers.emplace_back("X-Vault-Namespace", vault.namespace_name);
     request.body = std::move(body);
     request.canceller = vault.canceller;
-    const http::Client client({.tls = vault.tls});
+    const http::Client client({.unix_socket = base.unix_socket, .tls = vault.tls});
     DROVER_TRY(const auto response,
                client.call(std::move(request), kTransitTimeoutNs, kTransitResponseBytesMax));
     if (response.status != 200)
@@ -67,20 +70,20 @@ Result<std::string> call_transit(const VaultAccess& vault, const std::string& ke
 
 }  // namespace
 
-VaultAccess default_vault(const agentconfig::AgentConfig& config) {
-    VaultAccess access;
-    for (const auto& vault : config.vault()) {
-        if (!vault.name().empty() && vault.name() != "default") continue;
-        access.address = vault.address();
-        access.namespace_name = vault.namespace_();
-        access.tls = {.ca_file = vault.ca_file(),
-                      .ca_dir = vault.ca_path(),
-                      .cert_file = vault.cert_file(),
-                      .key_file = vault.key_file(),
-                      .server_name = vault.tls_server_name(),
-                      .skip_verify = vault.tls_skip_verify()};
-    }
-    return access;
+Result<VaultAccess> default_vault(const agentconfig::AgentConfig& config) {
+    agentconfig::Vault vault;
+    for (const auto& block : config.vault())
+        if (block.name().empty() || block.name() == "default") vault = block;
+    DROVER_CHECK(model::apply_environment(vault));
+    return VaultAccess{.address = vault.address(),
+                       .token = vault.token(),
+                       .namespace_name = vault.namespace_(),
+                       .tls = {.ca_file = vault.ca_file(),
+                               .ca_dir = vault.ca_path(),
+                               .cert_file = vault.cert_file(),
+                               .key_file = vault.key_file(),
+                               .server_name = vault.tls_server_name(),
+                               .skip_verify = vault.tls_skip_verify()}};
 }
 
 Result<std::string> transit_encrypt(const VaultAccess& vault, const std::string& key,

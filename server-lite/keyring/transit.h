@@ -20,8 +20,8 @@ struct VaultAccess {
     http::Canceller* canceller = nullptr;
 };
 
-// The address, namespace and TLS settings of the default `vault` block.
-VaultAccess default_vault(const agentconfig::AgentConfig& config);
+// Returns the settings of the default `vault` block, completed from the environment.
+Result<VaultAccess> default_vault(const agentconfig::AgentConfig& config);
 
 // Encrypt and decrypt with Vault's transit engine. `key` names the transit key in the form MOUNT/NAME.
 Result<std::string> transit_encrypt(const VaultAccess& vault, const std::string& key, std::string_view bytes);

@@ -33,7 +33,11 @@ class GroupServicesHook final : public LifecycleHook, public std::enable_shared_
                         if (running_) control_.restart_failed(why);
                     },
                 .health_changed = [&control] { control.health_changed(); },
-                .redact = alloc_redactor(deps.tokens, control.alloc()->id())});
+                .redact = alloc_redactor(deps.tokens, control.alloc()->id()),
+                .report =
+                    [&control](const std::string& error) {
+                        control.emit_event(events::hook_failed(unix_now(), error));
+                    }});
     }
 
     void prestart(Done done) override {

@@ -36,6 +36,7 @@ struct RedirectableCall {
     http::AsyncRequest request;
     std::string path;
     std::function<void(Result<http::Response>)> done;
+    std::shared_ptr<const IntegrationClient::Options> options;
     int redirects = 0;
 };
 
@@ -47,6 +48,8 @@ void send_to(const std::string& origin, const std::shared_ptr<RedirectableCall>&
                              return call->done(std::move(response));
                          auto next = redirect_origin(origin, *response, call->redirects++);
                          if (!next) return call->done(std::move(next).error().with_retry(Retry::Yes));
+                         if (auto tcp = call->options->http; !std::exchange(tcp.unix_socket, "").empty())
+                             call->client = http::Client(tcp);  // the socket leads only to the standby
                          send_to(*next, call);
                      });
 }
@@ -70,8 +73,8 @@ void IntegrationClient::call(const Strand& strand, Request request,
                                 .timeout_ns = options_->timeout_ns + request.wait_ns};
     auto& headers = outgoing.request.headers;
     headers.insert(headers.end(), request.headers.begin(), request.headers.end());
-    if (const auto& token = request.token.empty() ? options_->token : request.token; !token.empty())
-        headers.emplace_back(options_->token_header, token);
+    const auto& token = request.token.empty() && request.use_agent_token ? options_->token : request.token;
+    if (!token.empty()) headers.emplace_back(options_->token_header, token);
     // The callback captures the canceller to keep it alive until the request has finished.
     auto finish = [done = std::move(done), service = options_, unreachable = unreachable_,
                    was_unreachable = unreachable_->load(),
@@ -84,8 +87,8 @@ void IntegrationClient::call(const Strand& strand, Request request,
         done(std::move(response));
     };
     send_to(options_->url,
-            std::make_shared<RedirectableCall>(RedirectableCall{strand, client_, std::move(outgoing),
-                                                                std::move(request.path), std::move(finish)}));
+            std::make_shared<RedirectableCall>(RedirectableCall{
+                strand, client_, std::move(outgoing), std::move(request.path), std::move(finish), options_}));
 }
 
 }  // namespace drover::agent

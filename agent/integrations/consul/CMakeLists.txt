@@ -4,7 +4,9 @@ drover_room(NAME agent_consul ROOM agent PCH FULL DEPS base http model SUBS agen
     attributes.cpp
     client.cpp
     mesh_access.cpp
+    options.cpp
     relay.cpp
+    unused.cpp
 )
 drover_test(NAME agent_consul PCH FULL DEPS agent_consul http_testing
   SRCS

@@ -1,13 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/integrations/consul/client.h"
 
-#include <cstdlib>
-
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/integrations/consul/options.h"
 #include "base/clock.h"
-#include "base/strings.h"
-#include "http/url.h"
 #include "model/json/json.h"
 #include "proto/agent/config.pb.h"
 #include "proto/client/secrets.pb.h"
@@ -17,16 +14,9 @@ namespace drover::agent {
 namespace {
 
 constexpr std::string_view kUnixScheme = "unix://";
-constexpr int64_t kTimeoutNs = 5 * kSecond;
 constexpr int64_t kReplicationTimeoutNs = 5 * kSecond;
 constexpr auto kReplicationPoll = std::chrono::milliseconds(100);
 constexpr const char* kDefaultMethod = "nomad-workloads";
-
-// Falls back to the Consul CLI's environment variables, so that tokens need not be in a file.
-std::string or_environment(const std::string& configured, const std::string& name) {
-    const char* value = configured.empty() ? std::getenv(name.c_str()) : nullptr;
-    return value != nullptr ? value : configured;
-}
 
 std::string cluster_of(const agentconfig::Consul& block) {
     return block.name().empty() ? "default" : block.name();
@@ -46,35 +36,8 @@ Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconf
                                                                  const std::string& cluster) {
     const auto found = std::ranges::find(config.consul(), cluster, cluster_of);
     if (found == config.consul().end()) return std::shared_ptr<const ConsulClient>();
-    const auto& block = *found;
-    // A non-default cluster reads CONSUL_HTTP_TOKEN_<cluster>, so that it is never sent the default
-    // cluster's token.
-    const std::string suffix = cluster == "default" ? "" : "_" + cluster;
-    Options options{.name = cluster == "default" ? "Consul" : fmt::format("Consul {:?}", cluster),
-                    .component = "client.consul",
-                    .outage_note = "tasks keep running, and their services are synced when it returns",
-                    .url = {},
-                    .token_header = "X-Consul-Token",
-                    .token = or_environment(block.token(), "CONSUL_HTTP_TOKEN" + suffix),
-                    .timeout_ns = block.timeout() > 0 ? block.timeout() : kTimeoutNs};
-    options.http.tls = {.ca_file = block.ca_file(),
-                        .cert_file = block.cert_file(),
-                        .key_file = block.key_file(),
-                        .skip_verify = block.has_verify_ssl() && !block.verify_ssl()};
-    std::string address = or_environment(block.address(), "CONSUL_HTTP_ADDR" + suffix);
-    if (address.empty()) address = "127.0.0.1:8500";
-    const char* scheme = block.ssl() ? "https://" : "http://";
-    if (starts_with(address, kUnixScheme)) {
-        options.http.unix_socket = address.substr(kUnixScheme.size());
-        address = "localhost";
-    }
-    if (address.find("://") == std::string::npos) address.insert(0, scheme);
-    auto url = http::parse_url(address);
-    if (!url) return std::move(url).error().context("consul.address");
-    if (url->tls) DROVER_CHECK(http::TlsContext::create(options.http.tls).context("consul"));
-    options.url = url->origin();
-    if (!block.auth().empty())
-        options.headers.emplace_back("Authorization", "Basic " + base64_encode(block.auth()));
+    auto block = *found;
+    DROVER_TRY(const auto options, consul_options(block));
     return std::shared_ptr<const ConsulClient>(new ConsulClient(options, block, cluster));
 }
 

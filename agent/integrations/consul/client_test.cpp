@@ -51,6 +51,37 @@ TEST(ConsulClient, SendsCredentialsAndReturnsConsulErrors) {
     EXPECT_EQ(ask(block, "/secret"), "Consul answers 403: Permission denied");
 }
 
+TEST(ConsulClient, KeepsThePathPrefixAndSendsTheNamespace) {
+    std::string request;
+    Server server([&](Peer& peer) {
+        request = peer.read_request();
+        peer.answer("fine");
+    });
+    agentconfig::Consul block;
+    block.set_address(fmt::format("http://127.0.0.1:{}/behind/proxy/", server.port()));
+    block.set_namespace_("team");
+    EXPECT_EQ(ask(block, "/v1/kv/a"), "200 fine");
+    EXPECT_TRUE(request.starts_with("GET /behind/proxy/v1/kv/a ")) << request;
+    EXPECT_NE(request.find("X-Consul-Namespace: team\r\n"), std::string::npos) << request;
+}
+
+TEST(ConsulClient, VariablesFillOnlyTheOmittedKeysOfTheirCluster) {
+    agentconfig::AgentConfig config;
+    config.add_consul()->set_name("east");
+    config.add_consul()->set_name("west");
+    ::setenv("CONSUL_HTTP_AUTH", "me:pass", 1);
+    ::setenv("CONSUL_HTTP_SSL_east", "maybe", 1);
+    EXPECT_EQ((*ConsulClient::create(config, "west"))->block().auth(), "");
+    EXPECT_EQ(ConsulClient::create(config, "east").error().message(),
+              R"(CONSUL_HTTP_SSL_east is "maybe", expected true or false)");
+    ::setenv("CONSUL_HTTP_SSL_east", "1", 1);
+    EXPECT_EQ((*ConsulClient::create(config, "east"))->address(), "https://127.0.0.1:8500");
+    config.mutable_consul(0)->set_ssl(false);
+    EXPECT_EQ((*ConsulClient::create(config, "east"))->address(), "http://127.0.0.1:8500");
+    ::unsetenv("CONSUL_HTTP_AUTH");
+    ::unsetenv("CONSUL_HTTP_SSL_east");
+}
+
 TEST(ConsulClient, ABlockThatCannotBeUsedIsAnError) {
     agentconfig::Consul block;
     block.set_address("http://[::1");

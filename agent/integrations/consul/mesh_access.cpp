@@ -9,6 +9,7 @@
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "http/url.h"
+#include "model/integration_env.h"
 #include "proto/agent/config.pb.h"
 #include "proto/model/node.pb.h"
 
@@ -20,6 +21,10 @@ constexpr size_t kPemBytesMax = 1 << 20;
 
 bool uses_tls(const ConsulClient& consul) {
     return consul.address().starts_with("https://");
+}
+
+std::string server_name_override(const ConsulClient& consul) {
+    return model::cluster_variable("CONSUL_TLS_SERVER_NAME", consul.cluster());
 }
 
 std::string attribute_of(const ConsulClient& consul, const model::Node& node, const char* name) {
@@ -88,6 +93,9 @@ Result<MeshAccess> envoy_bootstrap(const ConsulClient& consul, const model::Node
              {"CONSUL_HTTP_AUTH", block.auth()},
              {"CONSUL_HTTP_SSL_VERIFY", block.has_verify_ssl() && !block.verify_ssl() ? "false" : ""},
              {"CONSUL_CACERT", block.ca_file()},
+             {"CONSUL_CAPATH", model::cluster_variable("CONSUL_CAPATH", consul.cluster())},
+             {"CONSUL_TLS_SERVER_NAME", server_name_override(consul)},
+             {"CONSUL_NAMESPACE", block.namespace_() == "default" ? "" : block.namespace_()},
              {"CONSUL_CLIENT_CERT", block.cert_file()},
              {"CONSUL_CLIENT_KEY", block.key_file()},
              {"CONSUL_GRPC_CACERT", tls ? grpc_ca_file(consul) : ""}})
@@ -109,7 +117,9 @@ Result<MeshAccess> native_access(const ConsulClient& consul, const std::string& 
     if (!uses_tls(consul)) return out;
     const auto& block = consul.block();
     out.env["CONSUL_HTTP_SSL"] = "true";
-    out.env["CONSUL_TLS_SERVER_NAME"] = http::parse_url(consul.address())->host;
+    const auto name_override = server_name_override(consul);
+    out.env["CONSUL_TLS_SERVER_NAME"] =
+        name_override.empty() ? http::parse_url(consul.address())->host : name_override;
     if (block.has_verify_ssl() && !block.verify_ssl()) out.env["CONSUL_HTTP_SSL_VERIFY"] = "false";
     const auto share = [&](const char* variable, const char* name, const std::string& path) -> Status {
         if (path.empty()) return {};

@@ -4,4 +4,5 @@ drover_room(NAME agent_vault ROOM agent PCH FULL DEPS base http model SUBS agent
   SRCS
     client.cpp
     lifetime.cpp
+    options.cpp
 )

@@ -2,8 +2,8 @@
 #include "agent/integrations/vault/client.h"
 
 #include "agent/integrations/common/lease.h"
+#include "agent/integrations/vault/options.h"
 #include "base/clock.h"
-#include "base/strings.h"
 #include "http/url.h"
 #include "model/json/json.h"
 #include "proto/agent/config.pb.h"
@@ -13,18 +13,8 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kTimeoutNs = 10 * kSecond;
 constexpr const char* kDefaultCluster = "default";
-constexpr const char* kDefaultAddress = "https://vault.service.consul:8200";
 constexpr const char* kDefaultMethod = "jwt-nomad";
-
-// Joins the messages of {"errors": [...]} into one line.
-std::string error_messages(const std::string& body) {
-    vault::Answer parsed;
-    if (!model::json::decode(body, parsed)) return body;
-    return replace_all(replace_all(join({parsed.errors().begin(), parsed.errors().end()}, "; "), "\n", " "),
-                       "\t", "");
-}
 
 // Returns the error for an unparsable response. It is retryable, because the response may have come from a
 // proxy in front of Vault.
@@ -36,39 +26,14 @@ std::string cluster_of(const agentconfig::Vault& block) {
     return block.name().empty() ? kDefaultCluster : block.name();
 }
 
-Result<IntegrationClient::Options> options_of(const agentconfig::Vault& block) {
-    const auto name = cluster_of(block);
-    const auto shown = name == kDefaultCluster ? "Vault" : fmt::format("Vault {:?}", name);
-    IntegrationClient::Options options{.name = shown,
-                                       .component = "client.vault",
-                                       .outage_note = "new tasks that need it wait, running tasks continue",
-                                       .url = {},
-                                       .token_header = "X-Vault-Token",
-                                       .timeout_ns = kTimeoutNs,
-                                       .error_of = error_messages};
-    options.headers.emplace_back("X-Vault-Request", "true");
-    options.http.tls = {.ca_file = block.ca_file(),
-                        .ca_dir = block.ca_path(),
-                        .cert_file = block.cert_file(),
-                        .key_file = block.key_file(),
-                        .server_name = block.tls_server_name(),
-                        .skip_verify = block.tls_skip_verify()};
-    const auto place = fmt::format("vault {:?}", name);
-    auto url = http::parse_url(block.address().empty() ? kDefaultAddress : block.address());
-    if (!url) return std::move(url).error().context(place + ".address");
-    if (url->tls) DROVER_CHECK(http::TlsContext::create(options.http.tls).context(place));
-    options.url = url->origin();
-    return options;
-}
-
 }  // namespace
 
 Result<VaultClient::All> VaultClient::create(const agentconfig::AgentConfig& config) {
     All all;
-    for (const auto& block : config.vault()) {
+    for (auto block : config.vault()) {
         if (!block.enabled()) continue;
-        DROVER_TRY(auto options, options_of(block));
-        const auto& method = block.jwt_auth_backend_path();
+        DROVER_TRY(auto options, vault_options(block));
+        const auto method = vault_path(block.jwt_auth_backend_path());
         LoginConfig login_config{
             .name = cluster_of(block),
             .login_path =
@@ -99,7 +64,7 @@ void VaultClient::request_token(const Strand& strand, Request request, client::T
              if (auth.client_token().empty())
                  return done(make_error(Code::InvalidArgument, "Vault returned {} without a token{}{}",
                                         response->status, parsed.errors().empty() ? "" : ": ",
-                                        error_messages(response->body)));
+                                        vault_errors(response->body)));
              known.set_secret(auth.client_token());
              auto& lease = *known.mutable_lease();
              lease.set_since(unix_now());

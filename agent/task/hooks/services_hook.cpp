@@ -59,7 +59,11 @@ std::shared_ptr<ServiceSet> make_task_services(TaskControl& task, NodeServices& 
                                      const sdk::ExecRequest& request) { return task.exec(request); },
                      .restart = [&task](const std::string& why) { task.restart(why, true); },
                      .health_changed = [&task] { task.health_changed(); },
-                     .redact = alloc_redactor(tokens, alloc.id())});
+                     .redact = alloc_redactor(tokens, alloc.id()),
+                     .report =
+                         [&task](const std::string& error) {
+                             task.emit_event(events::hook_failed(unix_now(), error));
+                         }});
 }
 
 std::shared_ptr<LifecycleHook> make_services_hook(TaskControl& task, NodeServices& services,

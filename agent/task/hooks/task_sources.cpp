@@ -51,13 +51,17 @@ std::shared_ptr<DependencyWatcher> make_task_watcher(TaskControl& control, const
         if (result) store.redact(secret_source(dependency), secret_values(dependency, *result));
         on_result(dependency, std::move(result));
     };
+    const auto& config = context.client->template_();
     return std::make_shared<DependencyWatcher>(
         control.strand(), sources.pool,
         DependencyWatcher::Sources{.cluster = &sources.cluster,
                                    .consul = find_consul(sources.consuls, context.consul_cluster()),
                                    .consul_token = std::move(consul_token),
                                    .vault = vault_of(control, sources, use),
-                                   .consul_max_stale_ns = context.client->template_().max_stale()},
+                                   .consul_max_stale_ns = config.max_stale(),
+                                   .consul_wait_ns = config.block_query_wait(),
+                                   .use_agent_consul_token = !config.has_use_client_consul_token() ||
+                                                             config.use_client_consul_token()},
         std::move(identity), std::move(version), std::move(record_secrets));
 }
 

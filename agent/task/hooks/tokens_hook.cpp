@@ -23,7 +23,7 @@ struct TokenUse {
     TokenRenewer::Options options;
     std::string file;                        // the token's file in secrets/; if empty, none is written
     std::map<std::string, std::string> env;  // additional environment variables
-    std::string variable;                    // the token's environment variable; if empty, none is set
+    std::vector<std::string> variables;      // the environment variables that hold the token
     std::string change_mode, change_signal;
 };
 
@@ -139,7 +139,7 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
     void set_environment(const client::Token& token) {
         auto& context = *control_.context();
         auto all = use_.env;
-        if (!use_.variable.empty()) all[use_.variable] = token.secret();
+        for (const auto& variable : use_.variables) all[variable] = token.secret();
         for (const auto& [name, value] : all) context.set_env(name, value);
     }
     void finish(Status status) {
@@ -186,9 +186,10 @@ std::shared_ptr<LifecycleHook> make_vault_hook(TaskControl& control, const Crede
                  .options = options,
                  .file = block.disable_file() ? "" : "vault_token",
                  .env = {},
-                 .variable = env ? "VAULT_TOKEN" : "",
+                 .variables = {},
                  .change_mode = block.change_mode(),
                  .change_signal = block.change_signal()};
+    if (env) use.variables = {"VAULT_TOKEN"};
     if (env && !options.login.space.empty()) use.env["VAULT_NAMESPACE"] = options.login.space;
     return std::make_shared<TokenHook>(control, deps, std::move(use));
 }
@@ -208,6 +209,8 @@ std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control, const Cred
     const bool exposed =
         own || task.has_consul() || context.group->has_consul();  // if false, only templates see the token
     if (!own && !(consul->has_logins() && (exposed || !task.templates().empty()))) return nullptr;
+    std::vector<std::string> variables;
+    if (exposed) variables = {"CONSUL_HTTP_TOKEN", "CONSUL_TOKEN"};
     return std::make_shared<TokenHook>(control, deps,
                                        TokenUse{.name = "consul",
                                                 .label = "Consul",
@@ -215,7 +218,7 @@ std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control, const Cred
                                                 .options = renewer_options(context, consul->issuer()),
                                                 .file = exposed ? "consul_token" : "",
                                                 .env = {},
-                                                .variable = exposed ? "CONSUL_HTTP_TOKEN" : "",
+                                                .variables = std::move(variables),
                                                 .change_mode = exposed ? "restart" : "noop",
                                                 .change_signal = {}});
 }

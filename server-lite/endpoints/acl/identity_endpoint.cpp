@@ -5,6 +5,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/identities.pb.h"
+#include "server-lite/endpoints/acl/default_identities.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/leader/signer.h"
 
@@ -12,10 +13,7 @@ namespace drover::server {
 namespace {
 
 using cluster::SignIdentityRequest;
-using model::WorkloadIdentity;
 
-// The default TTL of Vault and Consul identities.
-constexpr int64_t kIntegrationIdentityTtlNs = kHour;
 // Limits the size of an identity's extra claims, so that the whole base64-encoded JWT stays under the token
 // size limit.
 constexpr size_t kExtraClaimsBytesMax = jwt::kTokenBytesMax / 2;
@@ -24,25 +22,8 @@ std::string cluster_or_default(const std::string& name) {
     return name.empty() ? "default" : name;
 }
 
-// Returns the default identity that the server configuration defines for a Vault or Consul cluster.
-template <class Clusters, class Get>
-WorkloadIdentity configured_identity(const Clusters& clusters, const std::string& name, const char* audience,
-                                     Get get) {
-    WorkloadIdentity out;
-    out.set_ttl(kIntegrationIdentityTtlNs);
-    for (const auto& one : clusters) {
-        if (cluster_or_default(one.name()) != name) continue;
-        const agentconfig::Identity& identity = get(one);
-        *out.mutable_audience() = identity.aud();
-        if (identity.has_ttl()) out.set_ttl(identity.ttl());
-    }
-    if (out.audience().empty()) out.add_audience(audience);
-    return out;
-}
-
 // An identity with its additional claims, such as the Vault role.
-struct ResolvedIdentity {
-    WorkloadIdentity identity;
+struct ResolvedIdentity : DefaultIdentity {
     jwt::Claims claims = jwt::Claims::object();
 };
 
@@ -61,12 +42,8 @@ std::optional<ResolvedIdentity> resolve_service_identity(const agentconfig::Agen
     search(group.services());
     for (const auto& task : group.tasks()) search(task.services());
     if (!service) return std::nullopt;
-    ResolvedIdentity found{
-        .identity =
-            service->has_identity()
-                ? service->identity()
-                : configured_identity(config.consul(), cluster_or_default(service->cluster()), "consul.io",
-                                      [](const auto& consul) { return consul.service_identity(); })};
+    ResolvedIdentity found{default_service_identity(config, service->cluster())};
+    if (service->has_identity()) found.identity = service->identity();
     add_claim(found, "consul_namespace", group.consul().namespace_());
     return found;
 }
@@ -74,27 +51,24 @@ std::optional<ResolvedIdentity> resolve_service_identity(const agentconfig::Agen
 std::optional<ResolvedIdentity> resolve_task_identity(const agentconfig::AgentConfig& config,
                                                       const model::TaskGroup& group, const model::Task& task,
                                                       const std::string& name) {
-    if (name == "default") return ResolvedIdentity{.identity = task.identity()};
-    for (const auto& identity : task.identities())
-        if (identity.name() == name) return ResolvedIdentity{.identity = identity};
+    ResolvedIdentity found;
+    const auto own = std::ranges::find(task.identities(), name, &model::WorkloadIdentity::name);
     const auto& vault = task.vault();
-    if (task.has_vault() && name == "vault_" + cluster_or_default(vault.cluster())) {
-        ResolvedIdentity found{
-            .identity = configured_identity(config.vault(), name.substr(6), "vault.io",
-                                            [](const auto& one) { return one.default_identity(); })};
+    const auto& consul = task.has_consul() ? task.consul() : group.consul();
+    if (name == "default") {
+        found.identity = task.identity();
+    } else if (task.has_vault() && name == "vault_" + cluster_or_default(vault.cluster())) {
+        found = {default_vault_identity(config, vault.cluster())};
         add_claim(found, "vault_namespace", vault.namespace_());
         add_claim(found, "vault_role", vault.role());
-        return found;
-    }
-    const auto& consul = task.has_consul() ? task.consul() : group.consul();
-    if (name == "consul_" + cluster_or_default(consul.cluster())) {
-        ResolvedIdentity found{.identity =
-                                   configured_identity(config.consul(), name.substr(7), "consul.io",
-                                                       [](const auto& one) { return one.task_identity(); })};
+    } else if (name == "consul_" + cluster_or_default(consul.cluster())) {
+        found = {default_task_identity(config, consul.cluster())};
         add_claim(found, "consul_namespace", consul.namespace_());
-        return found;
+    } else if (own == task.identities().end()) {
+        return std::nullopt;
     }
-    return std::nullopt;
+    if (name != "default" && own != task.identities().end()) found.identity = *own;
+    return found;
 }
 
 using ClaimMap = std::map<std::string, std::string>;
@@ -150,9 +124,7 @@ Status add_extra_claims(const Replica& replica, const State& state, const SignId
     }
     const bool for_vault =
         task && task->has_vault() && r.identity() == "vault_" + cluster_or_default(task->vault().cluster());
-    for (const auto& vault : replica.options.config->vault())
-        if (for_vault && r.identity() == "vault_" + cluster_or_default(vault.name()))
-            for (const auto& [name, text] : vault.default_identity().extra_claims()) wanted[name] = text;
+    for (const auto& [name, text] : found.extra_claims) wanted[name] = text;
     if (wanted.empty()) return {};
     const auto variables = claim_variables(replica, record, *state.node(r.node_id()), r.task(),
                                            for_vault ? &task->vault() : nullptr);

@@ -6,6 +6,7 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/endpoints/acl/default_identities.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/scheduler/multiregion.h"
@@ -112,6 +113,7 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         return make_error(Code::InvalidArgument, "job \"{}\" is of region \"{}\", this is region \"{}\"",
                           job.id(), job.region(), replica.region);
     auto notes = model::job_warnings(job);
+    add_exposed_identities(*replica.options.config, job);
     model::canonicalize(job, defaults_of(replica.config, state, job.namespace_()));
     note_unmet_requirements(state, job, Redactor(resolver, state, write.auth_token()).can_read_nodes(),
                             notes);

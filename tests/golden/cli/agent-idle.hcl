@@ -3,5 +3,5 @@ server {
   redundancy_zone = "rack-1"
 }
 vault {
-  token = "of-older-versions"
+  connection_retry_interval = "30s"
 }
