@@ -97,6 +97,16 @@ drover_room(NAME cli_setup ROOM cli PCH FULL
   LIBS drover_cli drover_daemon_config drover_agent_common)
 target_link_libraries(drover_cli PUBLIC drover_cli_setup)
 
+# Configures Vault and Consul for workload identities.
+drover_room(NAME cli_provision ROOM cli PCH FULL
+  SRCS
+    setup/provision.cpp
+    setup/setup_consul.cpp
+    setup/setup_vault.cpp
+  DEPS base proto model http
+  LIBS drover_cli drover_agent_consul drover_agent_vault)
+target_link_libraries(drover_cli PUBLIC drover_cli_provision)
+
 if(TARGET drover_agent AND TARGET drover_server-lite)
   add_executable(drover main.cpp)
   set(revision_header ${CMAKE_CURRENT_BINARY_DIR}/revision/revision.h)

@@ -50,6 +50,8 @@ std::vector<Command> plugin_run_commands();
 std::vector<Command> quota_commands();
 std::vector<Command> raft_commands();
 std::vector<Command> service_commands();
+std::vector<Command> setup_consul_commands();
+std::vector<Command> setup_vault_commands();
 std::vector<Command> simulate_commands();
 std::vector<Command> snapshot_commands();
 std::vector<Command> tls_commands();
@@ -105,6 +107,8 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     quota_commands,
     raft_commands,
     service_commands,
+    setup_consul_commands,
+    setup_vault_commands,
     simulate_commands,
     snapshot_commands,
     tls_commands,
@@ -157,6 +161,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"scaling policy", "Inspects the scaling policies of jobs"},
     {"server", "Manages server membership"},
     {"service", "Inspects service registrations"},
+    {"setup", "Configures Consul and Vault for workload identities"},
     {"system", "Runs maintenance on the servers"},
     {"system reconcile", "Recomputes derived state"},
     {"tls", "Creates and inspects TLS certificates"},
