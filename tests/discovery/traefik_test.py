@@ -2,7 +2,9 @@
 """The real Traefik routes to a job's instances and follows changes, through drover's Nomad and Consul APIs."""
 import os
 import sys
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, job, task, wait_for  # noqa: E402
@@ -31,7 +33,7 @@ discovery {{ consul_api = "127.0.0.1:{self.consul_port}" }}""")
         self.addCleanup(self.agent.destroy)
         self.agent.start()
 
-    def run_job(self, provider: str, count: int, path: str) -> None:
+    def run_job(self, provider: str, count: int, path: str, **group: object) -> None:
         # The service needs a check. Traefik's Consul watch sees only service names, tags and checks, so it would miss
         # an added instance without one.
         check = {"Type": "tcp", "Interval": 10**9, "Timeout": 30 * 10**9}
@@ -39,8 +41,9 @@ discovery {{ consul_api = "127.0.0.1:{self.consul_port}" }}""")
                    "Tags": ["traefik.enable=true", "traefik.http.routers.web.entrypoints=traefik",
                             f"traefik.http.routers.web.rule=Path(`{path}`)"]}
         server = task(command="/usr/bin/python3", args=["-c", SERVER], Resources={"CPU": 10, "MemoryMB": 64})
-        self.agent.run_job(job("web", [server], count=count, Services=[service], Update={"MaxParallel": 0},
-                               Networks=[{"DynamicPorts": [{"Label": "http"}]}]))
+        group.setdefault("Update", {"MaxParallel": 0})
+        self.agent.run_job(job("web", [server], count=count, Services=[service],
+                               Networks=[{"DynamicPorts": [{"Label": "http"}]}], **group))
 
     def wait_routed(self, count: int, path: str) -> None:
         """Waits until every request succeeds, and together they reach exactly the job's current instances."""
@@ -52,8 +55,7 @@ discovery {{ consul_api = "127.0.0.1:{self.consul_port}" }}""")
     def routers(self) -> list[str]:
         return [router["rule"] for router in self.traefik.get("/api/http/routers") if router["provider"] != "internal"]
 
-    def check_routing(self, service_provider: str, traefik_provider: str, address: str) -> None:
-        self.run_job(service_provider, 1, "/old")
+    def start_traefik(self, traefik_provider: str, address: str) -> None:
         # With hourly polling, only the watch can deliver a change in time.
         options = (f"endpoint.address={address}", "exposedbydefault=false", "watch=true", "refreshinterval=1h")
         self.traefik.spawn(["--global.checknewversion=false", "--global.sendanonymoususage=false",
@@ -61,6 +63,10 @@ discovery {{ consul_api = "127.0.0.1:{self.consul_port}" }}""")
                             "--api.insecure=true", "--api.dashboard=false",
                             "--providers.providersthrottleduration=100ms",
                             *(f"--providers.{traefik_provider}.{option}" for option in options)], self.routers)
+
+    def check_routing(self, service_provider: str, traefik_provider: str, address: str) -> None:
+        self.run_job(service_provider, 1, "/old")
+        self.start_traefik(traefik_provider, address)
         self.wait_routed(1, "/old")
         for count, path in ((2, "/old"), (1, "/old"), (1, "/new")):
             self.run_job(service_provider, count, path)
@@ -74,6 +80,34 @@ discovery {{ consul_api = "127.0.0.1:{self.consul_port}" }}""")
 
     def test_consul_catalog_provider(self) -> None:
         self.check_routing("consul", "consulcatalog", f"127.0.0.1:{self.consul_port}")
+
+    def test_rolling_update_loses_no_request(self) -> None:
+        def deploy(version: int) -> None:
+            self.run_job("consul", 2, "/", Meta={"version": str(version)}, ShutdownDelay=3 * 10**9,
+                         Update={"MaxParallel": 1, "MinHealthyTime": 2 * 10**9})
+            wait_for(f"version {version} is stable", lambda: self.agent.get("/v1/job/web")["Stable"])
+
+        def send_requests() -> set[str]:
+            """Returns the allocations that responded. Raises an error if any request fails."""
+            responders = set()
+            while not finished.wait(0.01):
+                responders.add(self.traefik.get("/"))
+            return responders
+
+        deploy(0)
+        self.start_traefik("consulcatalog", f"127.0.0.1:{self.consul_port}")
+        self.wait_routed(2, "/")
+        old = {alloc["ID"] for alloc in self.agent.allocs("web")}
+        finished = threading.Event()
+        with ThreadPoolExecutor() as pool:
+            load = pool.submit(send_requests)
+            try:
+                deploy(1)
+                self.agent.wait_status("web", "complete", 2)
+            finally:
+                finished.set()
+        self.assertTrue(load.result() & old and load.result() - old, "both versions served requests")
+        self.wait_routed(2, "/")
 
 
 if __name__ == "__main__":

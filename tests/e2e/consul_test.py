@@ -1,15 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """Consul integration: service registration, checks and templates, also across Consul outages and agent crashes."""
+import json
 import os
 import signal
 import sys
 import unittest
+import urllib.request
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from consul import VERSION_CONSTRAINT, Consul  # noqa: E402
 from drover import Agent, wait_for  # noqa: E402
 from fake_consul_proxy import REGISTER, FakeConsulProxy  # noqa: E402
+from ports import free_ports  # noqa: E402
 from web_job import web_job  # noqa: E402
 
 READER = """
@@ -63,6 +66,7 @@ consul {{
     aud = ["consul.io"]
   }}
   service_identity {{
+    extra_claims {{ job = "${{job.id}}" }}
     aud = ["consul.io"]
   }}
 }}""")
@@ -90,6 +94,7 @@ consul {{
         self.assertIn("success", agent.cli("alloc", "checks", alloc).stdout)
         self.assertEqual({claims["nomad_service"]: token in self.proxy.tokens_used(REGISTER)
                           for token, claims in self.proxy.logins.items()}, {"web": True, "web-script": True})
+        self.assertEqual([claims["extra_claims"] for claims in self.proxy.logins.values()], [{"job": "web"}] * 2)
         attributes = agent.get(f"/v1/node/{agent.get('/v1/nodes')[0]['ID']}")["Attributes"]
         self.assertEqual((attributes["consul.version"], attributes["unique.consul.name"]),
                          (consul.version, "consul-1"))
@@ -187,6 +192,18 @@ consul {{
         wait_for("the servers", listed)
         agent.cli("job", "stop", "reader")
         wait_for("the logout", lambda: token not in self.proxy.logins)
+
+
+class WithoutConsulBlock(unittest.TestCase):
+    def test_warns_of_a_running_consul_and_serves_its_status_endpoints(self) -> None:
+        consul = Consul(self)
+        port, = free_ports(1)
+        with Agent(f'discovery {{ consul_api = "{port}" }}', env={"CONSUL_HTTP_ADDR": consul.address}) as agent:
+            wait_for("the warning", lambda: "add `consul {}`" in agent.log())
+            server = f"127.0.0.1:{agent.rpc}"
+            for name, expected in (("leader", server), ("peers", [server])):
+                with urllib.request.urlopen(f"http://127.0.0.1:{port}/v1/status/{name}") as response:
+                    self.assertEqual(json.load(response), expected)
 
 
 if __name__ == "__main__":

@@ -22,7 +22,7 @@ READ_POLICY = "read-all"
 
 
 class Consul(ExternalServer):
-    def __init__(self, test: unittest.TestCase) -> None:
+    def __init__(self, test: unittest.TestCase, extra_config: dict[str, Any] | None = None) -> None:
         self.token = str(uuid.uuid4())  # management token
         super().__init__(test, "consul", {"X-Consul-Token": self.token})
         server, serf, grpc = free_ports(3)
@@ -33,13 +33,14 @@ class Consul(ExternalServer):
             "primary_datacenter": "dc1",
             "acl": {"enabled": True, "default_policy": "deny", "tokens": {"master": self.token, "agent": self.token}},
         }))
+        (self.dir / "extra.json").write_text(json.dumps(extra_config or {}))
         self.start()
         self.version: str = self.get("/v1/agent/self")["Config"]["Version"]
         rules = "\n".join(f'{kind}_prefix "" {{ policy = "read" }}' for kind in ("key", "node", "service"))
         self.put("/v1/acl/policy", {"Name": READ_POLICY, "Rules": rules})
 
     def start(self) -> None:
-        self.spawn(["agent", "-config-file=config.json"],
+        self.spawn(["agent", "-config-file=config.json", "-config-file=extra.json"],
                    lambda: self.get("/v1/acl/token/self") and self.get("/v1/catalog/nodes"))
         with contextlib.suppress(OSError):
             os.rmdir("/tmp/consul-test")  # Consul 1.7.3 creates this empty directory, whatever TMPDIR says

@@ -72,6 +72,7 @@ class Agent:
             if name.startswith(("NOMAD_", "DROVER_ADDR", "DROVER_FAILPOINT")) and not (env and name in env):
                 del self.env[name]
         self.dev = dev
+        self.flags = []  # additional flags for `agent`
         self.user = user  # uid and gid; None: the caller's
         if user:
             os.chown(self.dir, user, user)
@@ -120,7 +121,7 @@ plugin "raw_exec" {{
     def start(self, ready=True, env=None):
         log = open(self.log_path, "ab")
         args = (self.host.enter if self.host else []) + [self.program, "agent"] + (["-dev"] if self.dev else []) + [
-            "-config", self.config]
+            "-config", self.config, *self.flags]
         self.process = subprocess.Popen(args, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
                                         env=dict(self.env, **(env or {})), start_new_session=True,
                                         user=self.user, group=self.user, extra_groups=[] if self.user else None)

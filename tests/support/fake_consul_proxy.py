@@ -62,7 +62,7 @@ class FakeConsulProxy:
                 self.end_headers()
                 self.wfile.write(response.body)
 
-            do_GET = do_PUT = do_POST = relay
+            do_GET = do_PUT = do_POST = do_DELETE = relay
 
         self._server = ThreadingHTTPServer(("127.0.0.1", self.port), Handler)
         self._server.socket.listen(128)

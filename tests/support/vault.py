@@ -17,8 +17,10 @@ path "pki/issue/*"    { capabilities = ["update"] }
 
 
 class Vault(ExternalServer):
-    def __init__(self, test: unittest.TestCase, ha_storage: Consul | None = None) -> None:
+    def __init__(self, test: unittest.TestCase, ha_storage: Consul | None = None,
+                 listener: dict[str, Any] | None = None) -> None:
         super().__init__(test, "vault")
+        self._extra_listeners = [listener] if listener else []
         self._storage: dict[str, Any] = {"file": {"path": "data"}}
         if ha_storage:
             self._storage = {"consul": {"address": f"127.0.0.1:{ha_storage.port}", "token": ha_storage.token,
@@ -38,7 +40,7 @@ class Vault(ExternalServer):
     def _configure(self, server: ExternalServer) -> None:
         (server.dir / "config.json").write_text(json.dumps({
             "storage": self._storage, "disable_mlock": True, "disable_clustering": True, "api_addr": server.address,
-            "listener": {"tcp": {"address": f"127.0.0.1:{server.port}", "tls_disable": True}},
+            "listener": [{"tcp": {"address": f"127.0.0.1:{server.port}", "tls_disable": True}}, *self._extra_listeners],
         }))
 
     def start_standby(self, test: unittest.TestCase) -> ExternalServer:
