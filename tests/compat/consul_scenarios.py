@@ -65,7 +65,7 @@ class ConsulOverTls(Scenario):
                       self.agent.get("/v1/job/scoped")["TaskGroups"][0]["Constraints"])
 
 
-class ConsulWithJwtMethods(FakeConsulProxy):  # type: ignore[misc]
+class ConsulWithJwtMethods(FakeConsulProxy):
     """Stores JWT auth methods and their binding rules, which Consul 1.7.3 rejects."""
 
     def __init__(self, test: Scenario, consul: Consul) -> None:
