@@ -17,6 +17,7 @@ drover_room(NAME drivers_oci ROOM drivers DEPS base cgroup plugin-sdk SUBS drive
     oci/root_guards.cpp
     oci/seccomp.cpp
     oci/task_bundle.cpp
+    oci/task_files.cpp
 )
 add_subdirectory(mock)
 add_subdirectory(raw_exec)
@@ -33,6 +34,7 @@ drover_test(NAME drivers LIBS drover_drivers_oci
     java/java_command_test.cpp
     oci/bundle_test.cpp
     oci/task_bundle_test.cpp
+    oci/task_files_test.cpp
     qemu/qemu_command.cpp
     qemu/qemu_command_test.cpp
     qemu/qemu_image.cpp

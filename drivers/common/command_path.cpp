@@ -53,6 +53,13 @@ Result<Directory::Entry> look_up(const std::optional<ViewPath>& path) {
     return dir.find(source.substr(trusted) + path->suffix);
 }
 
+// Returns an empty string unless the task sees a symlink at `path`.
+std::string target_of_link(const std::optional<ViewPath>& path) {
+    if (path && path->suffix.empty() && !path->entry->link_target.empty()) return path->entry->link_target;
+    const auto file = look_up(path);
+    return file && S_ISLNK(file->mode) ? file->link_target().value_or("") : "";
+}
+
 std::optional<ViewPath> follow_links(const std::string& task_path, const std::vector<ViewEntry>& view) {
     std::vector<std::string> left = split(task_path, '/');  // components still to walk, the next one last
     std::reverse(left.begin(), left.end());
@@ -66,13 +73,12 @@ std::optional<ViewPath> follow_links(const std::string& task_path, const std::ve
             continue;
         }
         const std::string next = at + "/" + part;
-        const auto here = look_up(mapped(next, view));
-        if (!here || !S_ISLNK(here->mode)) {
+        const std::string target = target_of_link(mapped(next, view));
+        if (target.empty()) {
             at = next;  // a directory that only leads to mounts, or nothing: the caller's stat tells
             continue;
         }
-        const std::string target = here->link_target().value_or("");
-        if (target.empty() || ++links > kSymlinksMax) return std::nullopt;
+        if (++links > kSymlinksMax) return std::nullopt;
         if (target[0] == '/') at.clear();
         std::vector<std::string> parts = split(target, '/');
         left.insert(left.end(), parts.rbegin(), parts.rend());

@@ -18,6 +18,7 @@ struct ViewEntry {
     std::string task_path;
     std::string host_path;
     bool untrusted_parents = false;  // tasks can replace directories above host_path: follow no link there
+    std::string link_target = {};    // set if the task sees a symlink here
 };
 
 // The file of this machine behind an absolute path of the task's view, with each symlink followed as the task would

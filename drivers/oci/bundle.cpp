@@ -207,13 +207,17 @@ HostView host_view(const std::map<std::string, std::string>& wanted) {
     return view;
 }
 
+bool is_standard_directory(std::string_view name) {
+    return std::find(std::begin(kOwnPaths), std::end(kOwnPaths), name) != std::end(kOwnPaths);
+}
+
 Result<HostView> image_view(const std::string& dir) {
     DROVER_TRY(const auto host, Directory::open("/"));
     DROVER_TRY(const auto image, host.subdir(dir));
     DROVER_TRY(auto names, image.list());
     HostView view;
     for (const std::string& name : names) {
-        if (std::find(std::begin(kOwnPaths), std::end(kOwnPaths), name) != std::end(kOwnPaths)) continue;
+        if (is_standard_directory(name)) continue;
         DROVER_TRY(const auto file, image.find(name));
         // A symlink is the image's, not to be followed on this machine.
         if (auto target = file.link_target())

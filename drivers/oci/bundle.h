@@ -100,6 +100,7 @@ struct HostView {
         std::string source;       // on this machine
         std::string destination;  // for the task
         bool is_directory = true;
+        bool writable = false;    // changes go to `source`
         friend bool operator==(const Entry&, const Entry&) = default;
     };
     struct Symlink {
@@ -110,7 +111,7 @@ struct HostView {
     };
     std::vector<Entry> entries;
     std::vector<Symlink> symlinks;
-    std::string task_image = {};  // the image's directory, if it is in the allocation
+    std::string task_image = {};  // a directory of the allocation that supplies entries, if any
 
     bool in_task_image(const std::string& source) const {
         return !task_image.empty() && source.starts_with(task_image + "/");
@@ -120,6 +121,8 @@ struct HostView {
 // at the same place; else it is what it leads to.
 HostView host_view(const std::map<std::string, std::string>& wanted);
 const std::map<std::string, std::string>& default_host_paths();
+// Returns true for the top-level directories that the driver provides, such as "proc" and "local".
+bool is_standard_directory(std::string_view name);
 // What an unpacked image has at its top, but for what each task gets anew (/proc, /dev, /tmp, ...).
 // `dir` must contain no links.
 Result<HostView> image_view(const std::string& dir);

@@ -24,6 +24,7 @@
 #include "drivers/oci/bundle_files.h"
 #include "drivers/oci/root_guards.h"
 #include "drivers/oci/seccomp.h"
+#include "drivers/oci/task_files.h"
 #include "drover/resolv_conf.h"
 #include "plugin-sdk/process/memory_dir.h"
 
@@ -59,6 +60,9 @@ constexpr char kRuntimeThreads[] = "GOMAXPROCS=1";
 // The runtime would make a missing one, in the root that all tasks share.
 Status check_work_dir(const std::string& work_dir, const std::vector<ViewEntry>& view) {
     if (work_dir.find_first_not_of('/') == std::string::npos || !host_path(work_dir, view).empty()) return {};
+    const auto prefix = work_dir.ends_with('/') ? work_dir : work_dir + "/";
+    if (std::ranges::any_of(view, [&](const auto& entry) { return entry.task_path.starts_with(prefix); }))
+        return {};
     return make_error(Code::NotFound, "work_dir: \"{}\" is not in the task's file system", work_dir);
 }
 
@@ -123,7 +127,7 @@ Result<std::string> find_in_container(const std::string& command, const sdk::Tas
     auto path = task.env.find("PATH");
     return find_command(command, "/local", bundle.work_dir,
                         path == task.env.end() ? kDefaultPath : path->second, view, std::nullopt,
-                        join_path(task.task_dir(), "local"));
+                        task.task_dir());
 }
 
 sdk::Capabilities ContainerDriver::capabilities() const {
@@ -314,11 +318,12 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_TRY(std::string runtime_path, runtime());
     const std::string dir = bundle_dir(task.id);
     DROVER_TRY(HostView host, task_root(task, isolation, plugin));
+    DROVER_TRY(const auto hidden, hidden_paths(task));
+    if (isolation.image_dir.empty()) DROVER_CHECK(add_task_files(task.task_dir(), hidden, host));
     DROVER_TRY(Bundle bundle, task_bundle(task, isolation, plugin, host, dir));
     const std::vector<ViewEntry> view = view_of(bundle, host);
     DROVER_CHECK(check_work_dir(bundle.work_dir, view));
     DROVER_TRY(bundle.args, command_line(view, bundle));
-    DROVER_TRY(const auto hidden, hidden_paths(task));
     bundle.masked_paths = paths_to_mask(bundle, host, hidden);
 
     sdk::ProcessSpec spec;
@@ -335,7 +340,8 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     }
 
     DROVER_CHECK(make_dirs(dir, 0700));  // trusted path: driver state
-    DROVER_CHECK(pin_task_image(host, join_path(dir, kPinnedImage), bundle).context("image_dir"));
+    DROVER_CHECK(pin_task_image(host, join_path(dir, kPinnedImage), bundle)
+.context(isolation.image_dir.empty() ? "task directory" : "image_dir"));
     if (bundle.id_map) {
         bundle.root = walkable_root(dir);
         DROVER_CHECK(make_run_dir(bundle.root, 0755, dir));
@@ -359,7 +365,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     if (network && network->hosts && !network->hosts->address.empty()) {
         DROVER_CHECK(add_etc_file(dir, "hosts", hosts_file(*network->hosts), bundle));
     }
-    if (!bundle.id_map && isolation.readonly_rootfs && isolation.image_dir.empty() &&
+    if (!bundle.id_map && isolation.readonly_rootfs && isolation.image_dir.empty() && host.task_image.empty() &&
         has_all_places(host, bundle.mounts))
         bundle.root = shared_root(state_dir() + "/." + name() + "-roots", host);
     DROVER_CHECK(make_root(bundle.root, host, kMountPoints));

@@ -69,7 +69,9 @@ Result<Device> device_node(const sdk::DeviceNode& node) {
 void add_root(const HostView& host, bool writable, const std::string& layers, Bundle& bundle) {
     bundle.writable_root = writable;
     for (const HostView::Entry& entry : host.entries) {
-        if (writable && entry.is_directory)
+        if (entry.writable)
+            bundle.mounts.push_back({entry.source, entry.destination, {"nosuid", "nodev", "rprivate"}});
+        else if (writable && entry.is_directory)
             bundle.overlays.push_back(
                 {entry.source, join_path(layers, std::to_string(bundle.overlays.size())), entry.destination});
         else
@@ -218,7 +220,7 @@ std::vector<ViewEntry> view_of(const Bundle& bundle, const HostView& host) {
         view.push_back({it->destination, it->source});
     for (auto it = bundle.overlays.rbegin(); it != bundle.overlays.rend(); ++it)
         view.push_back({it->destination, it->lower});
-    for (const HostView::Symlink& link : host.symlinks) view.push_back({link.destination, link.source});
+    for (const HostView::Symlink& link : host.symlinks) view.push_back({.task_path = link.destination, .host_path = link.source, .link_target = link.target});
     for (ViewEntry& entry : view) entry.untrusted_parents = host.in_task_image(entry.host_path);
     return view;
 }
