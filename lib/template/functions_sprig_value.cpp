@@ -190,7 +190,7 @@ constexpr JsonStyle kSprigPlain{};
 
 Value ago(Call& c) {
     const auto now = c.run.sources->now();
-    const auto then = c[0].is(kTime) ? as_int64(c[0]) : is_integer(c[0]) ? as_int64(c[0]) * kSecond : now;
+    const auto then = c[0].is(kTime) || c[0].is(kTimestamp) ? time_of(c[0]) : is_integer(c[0]) ? as_int64(c[0]) * kSecond : now;
     const auto gone = now - then;
     return format_duration((gone + (gone < 0 ? -kSecond : kSecond) / 2) / kSecond * kSecond);
 }
@@ -232,11 +232,6 @@ Value to_date(Call& c) {
     if (!kMust) return {int64_t{0}, kTime};
     throw Failure{
         fmt::format("parsing time {} as {}: cannot parse", go_quoted(c.text(1)), go_quoted(c.text(0)))};
-}
-
-int64_t time_of(const Value& value) {
-    if (value.is(kTime)) return as_int64(value);
-    throw Failure{fmt::format("wrong type for value; expected time.Time; got {}", type_name(value))};
 }
 
 Value date_modify(Call& c) {

@@ -300,23 +300,61 @@ class TimeReader {
 
 constexpr std::string_view kGoPrints = "2006-01-02 15:04:05.999999999 -0700 MST";
 
+constexpr std::string_view kRfc3339 = "2006-01-02T15:04:05Z07:00";
+// Go's zero time, which marks an unset field. It does not fit into int64 nanoseconds.
+constexpr std::string_view kZeroTimestamp = "0001-01-01T00:00:00Z";
+constexpr int64_t kZeroTimeSeconds = -62'135'596'800;
+
+bool is_zero_time(const Value& value) {
+    return value.is(kTimestamp) && value.text() == kZeroTimestamp;
+}
+
+int64_t sort_key(const Value& time) {
+    return is_zero_time(time) ? INT64_MIN : time_of(time);
+}
+
+Value unix_seconds(Call& c) {
+    if (is_zero_time(c[0])) return kZeroTimeSeconds;
+    const int64_t ns = time_of(c[0]);
+    return ns / kSecond - (ns % kSecond < 0 ? 1 : 0);
+}
+
+constexpr Function kElapsedMethods[] = {
+    {"Seconds", "", [](Call& c) -> Value { return static_cast<double>(c.integer(0)) / kSecond; }},
+    {"Milliseconds", "", [](Call& c) -> Value { return c.integer(0) / kMillisecond; }},
+};
+constexpr Type kElapsed{.kind = Kind::Int, .name = "time.Duration", .methods = kElapsedMethods,
+                        .text = [](const Value& value) { return format_duration(value.integer()); }};
+
+// Saturates on overflow, as in Go.
+Value time_difference(Call& c) {
+    const int64_t end = sort_key(c[0]), begin = sort_key(c[1]);
+    int64_t ns = 0;
+    if (__builtin_sub_overflow(end, begin, &ns)) ns = end < begin ? INT64_MIN : INT64_MAX;
+    return {ns, kElapsed};
+}
+
 constexpr Function kTimeMethods[] = {
-    {"Unix", "",
-     [](Call& c) -> Value { return c.integer(0) / kSecond - (c.integer(0) % kSecond < 0 ? 1 : 0); }},
-    {"UnixNano", "", [](Call& c) -> Value { return c.integer(0); }},
-    {"UnixMilli", "", [](Call& c) -> Value { return c.integer(0) / kMillisecond; }},
-    {"Format", "s", [](Call& c) -> Value { return format_time(c.integer(0), c.text(1)); }},
-    {"String", "", [](Call& c) -> Value { return format_time(c.integer(0), kGoPrints); }},
+    {"IsZero", "", [](Call& c) -> Value { return is_zero_time(c[0]); }},
+    {"Before", "v", [](Call& c) -> Value { return sort_key(c[0]) < sort_key(c[1]); }},
+    {"After", "v", [](Call& c) -> Value { return sort_key(c[0]) > sort_key(c[1]); }},
+    {"Equal", "v", [](Call& c) -> Value { return sort_key(c[0]) == sort_key(c[1]); }},
+    {"Sub", "v", time_difference},
+    {"Unix", "", unix_seconds},
+    {"UnixNano", "", [](Call& c) -> Value { return time_of(c[0]); }},
+    {"UnixMilli", "", [](Call& c) -> Value { return time_of(c[0]) / kMillisecond; }},
+    {"Format", "s", [](Call& c) -> Value { return format_time(time_of(c[0]), c.text(1)); }},
+    {"String", "", [](Call& c) -> Value { return format_time(time_of(c[0]), kGoPrints); }},
     {"UTC", "", [](Call& c) -> Value { return c[0]; }},
     {"Local", "", [](Call& c) -> Value { return c[0]; }},
-    {"Year", "", [](Call& c) -> Value { return moment_of(c.integer(0)).year; }},
-    {"Month", "", [](Call& c) -> Value { return kMonths[moment_of(c.integer(0)).month - 1]; }},
-    {"Day", "", [](Call& c) -> Value { return moment_of(c.integer(0)).day; }},
-    {"YearDay", "", [](Call& c) -> Value { return moment_of(c.integer(0)).year_day; }},
-    {"Weekday", "", [](Call& c) -> Value { return kDays[moment_of(c.integer(0)).weekday]; }},
-    {"Hour", "", [](Call& c) -> Value { return moment_of(c.integer(0)).hour; }},
-    {"Minute", "", [](Call& c) -> Value { return moment_of(c.integer(0)).minute; }},
-    {"Second", "", [](Call& c) -> Value { return moment_of(c.integer(0)).second; }},
+    {"Year", "", [](Call& c) -> Value { return moment_of(time_of(c[0])).year; }},
+    {"Month", "", [](Call& c) -> Value { return kMonths[moment_of(time_of(c[0])).month - 1]; }},
+    {"Day", "", [](Call& c) -> Value { return moment_of(time_of(c[0])).day; }},
+    {"YearDay", "", [](Call& c) -> Value { return moment_of(time_of(c[0])).year_day; }},
+    {"Weekday", "", [](Call& c) -> Value { return kDays[moment_of(time_of(c[0])).weekday]; }},
+    {"Hour", "", [](Call& c) -> Value { return moment_of(time_of(c[0])).hour; }},
+    {"Minute", "", [](Call& c) -> Value { return moment_of(time_of(c[0])).minute; }},
+    {"Second", "", [](Call& c) -> Value { return moment_of(time_of(c[0])).second; }},
 };
 
 }  // namespace
@@ -325,6 +363,20 @@ const Type kTime{
     .kind = Kind::Int, .name = "time.Time", .methods = kTimeMethods, .text = [](const Value& value) {
         return format_time(value.integer(), kGoPrints);
     }};
+
+const Type kTimestamp{.kind = Kind::Text, .name = "string", .methods = kTimeMethods, .plain = &kText};
+
+Value timestamp_or_text(const std::string& text) {
+    return {text, text == kZeroTimestamp || parse_time(text, kRfc3339) ? kTimestamp : kText};
+}
+
+int64_t time_of(const Value& value) {
+    if (value.is(kTime)) return value.integer();
+    if (is_zero_time(value)) throw Failure{"the time is not set; test it with IsZero"};
+    if (const auto ns = value.is(kTimestamp) ? parse_time(value.text(), kRfc3339) : std::nullopt) return *ns;
+    throw Failure{fmt::format("wrong type for value; expected time.Time; got {}",
+                              value.exists() ? value.type().name : "<nil>")};
+}
 
 std::string format_time(int64_t unix_ns, std::string_view layout) {
     const auto moment = moment_of(unix_ns);

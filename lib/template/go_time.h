@@ -18,4 +18,11 @@ std::optional<int64_t> parse_time(std::string_view text, std::string_view layout
 // Go's time.Time and its methods, stored as Unix nanoseconds.
 extern const Type kTime;
 
+// An RFC 3339 string that also has the methods of time.Time.
+extern const Type kTimestamp;
+// Returns a kTimestamp if the text is an RFC 3339 time, and a string otherwise.
+Value timestamp_or_text(const std::string& text);
+// Returns the Unix nanoseconds of a kTime or kTimestamp. Throws Failure for other values.
+int64_t time_of(const Value& value);
+
 }  // namespace drover::templates

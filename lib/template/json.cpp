@@ -10,6 +10,7 @@
 #include "template/budget.h"
 #include "template/limits.h"
 #include "template/literal.h"
+#include "template/literal.h"
 #include "template/print.h"
 
 namespace drover::templates {
@@ -234,6 +235,13 @@ Value parse_json(std::string_view text, Numbers numbers) {
 
 std::string to_json(const Value& value, const JsonStyle& style) {
     return JsonWriter(style)(value);
+}
+
+Value decode_number(const Value& value) {
+    if (!value.is(kNumberText) || value.is_nil()) return value;
+    if (const auto integer = parse_int64(value.text(), 10)) return *integer;
+    if (const auto real = parse_float64(value.text())) return *real;
+    return value.as(kText);
 }
 
 }  // namespace drover::templates

@@ -22,4 +22,7 @@ struct JsonStyle {
 // Encodes a value as JSON with sorted map keys. Throws Failure for values that JSON cannot represent.
 std::string to_json(const Value& value, const JsonStyle& style = {});
 
+// Converts a json.Number to an integer, or else a float. Returns other values unchanged.
+Value decode_number(const Value& value);
+
 }  // namespace drover::templates

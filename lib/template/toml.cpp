@@ -5,6 +5,7 @@
 
 #include "base/strings.h"
 #include "template/budget.h"
+#include "template/json.h"
 #include "template/limits.h"
 #include "template/print.h"
 
@@ -107,6 +108,7 @@ class TomlWriter {
         if (depth > kValueDepthMax) throw Failure{"toml: nested too deeply"};
         check_output_size(out_.size(), "toml: too long");
         if (value.is_nil()) throw Failure{"toml: cannot encode array with nil element"};
+        if (value.is(kNumberText)) return inline_value(decode_number(value), depth);
         if (value.kind() == Kind::Text) {
             out_ += toml_text(value.text());
         } else if (value.kind() == Kind::Float) {

@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "base/unicode.h"
 #include "template/budget.h"
+#include "template/json.h"
 #include "template/limits.h"
 #include "template/print.h"
 #include "template/yaml.h"
@@ -115,7 +116,7 @@ class Emitter {
         if (value.is_nil() && !collection) return scalar("null", YAML_PLAIN_SCALAR_STYLE);
         switch (value.kind()) {
             case Kind::Text:
-                return text(value.text());
+                return value.is(kNumberText) ? node(decode_number(value), depth) : text(value.text());
             case Kind::Float:
                 return scalar(std::isnan(value.real())   ? ".nan"
                               : std::isinf(value.real()) ? value.real() < 0 ? "-.inf" : ".inf"
