@@ -271,6 +271,14 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& path, Durability d
     }
 }
 
+Result<Store::Contents> Store::read(const std::string& path) {
+    DROVER_TRY(auto db, Sqlite::open_read_only(path));
+    Contents contents;
+    DROVER_CHECK(db.exec("BEGIN").context(path));
+    DROVER_CHECK(load(db, contents).context(path));
+    return contents;
+}
+
 Store::Store(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Store::~Store() = default;
 

@@ -41,6 +41,8 @@ class Store {
     // "<path>.corrupt-<unix seconds>" or "<path>.newer-<unix seconds>" and a new one is begun: never an error
     // here. Errors: the directory cannot be written.
     static Result<std::unique_ptr<Store>> open(const std::string& path, Durability durability);
+    // Reads the file without changing it, even while an agent has it open.
+    static Result<Contents> read(const std::string& path);
     ~Store();  // commits what is queued
 
     // The contents at open(); moved out.

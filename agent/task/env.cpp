@@ -228,7 +228,11 @@ TaskEnv build_env(const EnvInput& in) {
     add_upstreams(out, in);
     // Values may refer to everything above and, as names in the block are unordered, not to one another.
     Env block;
-    for (const auto& [key, value] : in.task.env()) block[interpolate(key, out)] = interpolate(value, out);
+    for (const auto& [key, value] : in.task.env()) out.block[interpolate(key, out)] = value;
+    for (const auto& [key, value] : out.block) {
+        block[key] = interpolate(value, out);
+        if (const auto earlier = out.env.find(key); earlier != out.env.end()) out.overridden.insert(*earlier);
+    }
     for (auto& [key, value] : block) out.env[key] = std::move(value);
     return out;
 }
@@ -245,6 +249,20 @@ TaskEnv group_env(const model::Allocation& alloc, const model::TaskGroup& group,
                       .secrets_dir = {},
                       .parent_cgroup = {},
                       .host_env = {}});
+}
+
+Env add_variable(TaskEnv& env, const std::string& name, const std::string& value) {
+    env.block.erase(name);
+    env.overridden.erase(name);
+    env.env[name] = value;
+    TaskEnv outside_block = env;
+    for (const auto& entry : env.block) outside_block.env.erase(entry.first);
+    outside_block.env.insert(env.overridden.begin(), env.overridden.end());
+    Env changed = {{name, value}};
+    for (const auto& [key, text] : env.block)
+        if (env_key(text).find(env_key(name)) != std::string::npos)
+            env.env[key] = changed[key] = interpolate(text, outside_block);
+    return changed;
 }
 
 Env add_secrets(TaskEnv& env, const model::Task& task, Env secrets) {

@@ -38,6 +38,8 @@ struct TaskEnv {
     // Whose "node.datacenter", "attr.cpu.arch" and "meta.rack" are meant; must live as long as this.
     const model::Node* node = nullptr;
     std::string region;
+    // The `env` block before interpolation, and the earlier values of the variables that it overrides.
+    std::map<std::string, std::string> block = {}, overridden = {};
 };
 
 TaskEnv build_env(const EnvInput& input);
@@ -48,6 +50,9 @@ TaskEnv group_env(const model::Allocation& alloc, const model::TaskGroup& group,
 // Replaces ${node.x}, ${attr.x}, ${meta.x}, ${secret.x.y}, ${env["X"]}, ${NOMAD_X} (any variable of the
 // environment); an unknown one stays as it is. "$${" is a literal "${". Never fails.
 std::string interpolate(std::string_view text, const TaskEnv& env);
+
+// Sets a variable, and interpolates the `env` entries that refer to it again. Returns all changed variables.
+std::map<std::string, std::string> add_variable(TaskEnv& env, const std::string& name, const std::string& value);
 
 // Once they are known: what the task's env block makes of them, which the environment has then.
 std::map<std::string, std::string> add_secrets(TaskEnv& env, const model::Task& task,

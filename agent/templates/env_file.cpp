@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "base/strings.h"
+#include "base/text_file.h"
 #include "base/unicode.h"
 
 namespace drover::agent {
@@ -91,6 +92,7 @@ Status check_name(std::string_view name) {
 
 Result<std::map<std::string, std::string>> read_env_file(std::string_view text) {
     std::map<std::string, std::string> out;
+    DROVER_TRY(text, utf8_content(text));
     int number = 0;
     for (const auto& whole : split(text, '\n')) {
         ++number;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/templates/render.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
 #include <charconv>
 
@@ -52,6 +54,21 @@ Result<ConfinedPath> file_place(const std::string& name, const TemplateTask& tas
     if (folder != task.name && folder != "alloc")
         return make_error(Code::PermissionDenied, "'{}' is outside of sandbox", name);
     return confine(task.alloc_dir, *path);
+}
+
+// Overwrites an existing file outside the task's standard directories, and returns whether it changed. Such
+// a file may be bind-mounted by itself, so the task would not see a file that is renamed over it.
+Result<bool> overwrite_mounted_file(const ConfinedPath& at, const TemplateTask& task, std::string_view text) {
+    const auto file = at.root.find(at.path, Links::Inside);
+    const auto task_dir = fmt::format("{}/{}/", task.alloc_dir, task.name);
+    if (!file || file->link_count != 1 || !file->path.starts_with(task_dir)) return false;
+    for (const char* directory : {"local/", "secrets/", "tmp/"})
+        if (file->path.starts_with(task_dir + directory)) return false;
+    if (const auto old = file->read(text.size()); old && *old == text) return false;
+    const auto fd = file->open(O_WRONLY | O_TRUNC);
+    if (!fd) return false;  // a running executable, for example, can only be replaced
+    DROVER_CHECK(write_all(fd->get(), text));
+    return true;
 }
 
 class TaskSources : public templates::Sources {
@@ -154,7 +171,12 @@ Result<bool> write_template(const model::Template& block, const TemplateTask& ta
     const auto user = at.root.path() == "/" ? std::nullopt : task_file_owner(task.alloc_dir, task.name);
     const auto permissions = permissions_of(block, user);
     const auto what = "error rendering " + block.dest_path();
-    DROVER_TRY(const bool changed, update_file(at, text, permissions, user).context(what));
+    bool changed = false;
+    if (task.has_mounted_files) {
+        DROVER_TRY(changed, overwrite_mounted_file(at, task, text).context(what));
+    }
+    DROVER_TRY(const bool replaced, update_file(at, text, permissions, user).context(what));
+    changed = changed || replaced;
     if (::geteuid() == 0) return changed;
     if (const auto file = at.root.find(at.path, Links::Inside); file && file->owner != permissions.owner)
         return make_error(Code::PermissionDenied, "{}: this uid and gid need an agent that runs as root",

@@ -28,6 +28,7 @@ struct TemplateTask {
     std::function<std::string(const std::string& text)> host_path;
     std::vector<std::string> denied;  // names of forbidden functions
     bool confined = true;             // restricts file access to the allocation directory
+    bool has_mounted_files = false;   // the driver mounts single files of the task directory
 };
 
 // Returns a string of the file's inode, size and modification time, or an empty one if it is missing.

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "base/strings.h"
+#include "base/text_file.h"
 #include "hcl/json_parser.h"
 #include "hcl/limits.h"
 #include "hcl/native_parser.h"
@@ -13,7 +14,12 @@ namespace drover::hcl {
 
 namespace {
 
-bool too_large(std::string_view text, const std::string& filename, Diagnostics& diagnostics) {
+bool is_unreadable(std::string_view text, const std::string& filename, Diagnostics& diagnostics) {
+    if (!utf8_content(text)) {
+        diagnostics.error("Invalid character encoding", "The file is encoded in UTF-16. Save it as UTF-8.",
+                          Range{filename, {}, {}});
+        return true;
+    }
     if (text.size() <= kSourceBytesMax) return false;
     diagnostics.error(
         "Source too large",
@@ -37,14 +43,14 @@ BodyPtr empty_body(const std::string& filename) {
 
 File parse_native(std::string_view text, const std::string& filename, Diagnostics& diagnostics) {
     File file{empty_body(filename), with_plain_line_ends(text), filename};
-    if (too_large(text, filename, diagnostics)) return file;
+    if (is_unreadable(text, filename, diagnostics)) return file;
     file.body = NativeParser(file.source, filename, diagnostics).parse_file();
     return file;
 }
 
 File parse_json(std::string_view text, const std::string& filename, Diagnostics& diagnostics, JsonStrings strings) {
     File file{empty_body(filename), std::string(text), filename};
-    if (too_large(text, filename, diagnostics)) return file;
+    if (is_unreadable(text, filename, diagnostics)) return file;
     if (BodyPtr body = parse_json_body(file.source, filename, diagnostics, strings)) file.body = std::move(body);
     return file;
 }
@@ -56,7 +62,7 @@ bool looks_like_json(std::string_view text) {
 
 File parse_hcl1(std::string_view text, const std::string& filename, Diagnostics& diagnostics) {
     File file{empty_body(filename), with_plain_line_ends(text), filename};
-    if (too_large(text, filename, diagnostics)) return file;
+    if (is_unreadable(text, filename, diagnostics)) return file;
     if (!looks_like_json(text)) {
         file.body = NativeParser(file.source, filename, diagnostics, {}, Dialect::Hcl1).parse_file();
     } else if (BodyPtr body = parse_json_body(file.source, filename, diagnostics, JsonStrings::Hcl1)) {
@@ -72,13 +78,13 @@ File parse(std::string_view text, const std::string& filename, Diagnostics& diag
 
 ExpressionPtr parse_expression(std::string_view text, const std::string& filename, Diagnostics& diagnostics,
                                Pos start) {
-    if (too_large(text, filename, diagnostics)) return nullptr;
+    if (is_unreadable(text, filename, diagnostics)) return nullptr;
     return NativeParser(text, filename, diagnostics, start).parse_whole_expression();
 }
 
 ExpressionPtr parse_template(std::string_view text, const std::string& filename, Diagnostics& diagnostics,
                              Pos start) {
-    if (too_large(text, filename, diagnostics)) return nullptr;
+    if (is_unreadable(text, filename, diagnostics)) return nullptr;
     return NativeParser(text, filename, diagnostics, start).parse_whole_template();
 }
 

@@ -83,9 +83,16 @@ void SqliteStatement::reset() {
 }
 
 Result<Sqlite> Sqlite::open(const std::string& path) {
+    return open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE);
+}
+
+Result<Sqlite> Sqlite::open_read_only(const std::string& path) {
+    return open(path, SQLITE_OPEN_READONLY);
+}
+
+Result<Sqlite> Sqlite::open(const std::string& path, int flags) {
     Sqlite db;
-    const int rc = sqlite3_open_v2(path.c_str(), &db.db_,
-                                   SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, nullptr);
+    const int rc = sqlite3_open_v2(path.c_str(), &db.db_, flags | SQLITE_OPEN_NOMUTEX, nullptr);
     if (rc != SQLITE_OK) return sqlite_error(db.db_, rc).context(path);
     sqlite3_extended_result_codes(db.db_, 1);
     sqlite3_busy_timeout(db.db_, 2000);

@@ -51,6 +51,7 @@ class Sqlite {
 
  private:
     Sqlite() = default;
+    static Result<Sqlite> open(const std::string& path, int flags);
     sqlite3* db_ = nullptr;
     std::string reserve_;  // of which path
 };

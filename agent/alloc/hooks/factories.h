@@ -28,6 +28,7 @@ struct NetworkDeps {
     DriverLookup driver;
     NodeSource node;
     std::string region;
+    std::string alloc_root;  // the directory that contains all allocations
 };
 
 struct GroupServiceDeps {

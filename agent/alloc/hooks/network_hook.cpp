@@ -28,10 +28,10 @@ const model::TaskGroup& group_of(const model::Allocation& alloc) {
 }
 
 // Returns a copy of the allocation with the network's hostname and CNI arguments interpolated, using the
-// first task's environment.
+// first task's environment. As in Nomad, NOMAD_ALLOC_DIR is the allocation's top directory here.
 Result<std::shared_ptr<const model::Allocation>> interpolate_network(const model::Allocation& alloc,
                                                                      const model::Node& node,
-                                                                     const std::string& region) {
+                                                                     const NetworkDeps& deps) {
     auto out = std::make_shared<model::Allocation>(alloc);
     for (auto& group : *out->mutable_job()->mutable_task_groups()) {
         if (group.name() != alloc.task_group()) continue;
@@ -39,8 +39,8 @@ Result<std::shared_ptr<const model::Allocation>> interpolate_network(const model
                                        .group = group,
                                        .task = group.tasks(0),
                                        .node = node,
-                                       .region = region,
-                                       .alloc_dir = {},
+                                       .region = deps.region,
+                                       .alloc_dir = deps.alloc_root + "/" + alloc.id(),
                                        .task_dir = {},
                                        .secrets_dir = {},
                                        .parent_cgroup = {},
@@ -131,7 +131,7 @@ void NetworkHook::make(Done done) {
     control_.report_wait("Setting up the allocation's network");
     check_drivers([this, done](Result<std::string> creator) {
         if (!creator) return done(std::move(creator).error());
-        auto alloc = interpolate_network(*control_.alloc(), *deps_.node(), deps_.region);
+        auto alloc = interpolate_network(*control_.alloc(), *deps_.node(), deps_);
         if (!alloc) return done(std::move(alloc).error());
         intend(std::move(*alloc), *creator, done);
     });

@@ -29,7 +29,8 @@ void hide_gpus(TaskContext& context, const model::AllocatedTaskResources& alloca
 
 void TaskContext::add_devices(const sdk::DeviceReservation& reserved) {
     for (const auto& [key, value] : reserved.env) {
-        env.env[key] = config.env[key] = config.device_env[key] = devices.env[key] = value;
+        set_env(key, value);
+        config.device_env[key] = devices.env[key] = value;
     }
     for (auto* mounts : {&config.mounts, &devices.mounts})
         mounts->insert(mounts->end(), reserved.mounts.begin(), reserved.mounts.end());

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "agent/task/hooks/hook.h"
+#include "base/search_path.h"
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 
@@ -62,6 +63,10 @@ bool TaskContext::has_own_root() const {
            capabilities.fs_isolation == sdk::FsIsolation::Chroot;
 }
 
+void TaskContext::set_env(const std::string& name, const std::string& value) {
+    for (auto& [key, text] : add_variable(env, name, value)) config.env[key] = std::move(text);
+}
+
 Status env_hook(TaskContext& context) {
     const auto& alloc = *context.alloc;
     const auto& task = *context.task;
@@ -81,6 +86,8 @@ Status env_hook(TaskContext& context) {
                    .host_env = {}};
     if (context.capabilities.fs_isolation != sdk::FsIsolation::Image) {
         input.host_env = host_environment(*context.client);
+    } else if (is_host_container(task)) {
+        input.host_env["PATH"] = kDefaultPath;
     }
     const bool has_login = !task.user().empty() && context.capabilities.fs_isolation != sdk::FsIsolation::Image;
     if (has_login)

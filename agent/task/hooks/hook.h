@@ -73,14 +73,16 @@ struct TaskContext {
     // An exec or java task that runs as `owner` on the host, not as root. Valid after the hook task_dir.
     bool is_unprivileged_container() const;
     std::string consul_cluster() const;  // that its templates ask and its token is from
-    void set_env(const std::string& name, const std::string& value) {
-        env.env[name] = config.env[name] = value;
-    }
+    // Sets a variable, and updates the entries of the `env` block that refer to it.
+    void set_env(const std::string& name, const std::string& value);
     void add_devices(const sdk::DeviceReservation& reserved);
     std::string stream_id(const char* which) const;  // "<alloc id>/<task>/stdout"
     std::string fifo(const char* which) const;
     std::string output_path(const char* which) const;  // what the driver is told: the FIFO, or /dev/null
 };
+
+// Returns true for exec and java tasks, whose root file system and users come from the host.
+bool is_host_container(const model::Task& task);
 
 enum class HookFailure { Setup, Validation, Download };
 

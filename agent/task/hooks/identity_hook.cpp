@@ -207,8 +207,8 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
         for (const auto& identity : identities_) {
             if (!identity.block.env()) continue;
             const auto written = identity.variable(), name = env_key(written);
-            context.set_env(name, identity.token);
             if (name != written) context.env.as_written[written] = identity.token;
+            context.set_env(name, identity.token);
             if (context.api_socket)
                 context.set_env("NOMAD_UNIX_ADDR",
                                 fmt::format("unix://{}/api.sock", context.env.env["NOMAD_SECRETS_DIR"]));

@@ -55,6 +55,17 @@ Status link_fifo(const TaskContext& context, const char* which, const std::strin
     return fifos.hard_link(fifo.substr(begin), into, name);
 }
 
+// Creates the first log files, which sidecars open before the task has written anything. A failure is
+// harmless, because logd creates a missing file for the first output.
+void create_empty_logs(const TaskContext& context) {
+    const auto logs = context.dir.open_logs();
+    if (!logs) return;
+    for (const char* which : {"stdout", "stderr"}) {
+        const auto newest = fmt::format("{}.{}", context.task->name(), which);  // logd's link
+        if (!logs->exists(newest)) static_cast<void>(logs->create(newest + ".0", {.mode = 0644}));
+    }
+}
+
 }  // namespace
 
 bool TaskContext::logs_disabled() const {
@@ -76,6 +87,7 @@ std::string TaskContext::output_path(const char* which) const {
 
 Status logs_hook(TaskContext& context, LogCollector& logs) {
     if (context.logs_disabled()) return {};
+    create_empty_logs(context);
     const auto out = make_stream(context, "stdout");
     DROVER_CHECK(make_dirs(out.fifo.substr(0, out.fifo.rfind('/')), 0700));  // trusted path: client state
     DROVER_CHECK(logs.add({out, make_stream(context, "stderr")}));

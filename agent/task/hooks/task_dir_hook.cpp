@@ -43,11 +43,6 @@ Status keep_in_memory(const TaskContext& context, const char* folder, int64_t si
 
 constexpr Owner kDefaultContainerUser{65534, 65534};  // of exec and java, whatever its name on this host
 
-// These drivers have a root file system of their own, but look users up on the host.
-bool is_host_container(const model::Task& task) {
-    return task.driver() == "exec" || task.driver() == "java";
-}
-
 bool may_have_user_namespace(const TaskContext& context) {
     const auto& attributes = context.node->attributes();
     const auto driver = "driver." + context.task->driver();  // absent until the driver's first fingerprint
@@ -94,6 +89,10 @@ void take_over_files(const TaskContext& context) {
 }
 
 }  // namespace
+
+bool is_host_container(const model::Task& task) {
+    return task.driver() == "exec" || task.driver() == "java";
+}
 
 bool TaskContext::is_unprivileged_container() const {
     return is_host_container(*task) && owner.uid != 0 && reach_of(*this) == Reach::OfImageAsUser;

@@ -113,7 +113,8 @@ TemplateTask task_of(const TaskContext& context) {
         .host_path = [on_host,
                       node = context.node](const std::string& text) { return interpolate(text, *on_host); },
         .denied = {client.function_denylist().begin(), client.function_denylist().end()},
-        .confined = !client.disable_file_sandbox()};
+        .confined = !client.disable_file_sandbox(),
+        .has_mounted_files = is_host_container(*context.task)};
     task.denied.insert(task.denied.end(), client.function_blacklist().begin(),
                        client.function_blacklist().end());
     if (task.denied.empty()) task.denied.assign(std::begin(kDeniedFunctions), std::end(kDeniedFunctions));
@@ -310,7 +311,9 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
                 if (!all)
                     return self.fail("Template failed to read environment variables: " +
                                      all.error().message());
-                for (const auto& [name, value] : *all) self.context_->set_env(name, value);
+                // As in Nomad, the `env` block cannot refer to these.
+                for (const auto& [name, value] : *all)
+                    self.context_->env.env[name] = self.context_->config.env[name] = value;
                 self.finish({});
             });
     }

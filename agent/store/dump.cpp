@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/store/dump.h"
+
+#include <nlohmann/json.hpp>
+
+#include "agent/store/store.h"
+#include "base/files.h"
+#include "model/json/json.h"
+#include "proto/client/state.pb.h"
+
+namespace drover::agent {
+
+Result<std::string> dump_client_state(const std::string& directory) {
+    using nlohmann::json;
+    auto path = join_path(directory, "client/state.db");
+    if (!path_exists(path)) path = join_path(directory, "state.db");
+    if (!path_exists(path))
+        return make_error(Code::NotFound, "{}: no readable client/state.db; expected a client's data_dir", directory);
+    DROVER_TRY(const auto contents, Store::read(path));
+    const auto encode = [](const google::protobuf::Message& message) {
+        return json::parse(model::json::encode(message), nullptr, false);
+    };
+    auto allocations = json::object();
+    for (const auto& [id, stored] : contents.allocs) {
+        auto tasks = json::object();
+        for (const auto& [name, task] : stored.tasks) {
+            const json local = {{"TaskID", task->task_id()},
+                                {"Phase", client::TaskPhase_Name(task->phase())},
+                                {"Driver", task->handle().driver()},
+                                {"BootID", task->boot_id()}};
+            tasks[name] = {{"LocalState", local}, {"RemoteState", encode(task->state())}};
+        }
+        allocations[id] = {{"Alloc", encode(stored.alloc->alloc())},
+                           {"DeployStatus", encode(stored.alloc->deployment_status())},
+                           {"Tasks", std::move(tasks)}};
+    }
+    return json{{"Allocations", std::move(allocations)}}.dump(2, ' ', false, json::error_handler_t::replace);
+}
+
+}  // namespace drover::agent
