@@ -16,6 +16,7 @@ drover_room(NAME cli PCH FULL
     framework/exec_terminal.cpp
     alloc/frames.cpp
     cluster/enrollment_commands.cpp
+    framework/browser.cpp
     framework/command.cpp
     framework/complete.cpp
     framework/completion_scripts.cpp
@@ -45,6 +46,8 @@ drover_room(NAME cli PCH FULL
     node/node_status.cpp
     node/node_verbs.cpp
     operator/autopilot_commands.cpp
+    operator/check_command.cpp
+    operator/client_state_command.cpp
     operator/debug_command.cpp
     operator/debug_redact.cpp
     operator/gossip_commands.cpp
@@ -72,6 +75,7 @@ drover_room(NAME cli PCH FULL
     tools/fmt_files.cpp
     tools/simulate.cpp
     tools/top.cpp
+    tools/ui_command.cpp
     var/var_commands.cpp
     var/var_lock.cpp
     var/var_response.cpp
@@ -80,7 +84,7 @@ drover_room(NAME cli PCH FULL
     volume/csi_commands.cpp
     volume/volume_commands.cpp
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls
-  LIBS re2 drover_daemon_config drover_simulation drover_agent_host drover_agent_task drover_sdk_testing)
+  LIBS re2 drover_daemon_config drover_simulation drover_agent_host drover_agent_store drover_agent_task drover_sdk_testing)
 
 # Sets up a machine or a user's CLI for a cluster.
 drover_room(NAME cli_setup ROOM cli PCH FULL

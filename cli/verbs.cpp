@@ -15,6 +15,8 @@ std::vector<Command> alloc_port_forward_commands();
 std::vector<Command> alloc_status_commands();
 std::vector<Command> auth_method_commands();
 std::vector<Command> autopilot_commands();
+std::vector<Command> check_commands();
+std::vector<Command> client_state_commands();
 std::vector<Command> cluster_setup_commands();
 std::vector<Command> complete_commands();
 std::vector<Command> completion_commands();
@@ -54,6 +56,7 @@ std::vector<Command> simulate_commands();
 std::vector<Command> snapshot_commands();
 std::vector<Command> tls_commands();
 std::vector<Command> top_commands();
+std::vector<Command> ui_commands();
 std::vector<Command> var_commands();
 std::vector<Command> var_lock_commands();
 std::vector<Command> volume_commands();
@@ -70,6 +73,8 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     alloc_status_commands,
     auth_method_commands,
     autopilot_commands,
+    check_commands,
+    client_state_commands,
     cluster_setup_commands,
     complete_commands,
     completion_commands,
@@ -109,6 +114,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     snapshot_commands,
     tls_commands,
     top_commands,
+    ui_commands,
     var_commands,
     var_lock_commands,
     volume_commands,
@@ -169,6 +175,7 @@ constexpr CommandGroup kCommandGroups[] = {
 };
 
 constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
+    {"action", "job action"},
     {"alloc-status", "alloc status"},
     {"eval-status", "eval status"},
     {"exec", "alloc exec"},

@@ -11,9 +11,9 @@ namespace drover::api {
 namespace {
 
 std::string env_or(const char* name, const char* other) {
-    if (const char* value = std::getenv(name); value && *value) return value;
+    if (const char* value = std::getenv(name); value && *value) return std::string(trim(value));
     const char* value = std::getenv(other);
-    return value ? value : "";
+    return std::string(trim(value ? value : ""));  // a value from a Windows file ends in a carriage return
 }
 
 struct Address {

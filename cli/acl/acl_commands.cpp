@@ -99,7 +99,7 @@ int acl_bootstrap(Invocation& in) {
     if (!client) return kExitError;
     std::string body;
     if (!in.args.empty()) {
-        const auto secret = read_input(in, in.args[0], kPolicyBytesMax);
+        const auto secret = read_text_input(in, in.args[0], kPolicyBytesMax);
         if (!secret) return fail(in, "Error reading the secret: {}", secret.error().message());
         model::json::append_quoted(body, trim(*secret));
         body = fmt::format(R"({{"BootstrapSecret":{}}})", body);
@@ -112,7 +112,7 @@ int acl_bootstrap(Invocation& in) {
 // ---- policies
 
 int acl_policy_apply(Invocation& in) {
-    auto rules = read_input(in, in.args[1], kPolicyBytesMax);
+    auto rules = read_text_input(in, in.args[1], kPolicyBytesMax);
     if (!rules) return fail(in, "Failed to open policy file: {}", rules.error().message());
     model::ACLPolicy policy;
     policy.set_name(in.args[0]);

@@ -55,7 +55,7 @@ int show_method(Invocation& in, const model::ACLAuthMethod& method) {
 Status read_config(const Invocation& in, model::ACLAuthMethod& method) {
     auto text = in.text("config");
     if (text == "-" || text.starts_with('@')) {
-        DROVER_TRY(text, read_input(in, text == "-" ? text : text.substr(1), kConfigBytesMax));
+        DROVER_TRY(text, read_text_input(in, text == "-" ? text : text.substr(1), kConfigBytesMax));
     }
     method.clear_config();
     return model::json::decode(text, *method.mutable_config()).context("-config");

@@ -34,7 +34,7 @@ Result<model::ACLToken> login_by_jwt(const Invocation& in, api::Client& client, 
     request.set_auth_method(method);
     request.set_token(in.text("login-token"));
     if (request.token() == "-") {
-        DROVER_TRY(const auto text, read_input(in, "-", 64u << 10));
+        DROVER_TRY(const auto text, read_text_input(in, "-", 64u << 10));
         request.set_token(std::string(trim(text)));
     }
     return decoded<model::ACLToken>(client.put("/v1/acl/login", model::json::encode(request)));

@@ -1,6 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // `completion`: the shell scripts. They only call `drover __complete`, so they need no update when commands
 // change. Job names are untrusted, so no script lets the shell evaluate a candidate.
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "base/files.h"
 #include "cli/framework/support.h"
 
 namespace drover::cli {
@@ -65,6 +71,41 @@ end
 complete -c drover -f -a '(__drover_complete)'
 )script";
 
+// Adds the line that loads the script to each existing shell startup file, or removes it.
+Status edit_startup_files(const Invocation& in, bool install) {
+    constexpr std::pair<const char*, const char*> kLines[] = {
+        {".bashrc", "source <(drover completion bash)\n"},
+        {".zshrc", "(( $+functions[compdef] )) || { autoload -U compinit; compinit }; source <(drover completion zsh)\n"},
+        {".config/fish/config.fish", "drover completion fish | source\n"}};
+    const char* home = std::getenv("HOME");
+    if (!home) return Error(Code::FailedPrecondition, "HOME is not set");
+    bool found = false;
+    for (const auto& [name, line] : kLines) {
+        std::error_code missing;
+        const std::string path = std::filesystem::canonical(join_path(home, name), missing);  // keeps symlinks intact
+        struct stat info {};
+        if (missing || ::stat(path.c_str(), &info) != 0) continue;
+        found = true;
+        DROVER_TRY(auto text, read_file(path));
+        const auto at = ("\n" + text).find(fmt::format("\n{}", line));
+        if ((at != std::string::npos) == install) continue;
+        if (install)
+            text += fmt::format("{}{}", text.empty() || text.ends_with('\n') ? "" : "\n", line);
+        else
+            text.erase(at, std::string_view(line).size());
+        DROVER_CHECK(write_file_durable(path, text, info.st_mode & 0777));
+        if (::chown(path.c_str(), info.st_uid, info.st_gid) != 0) return Error::from_errno("chown " + path);
+        in.io.line("Updated " + path);
+    }
+    if (found) return {};
+    return make_error(Code::NotFound, "{} has no .bashrc, .zshrc or .config/fish/config.fish", home);
+}
+
+int install_completion(Invocation& in) {
+    const auto edited = edit_startup_files(in, in.command().name == "-autocomplete-install");
+    return edited ? kExitOk : fail(in, "Error setting up completion: {}", edited.error().message());
+}
+
 int completion_script(Invocation& in) {
     const auto& shell = in.args[0];
     if (shell != "bash" && shell != "zsh" && shell != "fish")
@@ -87,6 +128,8 @@ std::vector<Command> completion_commands() {
          .general = General::None,
          .args = one_argument("bash, zsh or fish"),
          .run = completion_script},
+        {.name = "-autocomplete-install", .synopsis = "Adds completion to the shells' startup files", .general = General::None, .run = install_completion, .hidden = true},
+        {.name = "-autocomplete-uninstall", .synopsis = "Removes completion from the shells' startup files", .general = General::None, .run = install_completion, .hidden = true},
     };
 }
 

@@ -5,6 +5,7 @@
 #include <iterator>
 
 #include "base/files.h"
+#include "base/text_file.h"
 #include "hcl/parser.h"
 #include "jobspec/job_blocks.h"
 #include "model/json/json.h"
@@ -21,6 +22,12 @@ Result<std::string> read_input(const Invocation& in, const std::string& path, ui
     return text;
 }
 
+Result<std::string> read_text_input(const Invocation& in, const std::string& path, uint64_t bytes_max) {
+    DROVER_TRY(const auto bytes, read_input(in, path, bytes_max));
+    DROVER_TRY(const auto text, utf8_content(bytes).context(path == "-" ? "stdin" : path));
+    return std::string(text);
+}
+
 Status parse_spec_hcl(const std::string& text, const std::string& name, google::protobuf::Message& out) {
     hcl::Diagnostics diagnostics;
     // Expressions are not evaluated, so a secret that contains "${" stays literal.
@@ -35,7 +42,7 @@ Status parse_spec_hcl(const std::string& text, const std::string& name, google::
 
 Status read_spec_file(const Invocation& in, const std::string& path, google::protobuf::Message& out) {
     constexpr uint64_t kSpecFileBytesMax = 1u << 20;
-    DROVER_TRY(const auto text, read_input(in, path, kSpecFileBytesMax));
+    DROVER_TRY(const auto text, read_text_input(in, path, kSpecFileBytesMax));
     const auto name = path == "-" ? std::string("stdin") : path;
     if (!in.on("json")) return parse_spec_hcl(text, name, out);
     return model::json::decode(text, out).context(name);

@@ -10,6 +10,9 @@ namespace drover::cli {
 // Reads a file, or standard input if `path` is "-".
 Result<std::string> read_input(const Invocation& in, const std::string& path, uint64_t bytes_max);
 
+// Like read_input(), but removes a byte order mark and rejects UTF-16.
+Result<std::string> read_text_input(const Invocation& in, const std::string& path, uint64_t bytes_max);
+
 // Parses an HCL specification into `out`. `name` is the file name to use in error messages.
 Status parse_spec_hcl(const std::string& text, const std::string& name, google::protobuf::Message& out);
 

@@ -5,6 +5,7 @@
 
 #include "base/escape.h"
 #include "base/strings.h"
+#include "cli/framework/browser.h"
 #include "cli/framework/flags.h"
 #include "cli/framework/profile.h"
 #include "cli/output/go_template.h"
@@ -44,7 +45,7 @@ std::optional<api::Client> make_client(Invocation& in) {
     if (in.given("tls-server-name")) options.tls.server_name = in.text("tls-server-name");
     if (in.given("tls-skip-verify")) options.tls.skip_verify = in.on("tls-skip-verify");
     const auto applied = apply_profile(options);
-    if (in.given("token")) options.token = in.text("token");  // even if it is empty
+    if (in.given("token")) options.token = trim(in.text("token"));  // even if it is empty
     auto client = applied ? api::Client::create(std::move(options)) : Result<api::Client>(applied.error());
     if (client) return std::move(*client);
     in.io.error_line(fmt::format("Error initializing client: {}", client.error().message()));
@@ -110,6 +111,11 @@ void show_next_page(Invocation& in, const api::HttpReply& reply) {
 }
 
 void ui_hint(Invocation& in, api::Client& client, std::string_view what, std::string_view path) {
+    if (declares(in, "ui") && in.on("ui")) {
+        const auto url = fmt::format("{}{}", client.address(), path);
+        if (const auto opened = open_in_browser(url); !opened)
+            in.io.warn_line(fmt::format("Cannot open {}: {}", url, opened.error().message()));
+    }
     for (const char* name : {"NOMAD_CLI_SHOW_HINTS", "DROVER_CLI_SHOW_HINTS"})
         if (auto text = env_text(name); text == "0" || text == "false") return;
     auto reply = client.get("/v1/agent/self");

@@ -52,7 +52,7 @@ api::QueryParams page_query(const Invocation& in);
 void show_next_page(Invocation& in, const api::HttpReply& reply);
 
 // "View ... in the Web UI" on stderr, when the agent's configuration says so (ui.show_cli_hints) and
-// NOMAD_CLI_SHOW_HINTS does not forbid it. `before`: two blank lines lead instead of trail.
+// NOMAD_CLI_SHOW_HINTS does not forbid it. With -ui, also opens the page in a browser.
 void ui_hint(Invocation& in, api::Client& client, std::string_view what, std::string_view path);
 
 // y/N on stdout and stdin: nothing when the answer is yes, else the exit code; what was answered instead is

@@ -22,7 +22,7 @@ inline const Flag kDetach{"detach", kBool, "Print the evaluation's ID instead of
 inline const Flag kJson{"json", kBool, "Print the result as JSON."};
 inline const Flag kTemplate{"t", kText, "Format the result with a Go template."};
 inline const Flag kYes{"yes", kBool, "Do not ask for confirmation."};
-inline const Flag kUi{"ui", kBool, "Accepted for compatibility; no browser is opened."};
+inline const Flag kUi{"ui", kBool, "Open the matching page of the web UI in a browser."};
 inline const Flag kTask{"task", kText, "The task to use; optional if the allocation has only one."};
 inline const Flag kByJob{"job", kBool, "Treat <allocation> as a job, and use its newest running allocation."};
 inline const Flag kGroup{"group", kText, "With -job, consider only this task group's allocations."};

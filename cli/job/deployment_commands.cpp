@@ -169,7 +169,7 @@ std::vector<Command> deployment_commands() {
                    kTemplate,
                    kUi,
                    {"monitor", kBool, "Monitor the deployment until it finishes."},
-                   {"wait", kDuration, kIgnoredFlagHelp},
+                   {"wait", kDuration, "Has no effect: -monitor uses blocking queries instead of polling."},
                    {"filter", kText, "Without an ID, list only the deployments that match this expression."}},
          .args = {0, 1, "This command takes one argument: <deployment id>"},
          .run = deployment_status},

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/job_run_wait.h"
 #include "cli/job/monitor.h"
 #include "model/json/json.h"
 #include "proto/cluster/dispatch.pb.h"
@@ -10,7 +11,18 @@
 namespace drover::cli {
 namespace {
 
+int wait_for_dispatched(Invocation& in, api::ClientOptions options, const JobName& name) {
+    options.namespace_name = name.namespace_name;  // the user may have given "*"
+    auto client = api::Client::create(std::move(options));
+    model::Job job;
+    if (const auto read = client ? client->get_message(job_path(name.id), job) : Status(client.error()); !read)
+        return fail(in, "Error reading job {}: {}", quoted(name.id), read.error().message());
+    if (const auto why = cannot_wait_for(job); !why.empty()) return fail_text(in, why);
+    return wait_for_job(in, *client, name.id, job.job_modify_index());
+}
+
 int job_dispatch(Invocation& in) {
+    if (in.on("wait") && in.on("detach")) return fail(in, "-wait and -detach exclude one another");
     cluster::JobDispatchRequest request;
     for (const auto& pair : in.list("meta")) {
         const size_t equals = pair.find('=');
@@ -43,9 +55,13 @@ int job_dispatch(Invocation& in) {
     in.io.line(key_values(pairs));
     ui_hint(in, *client, "View this job",
             fmt::format("/ui/jobs/{}@{}", response.dispatched_job_id(), name->namespace_name));
-    if (in.on("detach") || response.eval_id().empty()) return kExitOk;
-    in.io.line("");
-    return monitor_eval(in, *client, response.eval_id());
+    if (!in.on("detach") && !response.eval_id().empty()) {
+        in.io.line("");
+        const int placed = monitor_eval(in, *client, response.eval_id());
+        if (!in.on("wait") || placed == kExitError) return placed;
+    }
+    if (!in.on("wait")) return kExitOk;
+    return wait_for_dispatched(in, client->options(), {response.dispatched_job_id(), name->namespace_name});
 }
 
 int job_periodic_force(Invocation& in) {
@@ -80,6 +96,7 @@ std::vector<Command> job_dispatch_commands() {
               {"id-prefix-template", kText, "A string to insert before the timestamp in the new job's ID."},
               {"priority", kInt, "The new job's priority. Default: the parent job's priority."},
               kDetach,
+              {"wait", kBool, "Wait for the job to finish. Exit with 3 if it fails, as `job run -wait` does."},
               kVerbose,
               kUi},
          .args = {1, 2, "This command takes one or two arguments: <parameterized job> [input source]"},

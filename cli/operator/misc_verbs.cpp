@@ -59,6 +59,7 @@ int status(Invocation& in) {
         auto argv = split(verb, ' ');
         for (const auto& flag : general_flags())
             if (in.given(flag.name)) argv.push_back(fmt::format("-{}={}", flag.name, in.text(flag.name)));
+        if (in.on("ui") && verb != "namespace status" && verb != "quota status") argv.emplace_back("-ui");
         for (auto& flag : flags()) argv.push_back(flag);
         if (!id.empty()) argv.push_back(id);
         return run_command_line(argv, in.io);
@@ -215,7 +216,7 @@ int operator_api(Invocation& in) {
     if (!client) return kExitError;
     auto path = in.args[0];
     if (!starts_with(path, "/")) path = "/" + path;
-    if (!starts_with(path, "/v1/")) path = "/v1" + path;
+    if (!starts_with(path, "/v1/") && !starts_with(path, "/.well-known/")) path = "/v1" + path;
     auto add = [&](const std::string& name, const std::string& value) {
         const bool said = path.find("?" + name + "=") != std::string::npos ||
                           path.find("&" + name + "=") != std::string::npos;

@@ -200,6 +200,25 @@ int snapshot_inspect(Invocation& in) {
     return kExitOk;
 }
 
+int snapshot_redact(Invocation& in) {
+    const auto file = open_snapshot(in);
+    if (!file) return kExitError;
+    const auto& name = in.args[0];
+    auto part = name + ".XXXXXX";
+    const UniqueFd output(::mkostemp(part.data(), O_CLOEXEC));
+    if (!output) return fail(in, "Failed to create file: {}", Error::from_errno("open " + part).message());
+    auto redacted = server::redact_snapshot(file.get(), name, output.get());
+    if (redacted && (::fsync(output.get()) != 0 || ::rename(part.c_str(), name.c_str()) != 0))
+        redacted = Error::from_errno("write " + name);
+    if (!redacted) {
+        ::unlink(part.c_str());
+        return fail(in, "Failed to redact snapshot: {}", redacted.error().message());
+    }
+    in.io.line("Snapshot redacted");
+    in.io.warn_line("It still contains ACL tokens and node secrets.");
+    return kExitOk;
+}
+
 int snapshot_state(Invocation& in) {
     const auto file = open_snapshot(in);
     if (!file) return kExitError;
@@ -246,6 +265,13 @@ std::vector<Command> snapshot_commands() {
          .flags = {kJson},
          .args = one_argument("<file>"),
          .run = snapshot_inspect},
+        {.name = "operator snapshot redact",
+         .synopsis = "Removes the root keys from a snapshot",
+         .usage = "<file>",
+         .description = "Replaces the file. ACL tokens and node secrets remain in it.",
+         .general = General::None,
+         .args = one_argument("<file>"),
+         .run = snapshot_redact},
         {.name = "operator snapshot state",
          .synopsis = "Prints a snapshot's content as JSON",
          .usage = "[options] <file>",

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/go_template.h"
 
+#include "base/clock.h"
 #include "proto/model/model.pb.h"
+#include "template/go_time.h"
 #include "template/json.h"
 #include "template/template.h"
 
@@ -53,7 +55,7 @@ templates::Value converted(const model::Value& value) {
         case model::Value::kNumberText:
             return {value.number_text(), templates::kNumberText};
         case model::Value::kStringValue:
-            return value.string_value();
+            return templates::timestamp_or_text(value.string_value());
         case model::Value::kListValue: {
             templates::List items;
             for (const auto& item : value.list_value().values()) items.push_back(converted(item));
@@ -70,8 +72,35 @@ templates::Value converted(const model::Value& value) {
     }
 }
 
+// Gives sprig's functions the clock and the environment.
+class ProcessSources final : public templates::Sources {
+ public:
+    Result<templates::DependencyData> lookup(const templates::Dependency&) override { return unavailable(); }
+    Result<std::vector<templates::InterfaceAddress>> addresses() override { return unavailable(); }
+    std::optional<std::string> environment(std::string_view name) override {
+        const char* value = std::getenv(std::string(name).c_str());
+        return value ? std::optional<std::string>(value) : std::nullopt;
+    }
+    int64_t now() override { return unix_now(); }
+    std::string job_namespace() override { return ""; }
+
+ private:
+    static Error unavailable() { return {Code::Unimplemented, "only available in a job's template"}; }
+};
+
+// Formats a time, or Unix seconds.
+templates::Value sprig_date(templates::Call& c) {
+    constexpr int64_t kSecondsMax = INT64_MAX / kSecond;
+    const bool is_seconds = is_integer(c[1]) && !c[1].is(templates::kTime);
+    return templates::format_time(
+        is_seconds ? std::clamp(as_int64(c[1]), -kSecondsMax, kSecondsMax) * kSecond : time_of(c[1]), c.text(0));
+}
+
 constexpr templates::JsonStyle kPlain{.indent = "", .escape_html = false};
 constexpr templates::Function kFunctions[] = {
+    {"sprig_date", "sv", sprig_date},
+    {"sprig_env", "s", [](templates::Call& c) -> templates::Value { return c.run.sources->environment(c.text(0)).value_or(""); }},
+    {"sprig_now", "", [](templates::Call& c) -> templates::Value { return {c.run.sources->now(), templates::kTime}; }},
     {"json", "v", [](templates::Call& c) -> templates::Value { return to_json(c[0], kPlain); }},
     {"toJSON", "v", [](templates::Call& c) -> templates::Value { return to_json(c[0], kPlain); }}};
 
@@ -79,8 +108,9 @@ constexpr templates::Function kFunctions[] = {
 
 Result<std::string> render_template(std::string_view text, const model::Value& data) {
     DROVER_TRY(auto parsed, templates::Template::parse(std::string(text), {},
-                                                       {templates::builtin_functions(), kFunctions}));
-    DROVER_TRY(auto out, parsed.render(nullptr, converted(data)));
+                                                       {templates::builtin_functions(), kFunctions, templates::sprig_text_functions(), templates::sprig_list_functions(), templates::sprig_value_functions(), templates::sprig_path_functions(), templates::sprig_secret_functions()}));
+    ProcessSources sources;
+    DROVER_TRY(auto out, parsed.render(&sources, converted(data)));
     return std::move(out.text);
 }
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The templates that people give with -t: the language of lib/template with its built-in functions and
-// `json`, over what the API answered.
+// Renders the -t flag's template over an API response, with Go's built-in functions, `json` and `sprig_*`.
 #pragma once
 #include <string>
 #include <string_view>

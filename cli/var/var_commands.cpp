@@ -135,6 +135,7 @@ int var_list(Invocation& in) {
             rows.push_back({variable.namespace_(), variable.path(), format_time(variable.modify_time())});
         in.io.line(table(rows));
     }
+    if (in.on("ui")) ui_hint(in, *client, "View variables", "/ui/variables");
     if (!reply->next_token().empty()) in.io.err(fmt::format("Next page token: {}\n", reply->next_token()));
     return kExitOk;
 }

@@ -131,7 +131,7 @@ std::string claims_table(const std::vector<model::HostVolumeClaim>& claims, size
 }
 
 int submit_volume(Invocation& in, std::string_view action, std::string_view done) {
-    const auto text = read_input(in, in.args[0], 1 << 20);
+    const auto text = read_text_input(in, in.args[0], 1 << 20);
     if (!text) return fail(in, "Error reading the volume specification: {}", text.error().message());
     const auto name = in.args[0] == "-" ? "stdin" : in.args[0];
     if (const auto csi = submit_csi_volume(in, *text, name, action == "create")) return *csi;

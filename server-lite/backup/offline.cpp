@@ -2,6 +2,7 @@
 #include "server-lite/backup/offline.h"
 
 #include <google/protobuf/util/json_util.h>
+#include <unistd.h>
 
 #include "base/files.h"
 #include "base/strings.h"
@@ -200,6 +201,17 @@ Result<VerifiedSnapshot> verify_snapshot(int fd, const std::string& file, const 
         verified.variables += saved.variables.in(Variables::ByRootKey, id).size();
     }
     return verified;
+}
+
+Status redact_snapshot(int fd, const std::string& file, int output) {
+    DROVER_TRY(const auto meta, read_archive(fd, file, [](std::string_view) { return Status(); }));
+    const auto copy = [&](const raft::RecordSink& sink) -> Status {
+        if (::lseek(fd, 0, SEEK_SET) != 0) return Error::from_errno("read " + file);
+        DROVER_CHECK(read_archive(fd, file, sink));
+        return {};
+    };
+    DROVER_CHECK(write_archive(output, meta, copy));
+    return {};
 }
 
 Status read_snapshot_state(int fd, const std::string& file, const std::string& filter, const TextSink& text) {

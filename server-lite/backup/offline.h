@@ -53,6 +53,9 @@ struct VerifiedSnapshot {
 // Checks that the snapshot is readable and includes every root key needed to decrypt its state.
 Result<VerifiedSnapshot> verify_snapshot(int fd, const std::string& file, const KeyProtection& protection);
 
+// Copies a snapshot to `output` without its root keys.
+Status redact_snapshot(int fd, const std::string& file, int output);
+
 // Prints a snapshot's state like read_log_state(), but only the rows that match `filter`.
 Status read_snapshot_state(int fd, const std::string& file, const std::string& filter, const TextSink& text);
 
