@@ -8,6 +8,16 @@ from browser import ENTER, Browser
 from ui_fixture import PageTest, client_of, job, main, node, shell, start, wait_for
 
 ACL = "acl {\n enabled = true\n}\n"
+BRANDING = """
+ui {
+  label {
+    text             = "<b>Staging</b>"
+    background_color = "#ff0000"
+  }
+  consul { ui_url = "https://consul.example/ui" }
+  vault { ui_url = "javascript:document.title=1" }
+}
+"""
 
 
 class Tokens(PageTest):
@@ -24,7 +34,7 @@ class Tokens(PageTest):
     @classmethod
     def setUpClass(cls) -> None:
         super().setUpClass()
-        cls.agent = start(cls.stack, ACL, client=False)
+        cls.agent = start(cls.stack, ACL + BRANDING, client=False)
         client_of(cls.agent, cls.stack, ACL + node("alpha", "dc1", "r1"))
         wait_for("a leader", lambda: cls.agent.get("/v1/status/leader"))
         cls.root = wait_for("the first token", lambda: cls.agent.put("/v1/acl/bootstrap"))["SecretID"]
@@ -47,6 +57,19 @@ class Tokens(PageTest):
         page.see("Your token")
         self.addCleanup(page.script, "localStorage.clear()")
         return page
+
+    def test_one_time_link_signs_in_once_and_shows_the_label(self) -> None:
+        link = self.agent.cli("ui", "-authenticate", "-show-url", "-token", self.root, "payroll").stdout.split()[-1]
+        page = self.browser
+        self.addCleanup(page.script, "localStorage.clear()")
+        page.open(link)
+        page.see("<b>Staging</b>")
+        self.assertEqual(page.script("return location.pathname + location.search"), "/ui/jobs/payroll")
+        self.assertEqual(page.script("return [...document.querySelectorAll('.branding *')]"
+                                     ".map((each) => each.href ?? getComputedStyle(each).backgroundColor)"),
+                         ["rgb(255, 0, 0)", "https://consul.example/ui"])
+        page.open(link)
+        page.see("Could not sign in")
 
     def test_anonymous_users_see_nothing(self) -> None:
         page = self.visit("/ui/")

@@ -21,6 +21,8 @@ import { Tokens } from './pages/tokens.jsx';
 import { Variable, Variables } from './pages/variables.jsx';
 import { Dialog, Toast } from './parts/action.jsx';
 import { Empty, Head } from './parts/basics.jsx';
+import { Branding } from './parts/branding.jsx';
+import { OneTimeSignIn } from './parts/one_time_token.jsx';
 import { nextTheme, theme } from './parts/theme.js';
 
 // The navigation sections. Pressing g and then `key` opens one. The component `List` renders the section's own path,
@@ -121,6 +123,7 @@ function App() {
           <img src="/ui/icon.svg" alt="" width="24" height="24" />
           drover
         </a>
+        <Branding />
         <nav aria-label="Pages">
           {SECTIONS.map((each) => (
             <a
@@ -150,6 +153,7 @@ function App() {
             {reason ? `The agent says: ${reason}` : 'The agent does not answer'}. What you see may be out of date.
           </p>
         )}
+        <OneTimeSignIn />
         <Guarded key={key} Page={rest ? section?.One : section?.List} {...what} />
       </main>
       {help && (

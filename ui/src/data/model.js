@@ -150,3 +150,5 @@ export function jobColours(allocs) {
   const colours = new Map(first.map((key, at) => [key, `var(--job-${at})`]));
   return { jobs, colour: (key) => colours.get(key) ?? 'var(--job-other)' };
 }
+
+export const hostPort = (host, port) => `${host.includes(':') ? `[${host}]` : host}:${port}`;

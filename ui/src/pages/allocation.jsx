@@ -3,7 +3,18 @@
 import { useMemo } from 'preact/hooks';
 import { put, v1 } from '../data/api.js';
 import { useAllocs, useQuery } from '../data/live.js';
-import { count, devicesOf, ended, entries, megabytes, megahertz, shareText, short, takes } from '../data/model.js';
+import {
+  count,
+  devicesOf,
+  ended,
+  entries,
+  hostPort,
+  megabytes,
+  megahertz,
+  shareText,
+  short,
+  takes,
+} from '../data/model.js';
 import { to, useParam } from '../data/route.js';
 import { Action } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
@@ -104,7 +115,9 @@ function Tasks({ alloc }) {
 
 function Overview({ alloc }) {
   const allocs = useMemo(() => [alloc], [alloc]);
-  const ports = alloc.AllocatedResources?.Shared?.Ports?.map((port) => `${port.Label} ${port.HostIP}:${port.Value}`);
+  const ports = alloc.AllocatedResources?.Shared?.Ports?.map(
+    (port) => `${port.Label} ${hostPort(port.HostIP, port.Value)}`,
+  );
   const devices = devicesOf(alloc).map((held) => (held.share < 1 ? `${shareText(held)} of ${held.id}` : held.id));
   const cores = entries(alloc.AllocatedResources?.Tasks).flatMap(([, task]) => task.Cpu.ReservedCores ?? []);
   return (

@@ -2,7 +2,7 @@
 // The service pages: addresses and check results.
 import { v1 } from '../data/api.js';
 import { topics, useQuery } from '../data/live.js';
-import { matcher } from '../data/model.js';
+import { hostPort, matcher } from '../data/model.js';
 import { to, useParam } from '../data/route.js';
 import { Long } from '../parts/action.jsx';
 import { AllocLink, Head, JobLink, Loaded, Search, Status, Tags } from '../parts/basics.jsx';
@@ -48,7 +48,7 @@ const said = (instance) =>
 const INSTANCE_COLUMNS = [
   {
     name: 'Address',
-    by: ({ Address, Port }) => `${Address.includes(':') ? `[${Address}]` : Address}:${Port}`,
+    by: ({ Address, Port }) => hostPort(Address, Port),
     width: '18%',
   },
   { name: 'State', cell: (instance) => <Status of={instance.Checks?.length ? instance.Status : 'no checks'} /> },
