@@ -35,6 +35,7 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     routes/operator.cpp
     routes/parse.cpp
     routes/proxy.cpp
+    routes/schedulers.cpp
     routes/services.cpp
     routes/usage.cpp
     routes/variables.cpp

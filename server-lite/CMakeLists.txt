@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 find_package(ZLIB REQUIRED)
-set(modules runtime log state fsm scheduler telemetry replica broker membership keyring ca auth backup leader rpc endpoints)
+set(modules runtime log state fsm scheduler telemetry replica broker membership keyring ca auth backup leader workers rpc endpoints)
 set(libraries ${DROVER_ALLOWED_server-lite})
 list(FILTER libraries EXCLUDE REGEX "^\\.")
 

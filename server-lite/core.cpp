@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "model/worker_config.h"
 #include "proto/agent/config.pb.h"
 #include "rpc/cluster_tls.h"
 #include "server-lite/auth/login/providers.h"
@@ -23,24 +24,22 @@ ServerOptions with_defaults(ServerOptions options) {
     return options;
 }
 
-unsigned scheduler_thread_count(const ServerOptions& options) {
-    const auto configured = options.config->server().num_schedulers();
-    return configured > 0 ? static_cast<unsigned>(configured) : options.runtime->cores();
-}
+// Threads start on demand. While workers are being replaced, the old and the new ones each need one.
+constexpr unsigned kSchedulerThreadsMax = 2 * model::kWorkersMax + RemoteWorkers::kSessionsMax;
 
 }  // namespace
 
-Core::Core(ServerOptions o)
+Core::Core(ServerOptions o, LeaderLink::Connect connect_workers)
     : options(with_defaults(std::move(o))),
-      scheduler_threads_(scheduler_thread_count(options)),
       timers_(runtime.timers()),
       pool_(runtime.pool(std::max(2u, runtime.cores()))),
       reads_(runtime.pool(std::max(2u, runtime.cores()))),
-      workers_(runtime.waiting_pool(scheduler_threads_)),
+      scheduler_threads_(runtime.waiting_pool(kSchedulerThreadsMax)),
       replica(options, store, fsm.proposals(), *timers_, pool, metrics,
               [this, upgrades = duty_of(leader_ref(), &Leader::upgrades)](const cmd::Command& command) {
                   return check_feature_level(*store.snapshot(), upgrades, command);
               }),
+      workers(replica, metrics, *scheduler_threads_, std::move(connect_workers)),
       resolver_(runtime, options.config->acl().enabled()),
       providers_(std::make_unique<IdentityProviders>(runtime)),
       traces_(options.config->telemetry().otlp_endpoint().empty()
@@ -74,6 +73,7 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened, KeySharing sharing) 
         end();
         begin(leading->number());
     });
+    workers.start();
     log->start(replica.rpc_address(), *this);
     return {};
 }
@@ -82,7 +82,7 @@ RpcRouter& Core::start_rpc(RpcRouter::RegionLookup region_lookup) {
     router_ = std::make_unique<RpcRouter>(
         replica, resolver_, reads, std::move(region_lookup), [this](Endpoints& endpoints) {
             register_endpoints(
-                endpoints, {*keyring, key_exchange.get(), membership, *providers_, metrics, leader_ref()});
+                endpoints, {*keyring, key_exchange.get(), membership, *providers_, metrics, workers, leader_ref()});
         });
     cluster_ = router_.get();
     return *router_;
@@ -91,15 +91,19 @@ RpcRouter& Core::start_rpc(RpcRouter::RegionLookup region_lookup) {
 void Core::stop_rpc() {
     if (!router_) return;
     router_->stop();
-    if (const auto leading = term()) leading->csi_calls.end();  // ends the nodes' long polls
+    if (const auto leading = term()) {  // end the long polls of nodes and followers
+        leading->csi_calls.end();
+        leading->workers.end();
+    }
 }
 
 void Core::begin(uint64_t number) {
     auto next = std::make_shared<Leader>(
         replica, number,
         Leader::Dependencies{*keyring, key_exchange.get(), membership, awake, metrics, traces_.get(),
-                             *workers_, scheduler_threads_, cluster_});
+                             *scheduler_threads_, cluster_});
     next->begin();
+    workers.set_runner({next, &next->runner});
     metrics.add(ServerMetrics::Count::Terms);
     std::lock_guard lock(mutex_);
     term_ = std::move(next);
@@ -111,6 +115,7 @@ void Core::end() {
         std::lock_guard lock(mutex_);
         over.swap(term_);
     }
+    workers.set_runner(nullptr);
     if (over) over->end();
 }
 
@@ -123,6 +128,7 @@ void Core::stay_awake() {
     awake.since();
     timers_->schedule(runtime.mono_now() + kSecond, [this] {
         ca_copy_->refresh();
+        workers.refresh();
         stay_awake();
     });
 }
@@ -133,10 +139,11 @@ void Core::stop() {
         if (std::exchange(stopped_, true)) return;
     }
     stop_rpc();
+    workers.stop();
     if (log) log->stop();  // and with it the term
     providers_->stop();
     if (traces_) traces_->stop();
-    workers_->stop();
+    scheduler_threads_->stop();
     timers_->stop();
     reads.stop();
     pool.stop();

@@ -13,6 +13,7 @@
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/runtime/suspend_detector.h"
 #include "server-lite/telemetry/server_metrics.h"
+#include "server-lite/workers/worker_pool.h"
 
 namespace drover::server {
 
@@ -25,7 +26,8 @@ class TraceSender;
 
 class Core final : private raft::Leadership {
  public:
-    explicit Core(ServerOptions options);
+    // A simulation passes `connect_workers` to replace gRPC between followers' workers and the leader.
+    explicit Core(ServerOptions options, LeaderLink::Connect connect_workers = nullptr);
     ~Core() override;
 
     enum class KeySharing { Off, On };  // whether root keys are exchanged with other servers
@@ -51,14 +53,14 @@ class Core final : private raft::Leadership {
     ServerMetrics metrics{runtime};
 
  private:
-    const unsigned scheduler_threads_;
     const std::unique_ptr<TimerQueue> timers_;
-    const std::unique_ptr<WorkPool> pool_, reads_, workers_;
+    const std::unique_ptr<WorkPool> pool_, reads_, scheduler_threads_;
 
  public:
     WorkPool& pool = *pool_;
     WorkPool& reads = *reads_;  // separate from `pool`, so that user queries cannot delay writes
     Replica replica;
+    WorkerPool workers;
     Membership membership{replica};
     std::unique_ptr<raft::Consensus> log;
     std::unique_ptr<Keyring> keyring;

@@ -4,6 +4,7 @@
 
 #include "api/routes/metrics.h"
 #include "api/routes/proxy.h"
+#include "api/routes/schedulers.h"
 #include "api/server/context.h"
 #include "api/server/router.h"
 #include "base/clock.h"
@@ -278,6 +279,9 @@ void monitor(const ExchangePtr& exchange) {
 
 constexpr Route kAgentRoutes[] = {
     {"GET", "/v1/agent/self", self, "agent:read"},
+    {"GET", "/v1/agent/schedulers", list_schedulers, "agent:read"},
+    {"GET", "/v1/agent/schedulers/config", get_schedulers_config, "agent:read"},
+    {"PUT", "/v1/agent/schedulers/config", set_schedulers_config, "agent:write"},
     {"GET", "/v1/agent/members", members, "node:read"},
     {"PUT", "/v1/agent/join", join_servers, "agent:write"},
     {"PUT", "/v1/agent/force-leave", force_leave_server, "agent:write"},

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "jobspec/agent_config.h"
+#include "model/worker_config.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::jobspec {
@@ -26,7 +27,9 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
     number("ports: rpc", c.ports().rpc(), 0, 65535);
     number("ports: serf", c.ports().serf(), 0, 65535);
     const auto& server = c.server();
-    number("server: num_schedulers", server.num_schedulers(), 0, 1024);
+    number("server: num_schedulers", server.num_schedulers(), 0, model::kWorkersMax);
+    if (const auto types = model::check_enabled_schedulers(server.enabled_schedulers()); !types)
+        findings += fmt::format("server: {}\n", types.error().message());
     number("server: job_max_priority", server.job_max_priority(), 1, 32766);
     number("server: job_default_priority", server.job_default_priority(), 1,
            std::max<int64_t>(1, server.job_max_priority()));

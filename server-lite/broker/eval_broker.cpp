@@ -94,45 +94,67 @@ void EvalBroker::enqueue_locked(EvalPtr eval, Now) {
         return;
     }
     ready_[eval->type()].insert(std::move(eval));
-    available_.notify_one();
+    wake_next();
+}
+
+// Returns the only waiter that may take an evaluation now, or null. Each waiter wakes the next as it leaves.
+EvalBroker::Waiter* EvalBroker::next_waiter() const {
+    if (ready_.empty()) return nullptr;
+    for (auto* waiter : waiters_)
+        for (const auto& type : waiter->consumer.types)
+            if (ready_.contains(type)) return waiter;
+    return nullptr;
+}
+
+void EvalBroker::wake_next() const {
+    if (auto* waiter = next_waiter()) waiter->wake.notify_one();
+}
+
+std::optional<EvalBroker::Delivery> EvalBroker::take(const std::vector<std::string>& types, int64_t mono) {
+    if (!enabled_ || stopped_) return std::nullopt;
+    auto best = ready_.end();
+    for (const auto& type : types) {
+        const auto found = ready_.find(type);
+        if (found == ready_.end()) continue;
+        if (best == ready_.end() || ByUrgency()(*found->second.begin(), *best->second.begin())) best = found;
+    }
+    if (best == ready_.end()) return std::nullopt;
+    Delivery delivery{*best->second.begin(), next_token_++};
+    best->second.erase(best->second.begin());
+    if (best->second.empty()) ready_.erase(best);
+    unacked_[delivery.eval->id()] = {delivery.eval, delivery.token, mono + options_.nack_timeout_ns};
+    ++deliveries_[delivery.eval->id()];
+    return delivery;
 }
 
 std::optional<EvalBroker::Delivery> EvalBroker::try_dequeue(const std::vector<std::string>& types, Now now) {
     std::unique_lock lock(mutex_);
-    if (!enabled_ || stopped_) return std::nullopt;
-    std::set<EvalPtr, ByUrgency>* best = nullptr;
-    for (const auto& type : types) {
-        auto found = ready_.find(type);
-        if (found == ready_.end() || found->second.empty()) continue;
-        if (!best || ByUrgency()(*found->second.begin(), *best->begin())) best = &found->second;
-    }
-    if (!best) return std::nullopt;
-    Delivery delivery{*best->begin(), next_token_++};
-    best->erase(best->begin());
-    unacked_[delivery.eval->id()] = {delivery.eval, delivery.token, now.mono + options_.nack_timeout_ns};
-    ++deliveries_[delivery.eval->id()];
-    announce(lock);
+    auto delivery = take(types, now.mono);
+    wake_next();
+    if (delivery) announce(lock);
     return delivery;
 }
 
-std::optional<EvalBroker::Delivery> EvalBroker::dequeue(const std::vector<std::string>& types,
-                                                        const std::function<Now()>& now) {
-    for (;;) {
-        {
-            std::unique_lock lock(mutex_);
-            const auto ready = [&] {
-                if (stopped_) return true;
-                for (const auto& type : types)
-                    if (auto found = ready_.find(type);
-                        enabled_ && found != ready_.end() && !found->second.empty())
-                        return true;
-                return false;
-            };
-            options_.runtime->wait(available_, lock, ready, Runtime::kNoLimit);
-            if (stopped_) return std::nullopt;
-        }
-        if (auto delivery = try_dequeue(types, now())) return delivery;
-    }
+std::optional<EvalBroker::Delivery> EvalBroker::dequeue(const Consumer& consumer, int64_t timeout_ns) {
+    Waiter self{consumer, {}};
+    std::unique_lock lock(mutex_);
+    waiters_.insert(consumer.remote ? waiters_.end() : waiters_.begin(), &self);
+    const auto done = [&] { return stopped_ || consumer.cancelled || next_waiter() == &self; };
+    options_.runtime->wait(self.wake, lock, done, timeout_ns);
+    std::optional<Delivery> delivery;
+    if (!consumer.cancelled && next_waiter() == &self)
+        delivery = take(consumer.types, options_.runtime->mono_now());
+    std::erase(waiters_, &self);
+    wake_next();
+    if (delivery) announce(lock);
+    return delivery;
+}
+
+void EvalBroker::cancel(Consumer& consumer) {
+    const std::lock_guard lock(mutex_);
+    consumer.cancelled = true;
+    for (auto* waiter : waiters_)
+        if (&waiter->consumer == &consumer) waiter->wake.notify_one();
 }
 
 bool EvalBroker::outstanding(const std::string& eval_id, uint64_t token) const {
@@ -223,6 +245,16 @@ bool EvalBroker::nack(const std::string& eval_id, uint64_t token, Now now) {
     return true;
 }
 
+void EvalBroker::release(const std::string& eval_id, uint64_t token, Now now) {
+    const std::lock_guard lock(mutex_);
+    const auto found = unacked_.find(eval_id);
+    if (found == unacked_.end() || found->second.token != token) return;
+    --deliveries_[eval_id];
+    requeue_.erase(eval_id);
+    enqueue_locked(std::move(found->second.eval), now);
+    unacked_.erase(found);
+}
+
 int64_t EvalBroker::tick(Now now) {
     std::lock_guard lock(mutex_);
     while (!delayed_.empty() && delayed_.begin()->first <= now.mono) {
@@ -267,11 +299,9 @@ EvalBroker::Stats EvalBroker::stats() const {
 }
 
 void EvalBroker::stop() {
-    {
-        std::lock_guard lock(mutex_);
-        stopped_ = true;
-    }
-    available_.notify_all();
+    const std::lock_guard lock(mutex_);
+    stopped_ = true;
+    for (auto* waiter : waiters_) waiter->wake.notify_one();
 }
 
 }  // namespace drover::server

@@ -4,6 +4,7 @@
 // does not: restored from it when a server becomes leader. Thread-safe; times come with the calls, so tests
 // need no clock.
 #pragma once
+#include <atomic>
 #include <condition_variable>
 #include <cstdint>
 #include <functional>
@@ -44,6 +45,12 @@ class EvalBroker {
         EvalPtr eval;
         uint64_t token = 0;
     };
+    // A worker that asks for an evaluation.
+    struct Consumer {
+        std::vector<std::string> types;
+        bool remote = false;  // on a follower; served only if no waiting worker of the leader can be
+        std::atomic<bool> cancelled = false;
+    };
     struct Stats {
         size_t ready = 0, unacked = 0, pending = 0, waiting = 0, failed = 0, cancelable = 0;
     };
@@ -58,8 +65,10 @@ class EvalBroker {
     void enqueue(EvalPtr eval, Now now);
     // Drops an evaluation that waits for its WaitUntil, so that it cannot supersede a live one later.
     void drop_delayed(const std::string& eval_id);
-    // Waits for an evaluation of one of the types; empty when the broker was stopped.
-    std::optional<Delivery> dequeue(const std::vector<std::string>& types, const std::function<Now()>& now);
+    // Waits for an evaluation of one of the consumer's types. Returns nothing after the timeout, cancel() or
+    // stop().
+    std::optional<Delivery> dequeue(const Consumer& consumer, int64_t timeout_ns = Runtime::kNoLimit);
+    void cancel(Consumer& consumer);
     std::optional<Delivery> try_dequeue(const std::vector<std::string>& types, Now now);
     bool outstanding(const std::string& eval_id, uint64_t token) const;
     // No deadline until extend(): the worker waits for others.
@@ -67,6 +76,9 @@ class EvalBroker {
     bool extend(const std::string& eval_id, uint64_t token, Now now);  // restarts the deadline
     bool ack(const std::string& eval_id, uint64_t token, Now now);
     bool nack(const std::string& eval_id, uint64_t token, Now now);
+    // Requeues an evaluation whose worker was lost. Unlike nack(), it adds no delay and does not count toward
+    // the delivery limit.
+    void release(const std::string& eval_id, uint64_t token, Now now);
 
     // Moves what is due. The next time it is needed, or INT64_MAX.
     int64_t tick(Now now);
@@ -84,7 +96,14 @@ class EvalBroker {
         uint64_t token;
         int64_t deadline;
     };
+    struct Waiter {
+        const Consumer& consumer;
+        std::condition_variable wake;
+    };
 
+    Waiter* next_waiter() const;
+    void wake_next() const;
+    std::optional<Delivery> take(const std::vector<std::string>& types, int64_t mono);
     void enqueue_locked(EvalPtr eval, Now now);
     void release_job(const EvalPtr& eval, Now now);
     void fail_or_delay(const EvalPtr& eval, Now now);
@@ -94,12 +113,13 @@ class EvalBroker {
     BrokerOptions options_;
     std::function<void()> attention_;
     mutable std::mutex mutex_;
-    std::condition_variable available_;
+    // Local waiters, newest first to save a wake-up; then remote ones, oldest first to spread the load.
+    std::vector<Waiter*> waiters_;
     bool enabled_ = false, stopped_ = false;
     uint64_t next_token_ = 1;
     int64_t announced_due_ = INT64_MAX;
 
-    std::map<std::string, std::set<EvalPtr, ByUrgency>> ready_;  // by type
+    std::map<std::string, std::set<EvalPtr, ByUrgency>> ready_;  // by type; no set is empty
     std::map<JobId, std::string> in_flight_;                     // job -> evaluation that is ready or out
     std::map<JobId, std::vector<EvalPtr>> pending_;
     std::unordered_map<std::string, Unacked> unacked_;

@@ -66,7 +66,20 @@ TEST_F(Broker, GivesNothingOnceItIsStopped) {
     broker.enqueue(eval("late", "a"), now);
     broker.stop();
     EXPECT_EQ(take(), "");
-    EXPECT_FALSE(broker.dequeue(kTypes, [] { return Now(); }));
+    EXPECT_FALSE(broker.dequeue({.types = kTypes}));
+}
+
+TEST_F(Broker, ReleaseKeepsTheQueuePositionAndNeverFailsAnEvaluation) {
+    broker.enqueue(eval("first", "a", 50, 1), now);
+    broker.enqueue(eval("second", "b", 50, 2), now);
+    for (int i = 0; i < 5; ++i) {
+        ASSERT_EQ(take(), "first");
+        broker.release("first", token, now);
+        EXPECT_FALSE(broker.outstanding("first", token));
+    }
+    ASSERT_EQ(take(), "first");
+    broker.nack("first", token, now);
+    EXPECT_TRUE(broker.take_failed().empty());
 }
 
 TEST_F(Broker, RunsOneOfAJobAtATimeAndDropsAllButTheBestOfTheRest) {

@@ -34,6 +34,7 @@ drover_server_module(
     operator/replication_endpoint.cpp
     operator/search_endpoint.cpp
     operator/snapshot_endpoint.cpp
+    operator/worker_endpoint.cpp
     registry.cpp
     variable/variable_admission.cpp
     variable/variable_endpoint.cpp

@@ -36,6 +36,7 @@ void register_snapshot_endpoints(Endpoints&, Keyring&, KeyExchange*, const DutyR
 void register_variable_endpoints(Endpoints&, Keyring&, const DutyRef<VariableLocks>&,
                                  const DutyRef<KeyRotator>&);
 void register_volume_endpoints(Endpoints&);
+void register_worker_endpoints(Endpoints&, WorkerPool&, const DutyRef<RemoteWorkers>&);
 
 void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     const auto duty = [&](auto member) { return duty_of(deps.leader, member); };
@@ -69,6 +70,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_snapshot_endpoints(e, deps.keyring, deps.key_exchange, deps.leader);
     register_variable_endpoints(e, deps.keyring, duty(&Leader::locks), duty(&Leader::keys));
     register_volume_endpoints(e);
+    register_worker_endpoints(e, deps.workers, duty(&Leader::workers));
 }
 
 }  // namespace drover::server

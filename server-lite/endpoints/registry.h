@@ -7,6 +7,7 @@
 namespace drover::server {
 
 class Endpoints;
+class WorkerPool;
 
 struct EndpointDependencies {
     Keyring& keyring;
@@ -14,6 +15,7 @@ struct EndpointDependencies {
     const Membership& membership;
     IdentityProviders& providers;
     ServerMetrics& metrics;
+    WorkerPool& workers;
     DutyRef<Leader> leader;
 };
 

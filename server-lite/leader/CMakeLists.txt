@@ -9,6 +9,7 @@ drover_server_module(
     deployment_watcher.cpp
     drainer.cpp
     effects.cpp
+    eval_runner.cpp
     evaluations.cpp
     health_monitor.cpp
     heartbeats.cpp
@@ -19,10 +20,10 @@ drover_server_module(
     periodic_dispatcher.cpp
     plan_applier.cpp
     region_replicator.cpp
+    remote_workers.cpp
     rolling_restart.cpp
     signer.cpp
     term.cpp
     upgrade_watcher.cpp
     variable_locks.cpp
-    workers.cpp
 )

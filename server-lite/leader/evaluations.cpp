@@ -39,7 +39,7 @@ void Evaluations::begin(const State& state) {
 }
 
 void Evaluations::end() {
-    broker.stop();  // makes the workers exit
+    broker.stop();  // wakes the waiting workers
 }
 
 // Rebuilds the queues. Blocked evaluations are retried, since capacity may have been freed meanwhile.

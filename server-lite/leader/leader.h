@@ -20,11 +20,11 @@
 #include "server-lite/leader/periodic_dispatcher.h"
 #include "server-lite/leader/plan_applier.h"
 #include "server-lite/leader/region_replicator.h"
+#include "server-lite/leader/remote_workers.h"
 #include "server-lite/leader/rolling_restart.h"
 #include "server-lite/leader/signer.h"
 #include "server-lite/leader/upgrade_watcher.h"
 #include "server-lite/leader/variable_locks.h"
-#include "server-lite/leader/workers.h"
 
 namespace drover::server {
 
@@ -38,7 +38,6 @@ class Leader final : public Term {
         ServerMetrics& metrics;
         TraceSender* traces;
         WorkPool& scheduler_pool;
-        unsigned scheduler_threads;
         const std::atomic<ports::ClusterPort*>& cluster;
     };
 
@@ -66,7 +65,8 @@ class Leader final : public Term {
     Bootstrapper bootstrapper{*this};
     PlanApplier plans{*this, deps_.metrics};
     Evaluations evaluations{*this};
-    Workers workers{*this, deps_.metrics, evaluations, plans, deps_.scheduler_pool, deps_.scheduler_threads};
+    EvalRunner runner{*this, deps_.metrics, evaluations, plans};
+    RemoteWorkers workers{*this, evaluations.broker, runner, deps_.scheduler_pool};
     Heartbeats heartbeats{*this, deps_.awake};
     VariableLocks locks{*this, deps_.awake};
     KeyRotator keys{*this, deps_.keyring, deps_.key_exchange};

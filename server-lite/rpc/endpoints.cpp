@@ -20,12 +20,12 @@ size_t rows(const State& state, TableId table) {
     return sizes[static_cast<size_t>(table)];
 }
 
-// Clients are exempt: they report status in these fields, and their endpoints choose what to accept.
+// Servers are exempt. So are clients: they report status in these fields, and their endpoints choose what to
+// accept.
 std::shared_ptr<const Endpoints::Message> without_server_fields(
     const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Endpoints::Message> request) {
-    if (method.options().GetExtension(cluster::policy).right() == "client" ||
-        !model::has_server_fields(*request))
-        return request;
+    const auto& right = method.options().GetExtension(cluster::policy).right();
+    if (right == "client" || right == "server" || !model::has_server_fields(*request)) return request;
     std::shared_ptr<Endpoints::Message> copy(request->New());
     copy->CopyFrom(*request);
     model::clear_server_fields(*copy);

@@ -60,6 +60,7 @@ class Servers::Transport final : public raft::Network {
 struct Servers::Instance {
     explicit Instance(Servers& all) : transport(all) {}
     bool leads() const { return core && core->leader(); }
+    bool reachable() const { return core && !killed && !transport.partitioned; }
 
     Transport transport;
     Disk disk = Disk::Healthy;
@@ -77,6 +78,41 @@ void Servers::Transport::send(const std::string& address, raft::Message message)
                 if (!to.partitioned && to.receive_) to.receive_(std::move(from), std::move(message));
             });
 }
+
+// Carries the RPCs of one follower's workers to another server.
+class Servers::WorkerChannel final : public ports::ClusterPort {
+ public:
+    WorkerChannel(Servers& all, size_t from, const std::string& address) : all_(all), from_(from) {
+        while (to_ < all.size() && simulated_address(to_) != address) ++to_;
+        DROVER_ASSERT(to_ < all.size());
+    }
+
+    void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
+              Done done, std::shared_ptr<ports::CancelToken> cancel) override {
+        const Done finish = [pending = std::make_shared<Done>(std::move(done))](auto result) {
+            if (*pending) std::exchange(*pending, nullptr)(std::move(result));
+        };
+        cancel->on_cancel([finish] { finish(Error(Code::Cancelled, "cancelled")); });
+        auto& world = all_.world_;
+        world.after(30 * kSecond, [finish] { finish(Error(Code::DeadlineExceeded, "no response")); });
+
+        const Instance *from = all_.servers_[from_].get(), *to = all_.servers_[to_].get();
+        const auto connected = [from, to] { return from->reachable() && to->reachable(); };
+        const Done respond = [&world, connected, finish, latency = all_.latency()](auto result) {
+            const auto kept = std::make_shared<decltype(result)>(std::move(result));
+            if (connected()) world.after(latency, [finish, kept] { finish(std::move(*kept)); });
+        };
+        const int64_t delay = all_.on_worker_rpc ? all_.on_worker_rpc(from_, *request) : 0;
+        world.after(all_.latency() + delay, [connected, to, &method, request, respond] {
+            if (connected()) to->router->call(method, request, RpcRouter::kHopsMax, respond, nullptr);
+        });
+    }
+
+ private:
+    Servers& all_;
+    const size_t from_;
+    size_t to_ = 0;
+};
 
 Servers::Servers(SimulatedRuntime& world, ServerOptions options)
     : world_(world), options_(std::move(options)) {}
@@ -116,7 +152,9 @@ Status Servers::revive(size_t which) {
         .tick_ns = kSimulatedRaftTick};
     if (size() > 1) log_options.before_write = [this, &one] { return simulate_write(one); };
     one.killed = false;
-    auto core = std::make_unique<Core>(std::move(options));
+    auto core = std::make_unique<Core>(std::move(options), [this, which](const std::string& address) {
+        return std::make_shared<WorkerChannel>(*this, which, address);
+    });
     core->replica.set_bound_address(simulated_address(which));
     one.machine = std::make_unique<ObservedStateMachine>(core->fsm, which, on_apply_);
     DROVER_TRY(auto log, raft::RaftLog::open(log_options, world_, &one.transport, *one.machine));
@@ -144,6 +182,15 @@ void Servers::set_partitioned(size_t which, bool partitioned) {
 
 void Servers::set_disk(size_t which, Disk disk) {
     servers_[which]->disk = disk;
+}
+
+Status Servers::configure_workers(size_t which, const cluster::WorkerConfig& config) {
+    const auto& core = servers_[which]->core;
+    return core ? core->workers.configure(config) : Status();
+}
+
+bool Servers::leads(size_t which) const {
+    return servers_[which]->leads();
 }
 
 // Simulates the latency and faults of a disk write. Runs on the thread that writes this server's Raft log,

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "ports/cluster_port.h"
+#include "proto/cluster/workers.pb.h"
 #include "server-lite/log/consensus.h"
 #include "server-lite/runtime/simulated_runtime.h"
 #include "server-lite/server.h"
@@ -35,6 +36,13 @@ class Servers final : public ports::ClusterPort {
     enum class Disk { Healthy, Hanging, Full };
     void set_disk(size_t which, Disk disk);
 
+    // Does nothing if the server is down.
+    Status configure_workers(size_t which, const cluster::WorkerConfig& config);
+    // Sees each RPC that a follower's worker sends to the leader, and returns an extra delay for it. The RPC
+    // is lost if the follower is killed or partitioned before it arrives.
+    std::function<int64_t(size_t follower, const Message& request)> on_worker_rpc;
+
+    bool leads(size_t which) const;
     std::vector<raft::Standing> standings() const;  // running servers only
     StatePtr state() const;                         // the newest leader's state; null if there is no leader
 
@@ -53,6 +61,7 @@ class Servers final : public ports::ClusterPort {
 
  private:
     class Transport;
+    class WorkerChannel;
     struct Instance;
     Servers(SimulatedRuntime& world, ServerOptions options);
     int64_t latency();

@@ -332,6 +332,8 @@ class Responses(unittest.TestCase):
             self.get("/v1/metrics", "", "?format=prometheus")
             self.ids["action"] = "install"
             self.call("PUT /v1/agent/keyring/{action}", {"Key": base64.b64encode(bytes(range(32))).decode()})
+            self.get("/v1/agent/schedulers", "", "/config")
+            self.call("PUT /v1/agent/schedulers/config", self.agent.get("/v1/agent/schedulers/config"))
             self.call(f"PUT /v1/agent/join?address=127.0.0.1:{self.agent.serf}")
             self.call("PUT /v1/agent/reload")
             self.call("PUT /v1/agent/shutdown")

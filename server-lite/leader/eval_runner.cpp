@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/workers.h"
+#include "server-lite/leader/eval_runner.h"
 
 #include "base/log.h"
 #include "model/status.h"
@@ -7,12 +7,6 @@
 
 namespace drover::server {
 namespace {
-
-// Divides the scheduling time among the placements. The scheduler has no clock to do this itself.
-void share_time(cmd::Plan& plan, int64_t spent) {
-    for (auto& alloc : *plan.mutable_placements())
-        alloc.mutable_metrics()->set_allocation_time(spent / plan.placements_size());
-}
 
 // Records how long an evaluation took to process. Its time in the queue is recorded only if it was pending,
 // because a blocked evaluation waited for capacity rather than for a worker.
@@ -26,39 +20,17 @@ void measure_delivery(ServerMetrics& metrics, const model::Evaluation& eval, Now
 
 }  // namespace
 
-Workers::Workers(Term& term, ServerMetrics& metrics, Evaluations& evaluations, PlanApplier& plans,
-                 WorkPool& scheduler_pool, unsigned scheduler_threads)
-    : Duty(term),
-      metrics_(metrics),
-      evaluations_(evaluations),
-      plans_(plans),
-      scheduler_pool_(scheduler_pool),
-      scheduler_threads_(scheduler_threads),
-      throttle_(replica_.runtime) {}
-
-// Workers have their own threads, because they block on the broker and the log. A worker from an earlier term
-// exits at its next broker call.
-void Workers::begin(const State& /*state*/) {
-    for (unsigned i = 0; i < scheduler_threads_; ++i)
-        scheduler_pool_.post([this, self = term_.shared_from_this()] { run(); });
-}
-
-void Workers::run() {
-    const std::vector<std::string> types = {"service", "batch", "system", "sysbatch"};
-    while (auto delivery = evaluations_.broker.dequeue(types, [&] { return evaluations_.now(); })) {
-        const Now taken = evaluations_.now();
-        try {
-            process(*delivery);
-        } catch (const std::exception& e) {
-            log::error("server.worker", "scheduler failed",
-                       {{"eval_id", delivery->eval->id()}, {"error", e.what()}});
-            evaluations_.broker.nack(delivery->eval->id(), delivery->token, evaluations_.now());
-        }
-        measure_delivery(metrics_, *delivery->eval, taken, evaluations_.now());
+void EvalRunner::run(const EvalBroker::Delivery& delivery, const Planner& planner) {
+    const Now taken = evaluations_.now();
+    try {
+        process(delivery, planner);
+    } catch (const std::exception& e) {
+        retry_after_error(delivery, e.what());
     }
+    measure_delivery(metrics_, *delivery.eval, taken, evaluations_.now());
 }
 
-void Workers::process(const EvalBroker::Delivery& delivery) {
+void EvalRunner::process(const EvalBroker::Delivery& delivery, const Planner& planner) {
     auto& broker = evaluations_.broker;
     const auto& id = delivery.eval->id();
     const int attempts = attempts_max(delivery.eval->type());
@@ -73,29 +45,19 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
         }
         // Stop if the evaluation has timed out and was redelivered to another worker.
         if (!broker.extend(id, delivery.token, evaluations_.now())) return;
-        const auto state = replica_.store.snapshot();
-        const auto eval = state->eval(id);
-        if (!eval || model::eval_terminal(eval->status())) {
-            evaluations_.skip(id);
-            broker.ack(id, delivery.token, evaluations_.now());
-            return;
-        }
-        const Now began = evaluations_.now();
-        auto decision = schedule({state, eval, began.unix, replica_.runtime.random(), refused,
-                                  replica_.options.plan_placements_max});
-        const bool more = decision.more;
+        cluster::Assignment assignment;
+        assignment.set_eval_id(id);
+        // The worker must see every earlier plan of this job, or it would place duplicates.
+        assignment.set_min_index(replica_.store.snapshot()->index);
+        assignment.set_time(replica_.runtime.unix_now());
+        assignment.set_contended(refused);
+        auto outcome = planner(std::move(assignment));
+        if (!outcome.has_plan()) return finish_without_plan(delivery, std::move(outcome));
         const int64_t decided = replica_.runtime.mono_now();
-        share_time(decision.plan, decided - began.mono);
-        metrics_.observe(ServerMetrics::scheduling(eval->type()), decided - began.mono);
-        if (still_waits(*eval, decision)) {
-            evaluations_.block_again(std::make_shared<const model::Evaluation>(std::move(decision.eval)));
-            broker.ack(id, delivery.token, evaluations_.now());
-            return;
-        }
         // Pause the nack timer while the plan commits. If the evaluation were redelivered now, another worker
         // would not see this plan and would place duplicates.
         if (!broker.pause(id, delivery.token)) return;
-        auto result = plans_.submit(std::move(decision.plan));
+        auto result = plans_.submit(std::move(*outcome.mutable_plan()));
         metrics_.since(ServerMetrics::Timer::PlanSubmit, decided);
         if (!result) {
             if (result.error().code() != Code::Cancelled)
@@ -104,7 +66,7 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
             broker.nack(id, delivery.token, evaluations_.now());
             return;
         }
-        if (result->full && !more) {
+        if (result->full && !outcome.more()) {
             broker.ack(id, delivery.token, evaluations_.now());
             return;
         }
@@ -115,9 +77,27 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
     fail_eval(delivery);
 }
 
+void EvalRunner::finish_without_plan(const EvalBroker::Delivery& delivery, cluster::PlanOutcome outcome) {
+    const auto& id = delivery.eval->id();
+    if (outcome.has_error()) return retry_after_error(delivery, outcome.error());
+    if (outcome.has_still_blocked())
+        evaluations_.block_again(
+            std::make_shared<const model::Evaluation>(std::move(*outcome.mutable_still_blocked())));
+    else if (outcome.obsolete())
+        evaluations_.skip(id);
+    else
+        return evaluations_.broker.release(id, delivery.token, evaluations_.now());
+    evaluations_.broker.ack(id, delivery.token, evaluations_.now());
+}
+
+void EvalRunner::retry_after_error(const EvalBroker::Delivery& delivery, const std::string& error) {
+    log::error("server.worker", "scheduler failed", {{"eval_id", delivery.eval->id()}, {"error", error}});
+    evaluations_.broker.nack(delivery.eval->id(), delivery.token, evaluations_.now());
+}
+
 // Fails an evaluation whose plans were rejected too often. A blocked follow-up evaluation retries when
 // capacity is freed, or within a minute.
-void Workers::fail_eval(const EvalBroker::Delivery& delivery) {
+void EvalRunner::fail_eval(const EvalBroker::Delivery& delivery) {
     const auto& eval = delivery.eval;
     cmd::Command command;
     auto failed = *eval;
