@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/rpc/page.h"
 
-#include "base/strings.h"
-
 namespace drover::server {
 
 Result<Page> Page::of(const cluster::QueryOptions& query, std::span<const Filter::View> views,
@@ -23,17 +21,10 @@ bool Page::accepts(const Filter::Messages& item, const std::function<std::string
     return true;
 }
 
-std::string CreationKey::token() const {
-    return fmt::format("{:020}.{}", created, id);
-}
-
-Result<CreationKey> CreationKey::parse(std::string_view token) {
-    const size_t dot = token.find('.');
-    const auto created = parse_uint(token.substr(0, dot));
-    if (!created || dot == std::string_view::npos)
-        return make_error(Code::InvalidArgument,
-                          "next_token \"{}\": the X-Nomad-NextToken of the page before is expected", token);
-    return CreationKey{*created, token.substr(dot + 1)};
+std::string reverse_scan_end(std::string prefix, const std::string& next) {
+    while (prefix.ends_with('\xff')) prefix.pop_back();
+    if (!prefix.empty()) prefix.back() = static_cast<char>(prefix.back() + 1);
+    return !next.empty() && (prefix.empty() || next < prefix) ? next + '\0' : prefix;
 }
 
 }  // namespace drover::server

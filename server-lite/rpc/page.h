@@ -39,6 +39,9 @@ class Page {
     cluster::QueryMeta* meta_;
 };
 
+// Returns the `end` for Table::scan_back() that starts at `next`, or at the last key with `prefix`.
+std::string reverse_scan_end(std::string prefix, const std::string& next);
+
 // Calls fn(key, value) for each key with `prefix`, starting at `next`, until fn returns false. An empty
 // `next` starts at the first key, or at the last if `reverse` is set.
 template <class V, class Fn>
@@ -48,52 +51,9 @@ void each_by_key(const Table<V>& table, const std::string& prefix, const std::st
         return table.scan(std::max(prefix, next), [&](std::string_view key, const V& value) {
             return key.starts_with(prefix) && fn(key, value);
         });
-    std::vector<std::pair<std::string_view, const V*>> items;
-    table.scan_prefix(prefix, [&](std::string_view key, const V& value) {
-        if (!next.empty() && key > next) return false;
-        items.emplace_back(key, &value);
-        return true;
+    table.scan_back(reverse_scan_end(prefix, next), [&](std::string_view key, const V& value) {
+        return key.starts_with(prefix) && fn(key, value);
     });
-    for (auto item = items.rbegin(); item != items.rend(); ++item)
-        if (!fn(item->first, *item->second)) return;
-}
-
-// An item's position in creation order. Its page token is "<zero-padded create index>.<id>".
-struct CreationKey {
-    uint64_t created = 0;
-    std::string_view id;
-    auto operator<=>(const CreationKey&) const = default;
-    std::string token() const;
-    static Result<CreationKey> parse(std::string_view token);
-};
-
-// Like each_by_key(), but in creation order, for tables keyed by ID. `created(value)` returns the create
-// index.
-template <class V, class Created, class Fn>
-Status each_by_creation(const Table<V>& table, const cluster::QueryOptions& query, Created&& created,
-                        Fn&& fn) {
-    struct Item {
-        CreationKey age;
-        const V* value;
-    };
-    CreationKey next;
-    if (!query.next_token().empty()) {
-        DROVER_TRY(next, CreationKey::parse(query.next_token()));
-    }
-    const bool reverse = query.reverse();
-    std::vector<Item> items;
-    table.scan_prefix(query.prefix(), [&](std::string_view id, const V& value) {
-        const CreationKey age{created(value), id};
-        if (next.id.empty() || (reverse ? age <= next : age >= next)) items.push_back({age, &value});
-    });
-    auto later = [&](const Item& a, const Item& b) { return reverse ? a.age < b.age : a.age > b.age; };
-    // A heap avoids sorting the items beyond the end of the page.
-    std::make_heap(items.begin(), items.end(), later);
-    for (auto end = items.end(); end != items.begin(); --end) {
-        std::pop_heap(items.begin(), end, later);
-        if (!fn((end - 1)->age, *(end - 1)->value)) break;
-    }
-    return {};
 }
 
 }  // namespace drover::server

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
+#include "server-lite/rpc/ordered_list.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
@@ -34,35 +35,67 @@ TEST(Page, IteratesFromTheTokenUntilFull) {
     EXPECT_EQ(by_key("n99", "n998", false, 100), (Keys{"n998", "n999"}));
     EXPECT_EQ(by_key("", "", true, 2), (Keys{"n999", "n998"}));
     EXPECT_EQ(by_key("n", "n500", true, 2), (Keys{"n500", "n499"}));
+    EXPECT_EQ(by_key("n49", "", true, 2), (Keys{"n499", "n498"}));
+    EXPECT_EQ(by_key("n49", "n7", true, 100).size(), 10u);
+    EXPECT_EQ(by_key("n49", "n3", true, 100), Keys{});
+    EXPECT_EQ(by_key("", "", true, 2000).size(), 1000u);
     EXPECT_EQ(by_key("x", "", false, 100), Keys{});
 }
 
-TEST(Page, ListsInCreationOrder) {
-    auto ids = [](const cluster::QueryOptions& query, size_t most) {
-        Keys seen;
-        auto status = each_by_creation(
-            numbers(), query, [](int i) { return static_cast<uint64_t>(1000 - i); },
-            [&](const CreationKey& age, int) {
-                seen.emplace_back(age.id);
-                return seen.size() < most;
-            });
-        EXPECT_TRUE(status);
-        return seen;
+// Evaluations in three interleaved namespaces, of which several share each create index.
+Rows<Evals> interleaved_evals() {
+    Rows<Evals> rows;
+    for (size_t i = 0; i < 1000; ++i) {
+        auto eval = std::make_shared<model::Evaluation>();
+        eval->set_id(fmt::format("n{:03}", i));
+        eval->set_namespace_(std::array{"a", "a-b", "c"}[i % 3]);
+        eval->set_create_index((1000 - i) / 7 * 100);
+        rows.put(eval);
+    }
+    return rows;
+}
+
+// Returns the page tokens of all rows, read in pages of five.
+Keys read_in_pages(const Rows<Evals>& rows, const Keys& namespaces, cluster::QueryOptions query) {
+    Keys seen;
+    do {
+        std::string next;
+        const size_t end = seen.size() + 5;
+        EXPECT_TRUE(each_by_creation(rows, namespaces, query, [&](const ListPosition& at, const EvalPtr&) {
+            EXPECT_EQ(next, "") << "iterated beyond the page";
+            (seen.size() < end ? seen.emplace_back() : next) = at.token();
+            return next.empty();
+        }));
+        query.set_next_token(next);
+    } while (!query.next_token().empty() && seen.size() <= rows.size());
+    return seen;
+}
+
+TEST(Page, ListsInCreationOrderAcrossNamespaces) {
+    const auto rows = interleaved_evals();
+    const auto all = partitions_of(rows.index(Evals::ByCreation));
+    ASSERT_EQ(all, (Keys{"a", "a-b", "c"}));
+    const auto check = [&](const Keys& namespaces, const std::string& prefix) {
+        std::set<std::string> expected;
+        rows.scan_prefix(prefix, [&](std::string_view id, const EvalPtr& eval) {
+            if (std::ranges::count(namespaces, eval->namespace_()) > 0)
+                expected.insert(ListPosition{eval->create_index(), id}.token());
+        });
+        cluster::QueryOptions query;
+        query.set_prefix(prefix);
+        EXPECT_EQ(read_in_pages(rows, namespaces, query), Keys(expected.begin(), expected.end()));
+        query.set_reverse(true);
+        EXPECT_EQ(read_in_pages(rows, namespaces, query), Keys(expected.rbegin(), expected.rend()));
     };
-    cluster::QueryOptions query;
-    EXPECT_EQ(ids(query, 2), (Keys{"n999", "n998"}));
-    query.set_next_token(CreationKey{500, "n500"}.token());
-    EXPECT_EQ(ids(query, 2), (Keys{"n500", "n499"}));
-    query.set_reverse(true);
-    EXPECT_EQ(ids(query, 2), (Keys{"n500", "n501"}));
-    query.set_next_token("500.n500");  // Nomad's unpadded token format
-    EXPECT_EQ(ids(query, 1), Keys{"n500"});
-    query.clear_next_token();
-    query.set_prefix("n00");
-    EXPECT_EQ(ids(query, 100).size(), 10u);
-    query.set_next_token("nonsense");
-    EXPECT_FALSE(each_by_creation(
-        numbers(), query, [](int) { return uint64_t{1}; }, [](const CreationKey&, int) { return true; }));
+    check(all, "");
+    check(all, "n4");
+    check({"a"}, "");
+    check({"c", "empty", "a-b"}, "");
+}
+
+TEST(Page, ParsesTokens) {
+    EXPECT_EQ(ListPosition::parse("500.n5").value(), (ListPosition{500, "n5"}));  // Nomad does not pad the index
+    EXPECT_FALSE(ListPosition::parse("nonsense"));
 }
 
 TEST(Page, ReturnsTheNextPageToken) {

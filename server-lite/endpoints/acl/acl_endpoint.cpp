@@ -12,6 +12,7 @@
 #include "proto/cluster/access.pb.h"
 #include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/fsm/apply_access.h"
+#include "server-lite/rpc/ordered_list.h"
 
 namespace drover::server {
 namespace {
@@ -319,9 +320,12 @@ void register_acl_endpoints(Endpoints& e) {
     e.read<ListRequest, TokenListResponse>(
         "Access.Tokens", tokens, [caller](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto who, caller(r, s));
-            s.access_tokens.each([&](std::string_view, const RowPtr<AccessTokens>& token) {
-                if (!token->accessor_id().starts_with(r.query().prefix())) return;
-                auto& stub = *out.add_tokens();
+            // The filter sees only the stub, so it cannot probe secrets.
+            static const Filter::View kViews[] = {{model::ACLTokenListStub::descriptor(), ""}};
+            DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
+            const auto add = [&](const ListPosition& at, const RowPtr<AccessTokens>& token) {
+                const auto shown = std::make_shared<model::ACLTokenListStub>();
+                auto& stub = *shown;
                 fill_stub(stub, *token);
                 stub.set_accessor_id(token->accessor_id());
                 stub.set_type(token->type());
@@ -330,7 +334,12 @@ void register_acl_endpoints(Endpoints& e) {
                 stub.set_global(token->global());
                 stub.set_create_time(token->create_time());
                 stub.set_expiration_time(token->expiration_time());
-            });
+                if (page.accepts([&](size_t) { return shown; }, [&] { return at.token(); }))
+                    *out.add_tokens() = std::move(stub);
+                return !page.full();
+            };
+            DROVER_CHECK(each_by_creation(s.access_tokens, {""}, r.query(), add));
+            DROVER_CHECK(page.status());
             return s.table(TableId::AccessTokens);
         });
     e.read<NameRequest, TokenResponse>(

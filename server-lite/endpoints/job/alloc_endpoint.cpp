@@ -5,6 +5,7 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/leader/rolling_restart.h"
+#include "server-lite/rpc/ordered_list.h"
 #include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {
@@ -17,7 +18,7 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const List
                                           {model::AllocationListStub::descriptor(), ""}};
     DROVER_CHECK(check_id_prefix(r.query(), "alloc"));
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
-    auto add = [&](const CreationKey& age, const AllocPtr& record) {
+    auto add = [&](const ListPosition& at, const AllocPtr& record) {
         if (!scope.includes(record->brief.ns)) return true;
         if (!s.job(record->brief.ns, record->brief.job_id)) return true;  // purged, and about to end
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
@@ -26,7 +27,7 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const List
                 return std::make_shared<model::Allocation>(redactor.redact(spelled_alloc(*record)));
             return std::make_shared<model::AllocationListStub>(redactor.redact(alloc_stub(*record)));
         };
-        if (!page.accepts(seen, [&] { return age.token(); })) return !page.full();
+        if (!page.accepts(seen, [&] { return at.token(); })) return !page.full();
         auto& stub = *out.add_allocs();
         stub = redactor.redact(alloc_stub(*record));
         if (r.resources()) *stub.mutable_allocated_resources() = record->alloc.whole().allocated_resources();
@@ -34,7 +35,7 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const List
         return true;
     };
     const Status walked = each_by_creation(
-        s.allocs, r.query(), [](const AllocPtr& a) { return a->brief.create_index; }, add);
+        s.allocs, partitions_of(s.allocs.index(Allocs::ByCreation), scope), r.query(), add);
     return walked ? page.status() : walked;
 }
 

@@ -22,8 +22,9 @@ constexpr size_t kPayloadBytesMax = 16 << 10;
 // Returns the child job that the log entry at `index` created, or null.
 template <class Request>
 JobPtr child_created_at(const Request& request, const State& state, uint64_t index) {
-    for (const auto& child : state.job_children(namespace_of(request.write()), request.job_id()))
-        if (child->create_index() == index) return child;
+    const auto ns = namespace_of(request.write());
+    for (const auto& eval : state.evals.in(Evals::ByCreation, ordered_key(ns, index)))
+        if (auto child = state.job(ns, eval->job_id()); child && child->create_index() == index) return child;
     return nullptr;
 }
 
@@ -139,16 +140,17 @@ void dispatch_job(Replica& replica, const std::shared_ptr<const JobDispatchReque
     const auto respond_if_duplicate = [&replica, request, done] {
         if (request->idempotency_token().empty()) return false;
         const auto state = replica.store.snapshot();
-        for (const auto& child : state->job_children(namespace_of(request->write()), request->job_id())) {
-            if (child->dispatch_idempotency_token() != request->idempotency_token()) continue;
-            JobDispatchResponse response;
-            response.mutable_meta()->set_index(child->modify_index());
-            response.set_dispatched_job_id(child->id());
-            response.set_job_create_index(child->create_index());
-            done(std::move(response));
-            return true;
-        }
-        return false;
+        const auto children = state->jobs.in(
+            Jobs::ByIdempotencyToken,
+            Jobs::token_key(namespace_of(request->write()), request->job_id(), request->idempotency_token()));
+        if (children.empty()) return false;
+        const auto& child = *children.front();
+        JobDispatchResponse response;
+        response.mutable_meta()->set_index(child.modify_index());
+        response.set_dispatched_job_id(child.id());
+        response.set_job_create_index(child.create_index());
+        done(std::move(response));
+        return true;
     };
     if (respond_if_duplicate()) return;
     auto launch = launch_of(replica, **parent, *request);

@@ -3,6 +3,7 @@
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/leader/evaluations.h"
+#include "server-lite/rpc/ordered_list.h"
 
 namespace drover::server {
 namespace {
@@ -47,16 +48,16 @@ void add_related(const State& s, model::Evaluation& eval) {
 // Lists whole rows. `shown` returns a row as the caller sees it, or null to skip it. The filter runs on that
 // result, so it cannot probe hidden fields.
 template <class T, class Shown, class Add>
-Status list_whole(const Table<std::shared_ptr<const T>>& table, const cluster::QueryOptions& query,
+Status list_whole(const Rows<T>& table, const cluster::QueryOptions& query,
                   const ListFilter& scope, cluster::QueryMeta& meta, Shown&& shown, Add&& add) {
-    static const Filter::View kViews[] = {{T::descriptor(), ""}};
+    static const Filter::View kViews[] = {{T::Row::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(query, kViews, meta));
     const Status walked = each_by_creation(
-        table, query, [](const auto& item) { return item->create_index(); },
-        [&](const CreationKey& age, const std::shared_ptr<const T>& row) {
-            const std::shared_ptr<const T> item = scope.includes(row->namespace_()) ? shown(row) : nullptr;
+        table, partitions_of(table.index(T::ByCreation), scope), query,
+        [&](const ListPosition& at, const RowPtr<T>& row) {
+            const RowPtr<T> item = scope.includes(row->namespace_()) ? shown(row) : nullptr;
             if (!item) return true;
-            if (page.accepts([&](size_t) { return item; }, [&] { return age.token(); })) add(*item);
+            if (page.accepts([&](size_t) { return item; }, [&] { return at.token(); })) add(*item);
             return !page.full();
         });
     return walked ? page.status() : walked;

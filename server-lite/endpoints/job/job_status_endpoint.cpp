@@ -4,6 +4,7 @@
 #include "model/status.h"
 #include "proto/cluster/job_statuses.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/rpc/ordered_list.h"
 
 namespace drover::server {
 namespace {
@@ -69,25 +70,26 @@ void fill_status_row(const State& state, const model::Job& job, JobStatusRow& ou
         fill_status_row(*deployment, *out.mutable_latest_deployment());
 }
 
-// Returns the matching jobs, most recently modified first unless the query is reversed.
-std::vector<JobPtr> jobs_by_change(const cluster::JobStatusesRequest& r, const State& state,
-                                   const ListFilter& scope) {
-    std::set<std::string> named;
-    for (const auto& one : r.jobs()) named.insert(job_key(namespace_of(one), one.id()));
-    std::vector<JobPtr> jobs;
-    each_by_key(state.jobs, scope.all_namespaces() ? "" : job_key(scope.requested_namespace(), ""), "", false,
-                [&](std::string_view key, const JobPtr& job) {
-                    if (scope.includes(job->namespace_()) &&
-                        (named.empty() || named.contains(std::string(key))) &&
-                        (r.include_children() || job->parent_id().empty()))
-                        jobs.push_back(job);
-                    return true;
-                });
-    std::stable_sort(jobs.begin(), jobs.end(), [&](const JobPtr& a, const JobPtr& b) {
-        return r.query().reverse() ? a->modify_index() < b->modify_index()
-                                   : a->modify_index() > b->modify_index();
+// Visits the requested jobs, most recently modified first unless the query is reversed.
+void each_by_change(const cluster::JobStatusesRequest& r, const State& state, const ListFilter& scope,
+                    ListPosition from, const VisitPosition& visit) {
+    const bool descending = !r.query().reverse();
+    if (!r.jobs().empty()) {
+        std::set<std::string> keys;
+        for (const auto& one : r.jobs()) keys.insert(job_key(namespace_of(one), one.id()));
+        std::vector<ListPosition> named;
+        for (const auto& key : keys)
+            if (const auto job = state.jobs.get(key)) named.push_back({job->modify_index(), key});
+        return each_in_order(std::move(named), from, descending, visit);
+    }
+    const auto& index = state.jobs.index(Jobs::ByChange);
+    const auto& ns = scope.requested_namespace();
+    auto partitions = scope.all_namespaces() ? partitions_of(index) : std::vector{ns, ns + Jobs::kChildren};
+    std::erase_if(partitions, [&](std::string_view partition) {
+        if (!partition.ends_with(Jobs::kChildren)) return !scope.includes(partition);
+        return !r.include_children() || !scope.includes(partition.substr(0, partition.size() - 1));
     });
-    return jobs;
+    each_in_order(index, partitions, from, descending, visit);
 }
 
 Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& state, const ListFilter& scope,
@@ -101,16 +103,20 @@ Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& stat
     if (!token.empty() && (!from || !skipped))
         return make_error(Code::InvalidArgument, "next_token is {:?}: a modify index is expected", token);
     uint64_t index = 0, ties = 0;  // the job's modify index, and how many earlier jobs share it
-    for (const auto& job : jobs_by_change(r, state, scope)) {
+    const auto start = from ? ListPosition{*from, {}} : ListPosition::first(!r.query().reverse());
+    each_by_change(r, state, scope, start, [&](const ListPosition& at) {
+        const auto job = state.jobs.get(at.key);
+        if (!scope.includes(job->namespace_()) || !(r.include_children() || job->parent_id().empty()))
+            return true;
         ties = std::exchange(index, job->modify_index()) == job->modify_index() ? ties + 1 : 0;
-        if (from && (index == *from ? ties < *skipped : r.query().reverse() == (index < *from))) continue;
+        if (from && index == *from && ties < *skipped) return true;
         const auto its_token = [&] {
             return ties == 0 ? std::to_string(index) : fmt::format("{}.{}", index, ties);
         };
         if (page.accepts([&](size_t) { return job; }, its_token))
             fill_status_row(state, *job, *out.add_jobs());
-        if (page.full()) break;
-    }
+        return !page.full();
+    });
     return page.status();
 }
 

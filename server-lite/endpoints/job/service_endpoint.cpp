@@ -166,39 +166,52 @@ struct ServiceIndex {
     std::string of;
 };
 
-Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const State& s, const ListFilter& scope,
-                           cluster::ServiceInstancesResponse& out) {
-    static const Filter::View kViews[] = {{ServiceRegistration::descriptor(), ""}};
-    std::vector<ServicePtr> found;
-    auto add = [&](const ServicePtr& service) {
-        if (scope.includes(service->namespace_()) &&
-            (r.service_name().empty() || service->service_name() == r.service_name()) &&
-            (r.job_id().empty() || service->job_id() == r.job_id()) &&
-            (r.node_id().empty() || service->node_id() == r.node_id()))
-            found.push_back(service);
+bool matches_request(const cluster::ServiceInstancesRequest& r, const ServiceRegistration& service) {
+    return (r.service_name().empty() || service.service_name() == r.service_name()) &&
+           (r.job_id().empty() || service.job_id() == r.job_id()) &&
+           (r.node_id().empty() || service.node_id() == r.node_id());
+}
+
+std::string page_token(const ServiceRegistration& service) {
+    return service.namespace_() + "." + service.id();
+}
+
+// Visits a superset of the requested instances in page token order, until `visit` returns false.
+void each_instance(const cluster::ServiceInstancesRequest& r, const State& s,
+                   const std::function<bool(const ServicePtr&)>& visit) {
+    const auto& next = r.query().next_token();
+    const auto ns = namespace_of(r.query());
+    const ServiceIndex index(r);
+    // Within one namespace, a secondary index already has that order.
+    if (index.group && ns != "*" && (next.empty() || next.starts_with(ns + "."))) {
+        if (const auto* ids = s.services.index(*index.group).find(index.of))
+            each_by_key(*ids, "", next.empty() ? "" : next.substr(ns.size() + 1), r.query().reverse(),
+                        [&](std::string_view id, std::monostate) { return visit(s.services.get(id)); });
+        return;
+    }
+    Table<ServicePtr> sorted;
+    const auto add = [&](const ServicePtr& service) {
+        if (matches_request(r, *service)) sorted.set(page_token(*service), service);
     };
-    if (const ServiceIndex index(r); index.group)
+    if (index.group)
         s.services.each_in(*index.group, index.of, add);
     else
         s.services.each([&](std::string_view, const ServicePtr& service) { add(service); });
+    each_by_key(sorted, "", next, r.query().reverse(),
+                [&](std::string_view, const ServicePtr& service) { return visit(service); });
+}
 
+Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const State& s, const ListFilter& scope,
+                           cluster::ServiceInstancesResponse& out) {
+    static const Filter::View kViews[] = {{ServiceRegistration::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
-    std::map<std::string, ServicePtr> in_order;  // by page token
-    for (const auto& service : found) in_order.emplace(service->namespace_() + "." + service->id(), service);
-    found.clear();
-    const auto& next = r.query().next_token();
-    auto fill_page = [&](auto item, auto end) {
-        for (; item != end; ++item) {
-            if (page.accepts([&](size_t) { return item->second; }, [&] { return item->first; }))
-                found.push_back(item->second);
-            if (page.full()) return;
-        }
-    };
-    if (r.query().reverse())
-        fill_page(std::make_reverse_iterator(next.empty() ? in_order.end() : in_order.upper_bound(next)),
-                  in_order.rend());
-    else
-        fill_page(in_order.lower_bound(next), in_order.end());
+    std::vector<ServicePtr> found;
+    each_instance(r, s, [&](const ServicePtr& service) {
+        if (scope.includes(service->namespace_()) && matches_request(r, *service) &&
+            page.accepts([&](size_t) { return service; }, [&] { return page_token(*service); }))
+            found.push_back(service);
+        return !page.full();
+    });
     DROVER_CHECK(page.status());
     if (!r.choose().empty()) DROVER_CHECK(choose(r.choose(), found));
     for (const auto& service : found) *out.add_services() = *service;

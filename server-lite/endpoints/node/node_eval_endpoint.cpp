@@ -3,6 +3,7 @@
 #include "model/status.h"
 #include "proto/cluster/node_evals.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/rpc/ordered_list.h"
 
 namespace drover::server {
 namespace {
@@ -36,8 +37,10 @@ cluster::NodeUpdateResponse node_was_evaluated(const NodeEvaluateRequest& r, con
     response.mutable_meta()->set_index(index);
     response.set_eval_create_index(index);
     if (const auto node = state.node(r.id())) response.set_node_modify_index(node->modify_index());
-    state.evals.each([&](std::string_view, const EvalPtr& eval) {
-        if (eval->create_index() == index) response.add_eval_ids(eval->id());
+    const auto& by_creation = state.evals.index(Evals::ByCreation);
+    each_in_order(by_creation, partitions_of(by_creation), {index, {}}, false, [&](const ListPosition& at) {
+        if (at.index == index) response.add_eval_ids(std::string(at.key));
+        return at.index == index;
     });
     return response;
 }

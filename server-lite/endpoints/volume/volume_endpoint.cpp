@@ -136,8 +136,8 @@ Status list_volumes(const VolumeQuery& r, const State& s, const ListFilter& scop
     static const Filter::View kViews[] = {{HostVolume::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
     const auto& prefix = r.query().prefix();
-    each_by_key(s.volumes, "", r.query().next_token(), r.query().reverse(),
-                [&](std::string_view, const RowPtr<Volumes>& volume) {
+    const auto add = [&](std::string_view id, const auto&) {
+        const auto volume = s.volumes.get(id);
                     if (scope.includes(volume->namespace_()) &&
                         (volume->id().starts_with(prefix) || volume->name().starts_with(prefix)) &&
                         (r.on_node().empty() || volume->node_id() == r.on_node()) &&
@@ -145,7 +145,11 @@ Status list_volumes(const VolumeQuery& r, const State& s, const ListFilter& scop
                         page.accepts([&](size_t) { return volume; }, [&] { return volume->id(); }))
                         *out.add_volumes() = *volume;
                     return !page.full();
-                });
+    };
+    if (scope.all_namespaces())
+        each_by_key(s.volumes, "", r.query().next_token(), r.query().reverse(), add);
+    else if (const auto* ids = s.volumes.index(Volumes::ByNamespace).find(scope.requested_namespace()))
+        each_by_key(*ids, "", r.query().next_token(), r.query().reverse(), add);
     return page.status();
 }
 
