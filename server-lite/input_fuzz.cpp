@@ -7,6 +7,7 @@
 #include "server-lite/log/peers_file.h"
 #include "server-lite/log/raft_io/wire.h"
 #include "server-lite/membership/gossip_io/frame.h"
+#include "server-lite/rpc/ordered_list.h"
 #include "server-lite/rpc/page.h"
 #include "server-lite/scheduler/version.h"
 
@@ -24,7 +25,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     (void)raft::decode_members(text);
     (void)read_peers(text, {});
 
-    (void)CreationKey::parse(text);
+    (void)ListPosition::parse(text);
     (void)check_placeholders(text, true);
     const size_t newline = text.find('\n');
     for (const auto rules : {VersionRules::Lenient, VersionRules::Semver})

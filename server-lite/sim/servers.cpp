@@ -184,9 +184,13 @@ void Servers::set_disk(size_t which, Disk disk) {
     servers_[which]->disk = disk;
 }
 
-Status Servers::configure_workers(size_t which, const cluster::WorkerConfig& config) {
+void Servers::set_workers(size_t which, int count, const std::vector<std::string>& types) {
+    cluster::WorkerConfig config;
+    config.set_num_schedulers(count);
+    for (const auto& type : types) config.add_enabled_schedulers(type);
     const auto& core = servers_[which]->core;
-    return core ? core->workers.configure(config) : Status();
+    const Status configured = core ? core->workers.configure(config) : Status();
+    DROVER_ASSERT(configured.has_value());
 }
 
 bool Servers::leads(size_t which) const {

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "ports/cluster_port.h"
-#include "proto/cluster/workers.pb.h"
 #include "server-lite/log/consensus.h"
 #include "server-lite/runtime/simulated_runtime.h"
 #include "server-lite/server.h"
@@ -36,8 +35,9 @@ class Servers final : public ports::ClusterPort {
     enum class Disk { Healthy, Hanging, Full };
     void set_disk(size_t which, Disk disk);
 
-    // Does nothing if the server is down.
-    Status configure_workers(size_t which, const cluster::WorkerConfig& config);
+    // Replaces a server's scheduler workers, unless it is down.
+    void set_workers(size_t which, int count,
+                     const std::vector<std::string>& types = {"service", "batch", "system", "sysbatch"});
     // Sees each RPC that a follower's worker sends to the leader, and returns an extra delay for it. The RPC
     // is lost if the follower is killed or partitioned before it arrives.
     std::function<int64_t(size_t follower, const Message& request)> on_worker_rpc;

@@ -3,6 +3,7 @@ drover_test(NAME cluster_sim LABEL sim PCH FULL TIMEOUT 900 DEPS server-lite sim
   SRCS
     checks.cpp
     checks_test.cpp
+    follower_workers_test.cpp
     simulation_test.cpp
 )
 drover_test_entry(NAME cluster_sim_long LABEL long COMMAND $<TARGET_FILE:cluster_sim_test> PROCESSORS 2 TIMEOUT 7200

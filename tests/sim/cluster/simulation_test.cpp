@@ -13,6 +13,7 @@
 #include "base/strings.h"
 #include "model/status.h"
 #include "proto/cluster/scaling.pb.h"
+#include "proto/cluster/scheduling.pb.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/sim/machine.h"
 #include "server-lite/sim/servers.h"
@@ -98,7 +99,15 @@ class FaultSimulation {
                                         &FaultSimulation::update,
                                         &FaultSimulation::scale,
                                         &FaultSimulation::train,
-                                        &FaultSimulation::fail_disk};
+                                        &FaultSimulation::fail_disk,
+ &FaultSimulation::kill_planner,
+ &FaultSimulation::delay_planner};
+        // Every run has these two faults at least once, while no other fault can prevent them.
+        pass(kMinute);
+        kill_planner();
+        delay_planner();
+        EXPECT_GT(killed_in_plan_, 0);
+        EXPECT_GT(returned_for_lag_, 0);
         for (const int64_t end = world_.mono_now() + time; world_.mono_now() < end && healthy();) {
             (this->*kFaults[pick(kFaults.size())])();
             // A third of the pauses are short, so that the next fault overlaps with this one.
@@ -200,6 +209,44 @@ class FaultSimulation {
         servers_->set_disk(which, full ? Servers::Disk::Full : Servers::Disk::Hanging);
         world_.after(minutes(10), [this, which] { servers_->set_disk(which, Servers::Disk::Healthy); });
     }
+    // Updates a job while one follower has the only workers. `prepare` and `on_submit` inject the fault.
+    void plan_on_follower(const std::function<void(size_t)>& prepare,
+                          const std::function<void(size_t, const cluster::PlanOutcome&)>& on_submit) {
+        size_t which = pick(3);
+        if (servers_->leads(which)) which = (which + 1) % 3;
+        note(fmt::format("only server {} has workers", which));
+        for (size_t i = 0; i < 3; ++i) servers_->set_workers(i, i == which ? 2 : 0);
+        servers_->on_worker_rpc = [&](size_t follower, const google::protobuf::Message& request) {
+            if (const auto* submitted = dynamic_cast<const cluster::SubmitPlanRequest*>(&request))
+                on_submit(follower, submitted->outcome());
+            return 0;
+        };
+        prepare(which);
+        update();
+        pass(10 * kSecond);
+        servers_->on_worker_rpc = nullptr;
+        for (size_t i = 0; i < 3; ++i) servers_->set_workers(i, 2);
+        pass(2 * kMinute);
+    }
+    void kill_planner() {
+        plan_on_follower([](size_t) {}, [this](size_t which, const cluster::PlanOutcome& outcome) {
+            if (!outcome.has_plan()) return;
+            note(fmt::format("server {} is killed while it submits a plan", which));
+            ++killed_in_plan_;
+            // The plan may or may not reach the leader first.
+            world_.after(static_cast<int64_t>(pick(6)) * kMillisecond, [this, which] { servers_->kill(which); });
+            world_.after(minutes(1), [this, which] { EXPECT_TRUE(servers_->revive(which)); });
+        });
+    }
+    void delay_planner() {
+        const auto hang_disk = [this](size_t which) {
+            servers_->set_disk(which, Servers::Disk::Hanging);
+            world_.after(20 * kSecond, [this, which] { servers_->set_disk(which, Servers::Disk::Healthy); });
+        };
+        plan_on_follower(hang_disk, [this](size_t, const cluster::PlanOutcome& outcome) {
+            if (outcome.outcome_case() == cluster::PlanOutcome::OUTCOME_NOT_SET) ++returned_for_lag_;
+        });
+    }
     Machine& machine_that(std::string_view event) {
         auto& machine = machines_[pick(kMachines)];
         note(fmt::format("{} {}", machine.node().name(), event));
@@ -271,7 +318,7 @@ class FaultSimulation {
     std::deque<Machine> machines_;
     std::vector<model::Job> jobs_ = long_running_jobs();
     std::map<std::string, int> finished_;  // batch completions by allocation name
-    int releases_ = 0;
+    int releases_ = 0, killed_in_plan_ = 0, returned_for_lag_ = 0;
     Checks checks_;
 };
 

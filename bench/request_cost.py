@@ -1,0 +1,111 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Compares the CPU time of writes and of ten-row pages on two servers, one with ten times the objects of the other.
+
+    bench/request_cost.py [COUNT]    prints a table for COUNT (default 1,000) and 10 * COUNT (uses build/release)
+
+Each server has that many dispatched jobs, service jobs, evaluations, deployments, allocations, tokens and variables.
+Runs alternate between the servers, and each figure is a median. A ratio near 1 means a constant cost. Needs root.
+"""
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import statistics
+import sys
+import time
+from pathlib import Path
+from typing import Any, Callable
+
+ROOT = Path(__file__).resolve().parent.parent
+os.environ.setdefault("DROVER_BUILD_DIR", str(ROOT / "build" / "release"))
+sys.path.insert(0, str(ROOT / "tests" / "support"))
+from drover import Agent, job, task, wait_for  # noqa: E402
+from token_agent import TokenAgent  # noqa: E402
+
+PAIRS, REQUESTS = 5, 20
+CONFIG = """
+log_level = "warn"
+acl { enabled = true }
+limits { http_max_requests_per_client = 0 }
+server { heartbeat_grace = "1h" }
+"""
+LISTS = ("jobs?", "jobs?reverse=true", "jobs/statuses?", "jobs/statuses?include_children=true&namespace=*",
+         "evaluations?", "evaluations?reverse=true&namespace=*", "allocations?", "deployments?", "acl/tokens?",
+         "vars?", "vars?reverse=true")
+
+
+class FilledServer:
+    def __init__(self, agent: TokenAgent, count: int) -> None:
+        self.agent = agent.start(ready=False)
+        self.ids = itertools.count()
+        agent.token = wait_for("ACL bootstrap", lambda: agent.put("/v1/acl/bootstrap"))["SecretID"]
+        self.connection = http.client.HTTPConnection(agent.ip, agent.http)
+        self.add_node()
+        # Children have no allocations, so that they finish at once.
+        self.call("jobs", {"Job": job("parent", [task()], "batch", count=0) | {"ParameterizedJob": {}}})
+        for _ in range(count):
+            for write in WRITES.values():
+                write(self)
+        wait_for("an empty queue", lambda: agent.get("/v1/evaluations/count?status=pending")["Count"] == 0)
+
+    def add_node(self) -> None:
+        """Registers a node and kills its agent, so that allocations are placed but start no processes."""
+        with contextlib.ExitStack() as stack:
+            client = Agent("client { disk_free_mb = 10000000 }", server=False, servers=[f"127.0.0.1:{self.agent.rpc}"])
+            stack.push(client)
+            client.start(ready=False)
+            wait_for("a node", lambda: any(node["Status"] == "ready" and client.driver_healthy(node, "raw_exec")
+                                           for node in self.agent.get("/v1/nodes")))
+            client.kill9()
+
+    def call(self, path: str, body: Any = None) -> Any:
+        self.connection.request("GET" if body is None else "PUT", f"/v1/{path}",
+                                None if body is None else json.dumps(body), {"X-Nomad-Token": self.agent.token})
+        response = self.connection.getresponse()
+        text = response.read()
+        if response.status != 200:
+            raise RuntimeError(f"{path}: {response.status} {text!r}")
+        return json.loads(text)
+
+    def read_page(self, path: str) -> None:
+        if (rows := len(self.call(f"{path}&per_page=10"))) != 10:
+            raise RuntimeError(f"{path}: {rows} rows, expected 10")
+
+    def cpu_ms(self, request: "Callable[[FilledServer], object]") -> float:
+        clock = ~self.agent.process.pid << 3 | 2  # as clock_getcpuclockid(3) computes it
+        self.connection.close()  # it may have timed out
+        before = time.clock_gettime(clock)
+        for _ in range(REQUESTS):
+            request(self)
+        return (time.clock_gettime(clock) - before) * 1000 / REQUESTS
+
+
+WRITES: dict[str, Callable[[FilledServer], object]] = {
+    "dispatch with an idempotency token": lambda s: s.call(f"job/parent/dispatch?idempotency_token={next(s.ids)}", {}),
+    "register and place a job": lambda s: s.call("jobs", {"Job": job(f"web-{next(s.ids)}", [task()], Update={})}),
+    "create a token": lambda s: s.call("acl/token", {"Type": "management"}),
+    "write a variable": lambda s: s.call(f"var/{next(s.ids)}", {"Items": {"key": "value"}}),
+}
+
+
+def compare(name: str, servers: list[FilledServer], request: Callable[[FilledServer], object]) -> None:
+    pairs = [[server.cpu_ms(request) for server in servers] for _ in range(PAIRS)]
+    small, large = (statistics.median(column) for column in zip(*pairs))
+    print(f"| {name} | {small:.2f} | {large:.2f} | {statistics.median(b / a for a, b in pairs):.1f} |", flush=True)
+
+
+def main() -> None:
+    count = int(sys.argv[1]) if len(sys.argv) > 1 else 1000
+    with contextlib.ExitStack() as stack:
+        servers = [FilledServer(stack.push(TokenAgent(CONFIG, client=False)), size) for size in (count, 10 * count)]
+        print(f"| request | ms of CPU at {count:,} | at {10 * count:,} | ratio |\n|---|---|---|---|")
+        for path in LISTS:
+            compare(f"`{path.rstrip('?')}`", servers, lambda server: server.read_page(path))
+        for name, write in WRITES.items():
+            compare(name, servers, write)
+
+
+if __name__ == "__main__":
+    main()
