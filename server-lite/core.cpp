@@ -81,8 +81,8 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened, KeySharing sharing) 
 RpcRouter& Core::start_rpc(RpcRouter::RegionLookup region_lookup) {
     router_ = std::make_unique<RpcRouter>(
         replica, resolver_, reads, std::move(region_lookup), [this](Endpoints& endpoints) {
-            register_endpoints(
-                endpoints, {*keyring, key_exchange.get(), membership, *providers_, metrics, workers, leader_ref()});
+            register_endpoints(endpoints, {*keyring, key_exchange.get(), membership, *providers_, metrics,
+                                           workers, leader_ref()});
         });
     cluster_ = router_.get();
     return *router_;
@@ -98,10 +98,10 @@ void Core::stop_rpc() {
 }
 
 void Core::begin(uint64_t number) {
-    auto next = std::make_shared<Leader>(
-        replica, number,
-        Leader::Dependencies{*keyring, key_exchange.get(), membership, awake, metrics, traces_.get(),
-                             *scheduler_threads_, cluster_});
+    auto next =
+        std::make_shared<Leader>(replica, number,
+                                 Leader::Dependencies{*keyring, key_exchange.get(), membership, awake,
+                                                      metrics, traces_.get(), *scheduler_threads_, cluster_});
     next->begin();
     workers.set_runner({next, &next->runner});
     metrics.add(ServerMetrics::Count::Terms);

@@ -8,7 +8,6 @@
 #include "server-lite/log/raft_io/wire.h"
 #include "server-lite/membership/gossip_io/frame.h"
 #include "server-lite/rpc/ordered_list.h"
-#include "server-lite/rpc/page.h"
 #include "server-lite/scheduler/version.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

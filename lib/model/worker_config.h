@@ -11,16 +11,16 @@ namespace drover::model {
 
 inline constexpr int64_t kWorkersMax = 1024;
 // `_core` has no effect, because garbage collection needs no worker. Nomad's configurations list it.
-inline constexpr std::array kSchedulerTypes = {kJobTypeService, kJobTypeBatch, kJobTypeSystem, kJobTypeSysBatch,
-                                               kJobTypeCore};
+inline constexpr std::array kSchedulerTypes = {kJobTypeService, kJobTypeBatch, kJobTypeSystem,
+                                               kJobTypeSysBatch, kJobTypeCore};
 
 template <class Strings>
 Status check_enabled_schedulers(const Strings& types) {
     for (const std::string_view type : types)
         if (std::ranges::find(kSchedulerTypes, type) == kSchedulerTypes.end())
-            return make_error(Code::InvalidArgument,
-                              "enabled_schedulers has {:?}, expected service, batch, system, sysbatch or _core",
-                              type);
+            return make_error(
+                Code::InvalidArgument,
+                "enabled_schedulers has {:?}, expected service, batch, system, sysbatch or _core", type);
     return {};
 }
 

@@ -60,9 +60,11 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
     }
     if (!parent || parent->stop())
         return make_error(Code::FailedPrecondition, "job \"{}\" was stopped just now", child.parent_id());
-    const auto token = Jobs::token_key(child.namespace_(), child.parent_id(), child.dispatch_idempotency_token());
+    const auto token =
+        Jobs::token_key(child.namespace_(), child.parent_id(), child.dispatch_idempotency_token());
     if (const auto same = state.jobs.in(Jobs::ByIdempotencyToken, token); !same.empty())
-        return make_error(Code::FailedPrecondition, "job \"{}\" has this idempotency token", same.front()->id());
+        return make_error(Code::FailedPrecondition, "job \"{}\" has this idempotency token",
+                          same.front()->id());
     if (child.id().empty()) {
         child.set_id(periodic_id(state, *parent, launch.child_at()));
         child.set_name(child.id());

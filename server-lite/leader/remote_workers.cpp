@@ -70,7 +70,8 @@ cluster::PlanOutcome RemoteWorkers::delegate(Session& session, cluster::Assignme
                   {{"server_id", session.server_id}, {"eval_id", assignment.eval_id()}});
     auto outcome = std::exchange(session.outcome, {});
     // A follower can apply an entry before the leader does. Never check its plan against an older state.
-    const uint64_t index = std::max(outcome.plan().snapshot_index(), outcome.still_blocked().snapshot_index());
+    const uint64_t index =
+        std::max(outcome.plan().snapshot_index(), outcome.still_blocked().snapshot_index());
     if (!await_index(replica_, index, [this] { return ended_.load(); })) outcome.Clear();
     return outcome;
 }

@@ -23,7 +23,9 @@ void each_in_partition(const OrderedIndex& index, const std::string& partition, 
                 [&](std::string_view value, const Table<std::monostate>& keys) {
                     const uint64_t at = log_index_of(value);
                     each_by_key(keys, "", std::string(at == from.index ? from.key : ""), descending,
-                                [&](std::string_view key, std::monostate) { return more = visit({at, key}); });
+                                [&](std::string_view key, std::monostate) {
+                                    return more = visit({at, key});
+                                });
                     return more;
                 });
 }
@@ -62,7 +64,9 @@ std::vector<std::string> partitions_of(const OrderedIndex& index, const ListFilt
 
 void each_in_order(const OrderedIndex& index, const std::vector<std::string>& partitions, ListPosition from,
                    bool descending, const VisitPosition& visit) {
-    const auto before = [&](const ListPosition& a, const ListPosition& b) { return descending ? b < a : a < b; };
+    const auto before = [&](const ListPosition& a, const ListPosition& b) {
+        return descending ? b < a : a < b;
+    };
     std::map<ListPosition, const std::string*, decltype(before)> heads(before);  // each partition's next row
     for (const auto& partition : partitions)
         each_in_partition(index, partition, from, descending, [&](const ListPosition& at) {

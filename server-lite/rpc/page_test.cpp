@@ -94,7 +94,8 @@ TEST(Page, ListsInCreationOrderAcrossNamespaces) {
 }
 
 TEST(Page, ParsesTokens) {
-    EXPECT_EQ(ListPosition::parse("500.n5").value(), (ListPosition{500, "n5"}));  // Nomad does not pad the index
+    EXPECT_EQ(ListPosition::parse("500.n5").value(),
+              (ListPosition{500, "n5"}));  // Nomad does not pad the index
     EXPECT_FALSE(ListPosition::parse("nonsense"));
 }
 

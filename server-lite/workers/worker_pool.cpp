@@ -21,7 +21,8 @@ struct WorkerPool::Worker {
 void WorkerPool::start() {
     const auto& server = replica_.config;
     cluster::WorkerConfig initial;
-    initial.set_num_schedulers(server.num_schedulers() > 0 ? server.num_schedulers() : replica_.runtime.cores());
+    initial.set_num_schedulers(server.num_schedulers() > 0 ? server.num_schedulers()
+                                                           : replica_.runtime.cores());
     *initial.mutable_enabled_schedulers() = server.enabled_schedulers();
     if (server.enabled_schedulers().empty())
         for (const auto type : model::kSchedulerTypes) initial.add_enabled_schedulers(std::string(type));
@@ -44,7 +45,8 @@ Status WorkerPool::configure(const cluster::WorkerConfig& wanted) {
         return make_error(Code::InvalidArgument, "enabled_schedulers has {} entries, expected 1 to {}",
                           types.size(), model::kSchedulerTypes.size());
     replace_workers(wanted);
-    log::info("server.worker", "replaced the scheduler workers", {{"num_schedulers", wanted.num_schedulers()}});
+    log::info("server.worker", "replaced the scheduler workers",
+              {{"num_schedulers", wanted.num_schedulers()}});
     return {};
 }
 
@@ -61,7 +63,8 @@ void WorkerPool::replace_workers(cluster::WorkerConfig wanted) {
     for (int64_t i = 0; i < config_.num_schedulers() && !stopped_; ++i) {
         const auto worker = workers_.emplace_back(std::make_shared<Worker>());
         worker->started = replica_.runtime.unix_now();
-        worker->consumer.types.assign(config_.enabled_schedulers().begin(), config_.enabled_schedulers().end());
+        worker->consumer.types.assign(config_.enabled_schedulers().begin(),
+                                      config_.enabled_schedulers().end());
         threads_.post([this, worker] { run(*worker); });
     }
 }
@@ -130,7 +133,8 @@ void WorkerPool::run(Worker& worker) {
 // Processes evaluations until the term ends or the worker is replaced.
 void WorkerPool::work_as_leader(Worker& worker, EvalRunner& runner) {
     while (const auto delivery = runner.broker().dequeue(worker.consumer)) {
-        runner.run(*delivery, [&](const cluster::Assignment& assignment) { return plan(worker, assignment); });
+        runner.run(*delivery,
+                   [&](const cluster::Assignment& assignment) { return plan(worker, assignment); });
         worker.activity = nullptr;
     }
 }

@@ -4,7 +4,7 @@ import json
 import urllib.parse
 import urllib.request
 
-from scenario import Scenario, jobspec
+from scenario import Scenario, differs, jobspec
 
 
 class Paging(Scenario):
@@ -32,6 +32,9 @@ class Paging(Scenario):
         self.assertEqual(self.pages(tokens, "Name"), [["Bootstrap Token", "b"], ["c", "a"]])
         self.assertEqual(self.pages(tokens, "Name", reverse="true"), [["a", "c"], ["b", "Bootstrap Token"]])
         self.assertEqual(self.pages(tokens, "Name", filter='Name == "c"'), [["c"]])
+        # Without pages, drover keeps the order of its earlier releases.
+        order = [token[differs(nomad="CreateIndex", drover="AccessorID")] for token in self.agent.get(tokens)]
+        self.assertEqual(order, sorted(order))
 
         child, again, other = (self.agent.put(f"/v1/job/{name}/dispatch?idempotency_token=t", {})["DispatchedJobID"]
                                for name in "aab")

@@ -340,6 +340,10 @@ void register_acl_endpoints(Endpoints& e) {
             };
             DROVER_CHECK(each_by_creation(s.access_tokens, {""}, r.query(), add));
             DROVER_CHECK(page.status());
+            // Released versions have no pages, and return the whole list in this order.
+            if (r.query().per_page() <= 0 && !r.query().reverse())
+                std::sort(out.mutable_tokens()->pointer_begin(), out.mutable_tokens()->pointer_end(),
+                          [](const auto* a, const auto* b) { return a->accessor_id() < b->accessor_id(); });
             return s.table(TableId::AccessTokens);
         });
     e.read<NameRequest, TokenResponse>(

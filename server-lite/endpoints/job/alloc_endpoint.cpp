@@ -34,8 +34,8 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const List
         if (r.without_task_states()) stub.clear_task_states();
         return true;
     };
-    const Status walked = each_by_creation(
-        s.allocs, partitions_of(s.allocs.index(Allocs::ByCreation), scope), r.query(), add);
+    const Status walked =
+        each_by_creation(s.allocs, partitions_of(s.allocs.index(Allocs::ByCreation), scope), r.query(), add);
     return walked ? page.status() : walked;
 }
 

@@ -48,18 +48,19 @@ void add_related(const State& s, model::Evaluation& eval) {
 // Lists whole rows. `shown` returns a row as the caller sees it, or null to skip it. The filter runs on that
 // result, so it cannot probe hidden fields.
 template <class T, class Shown, class Add>
-Status list_whole(const Rows<T>& table, const cluster::QueryOptions& query,
-                  const ListFilter& scope, cluster::QueryMeta& meta, Shown&& shown, Add&& add) {
+Status list_whole(const Rows<T>& table, const cluster::QueryOptions& query, const ListFilter& scope,
+                  cluster::QueryMeta& meta, Shown&& shown, Add&& add) {
     static const Filter::View kViews[] = {{T::Row::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(query, kViews, meta));
-    const Status walked = each_by_creation(
-        table, partitions_of(table.index(T::ByCreation), scope), query,
-        [&](const ListPosition& at, const RowPtr<T>& row) {
-            const RowPtr<T> item = scope.includes(row->namespace_()) ? shown(row) : nullptr;
-            if (!item) return true;
-            if (page.accepts([&](size_t) { return item; }, [&] { return at.token(); })) add(*item);
-            return !page.full();
-        });
+    const Status walked =
+        each_by_creation(table, partitions_of(table.index(T::ByCreation), scope), query,
+                         [&](const ListPosition& at, const RowPtr<T>& row) {
+                             const RowPtr<T> item = scope.includes(row->namespace_()) ? shown(row) : nullptr;
+                             if (!item) return true;
+                             if (page.accepts([&](size_t) { return item; }, [&] { return at.token(); }))
+                                 add(*item);
+                             return !page.full();
+                         });
     return walked ? page.status() : walked;
 }
 

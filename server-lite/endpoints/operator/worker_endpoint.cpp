@@ -17,20 +17,23 @@ void register_worker_endpoints(Endpoints& e, WorkerPool& pool, const DutyRef<Rem
             done(pool.config());
         });
 
-    e.answer<cluster::DequeueRequest, cluster::Assignment>("Scheduling.Dequeue", [remote](auto request, auto done) {
-        const auto workers = remote();
-        workers ? workers->dequeue(*request, done) : done(no_leader_error());
-    });
-    e.answer<cluster::SubmitPlanRequest, cluster::Assignment>("Scheduling.Submit", [remote](auto request, auto done) {
-        const auto workers = remote();
-        workers ? workers->submit(*request, done) : done(no_leader_error());
-    });
-    e.answer<cluster::RenewLeasesRequest, cluster::Empty>("Scheduling.Renew", [remote](auto request, auto done) {
-        const auto workers = remote();
-        if (!workers) return done(no_leader_error());
-        workers->renew(*request);
-        done(cluster::Empty());
-    });
+    e.answer<cluster::DequeueRequest, cluster::Assignment>(
+        "Scheduling.Dequeue", [remote](auto request, auto done) {
+            const auto workers = remote();
+            workers ? workers->dequeue(*request, done) : done(no_leader_error());
+        });
+    e.answer<cluster::SubmitPlanRequest, cluster::Assignment>(
+        "Scheduling.Submit", [remote](auto request, auto done) {
+            const auto workers = remote();
+            workers ? workers->submit(*request, done) : done(no_leader_error());
+        });
+    e.answer<cluster::RenewLeasesRequest, cluster::Empty>("Scheduling.Renew",
+                                                          [remote](auto request, auto done) {
+                                                              const auto workers = remote();
+                                                              if (!workers) return done(no_leader_error());
+                                                              workers->renew(*request);
+                                                              done(cluster::Empty());
+                                                          });
 }
 
 }  // namespace drover::server

@@ -45,20 +45,21 @@ Status list_csi_volumes(const CSIQuery& r, const State& s, const ListFilter& sco
     // The page token is "<namespace>.<id>". Namespaces contain no dots, so the first dot is the separator.
     auto next = r.query().next_token();
     if (const auto dot = next.find('.'); dot != next.npos) next[dot] = '\0';
-    const auto prefix = scope.all_namespaces() ? "" : pair_key(scope.requested_namespace(), r.query().prefix());
-    each_by_key(
-        s.csi_volumes, prefix, next, r.query().reverse(), [&](std::string_view, const RowPtr<CsiVolumes>& row) {
-            if (!scope.includes(row->namespace_()) || !row->id().starts_with(r.query().prefix()) ||
-                (!r.plugin_id().empty() && row->plugin_id() != r.plugin_id()) ||
-                (!r.on_node().empty() && !model::find_csi_attachment(*row, r.on_node())))
-                return true;
-            const auto volume =
-                std::make_shared<model::CSIVolume>(with_plugin_status(*row, plugins[row->plugin_id()]));
-            if (page.accepts([&](size_t) { return volume; },
-                             [&] { return row->namespace_() + "." + row->id(); }))
-                *out.add_volumes() = std::move(*volume);
-            return !page.full();
-        });
+    const auto prefix =
+        scope.all_namespaces() ? "" : pair_key(scope.requested_namespace(), r.query().prefix());
+    each_by_key(s.csi_volumes, prefix, next, r.query().reverse(),
+                [&](std::string_view, const RowPtr<CsiVolumes>& row) {
+                    if (!scope.includes(row->namespace_()) || !row->id().starts_with(r.query().prefix()) ||
+                        (!r.plugin_id().empty() && row->plugin_id() != r.plugin_id()) ||
+                        (!r.on_node().empty() && !model::find_csi_attachment(*row, r.on_node())))
+                        return true;
+                    const auto volume = std::make_shared<model::CSIVolume>(
+                        with_plugin_status(*row, plugins[row->plugin_id()]));
+                    if (page.accepts([&](size_t) { return volume; },
+                                     [&] { return row->namespace_() + "." + row->id(); }))
+                        *out.add_volumes() = std::move(*volume);
+                    return !page.full();
+                });
     return page.status();
 }
 

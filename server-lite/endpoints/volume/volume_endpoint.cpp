@@ -138,13 +138,13 @@ Status list_volumes(const VolumeQuery& r, const State& s, const ListFilter& scop
     const auto& prefix = r.query().prefix();
     const auto add = [&](std::string_view id, const auto&) {
         const auto volume = s.volumes.get(id);
-                    if (scope.includes(volume->namespace_()) &&
-                        (volume->id().starts_with(prefix) || volume->name().starts_with(prefix)) &&
-                        (r.on_node().empty() || volume->node_id() == r.on_node()) &&
-                        (r.node_pool().empty() || volume->node_pool() == r.node_pool()) &&
-                        page.accepts([&](size_t) { return volume; }, [&] { return volume->id(); }))
-                        *out.add_volumes() = *volume;
-                    return !page.full();
+        if (scope.includes(volume->namespace_()) &&
+            (volume->id().starts_with(prefix) || volume->name().starts_with(prefix)) &&
+            (r.on_node().empty() || volume->node_id() == r.on_node()) &&
+            (r.node_pool().empty() || volume->node_pool() == r.node_pool()) &&
+            page.accepts([&](size_t) { return volume; }, [&] { return volume->id(); }))
+            *out.add_volumes() = *volume;
+        return !page.full();
     };
     if (scope.all_namespaces())
         each_by_key(s.volumes, "", r.query().next_token(), r.query().reverse(), add);

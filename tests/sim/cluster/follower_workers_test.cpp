@@ -50,7 +50,8 @@ class FollowerWorkers : public ::testing::Test {
     }
     size_t placements_submitted() const {
         size_t count = 0;
-        for (const auto& one : submitted_) count += static_cast<size_t>(one.outcome().plan().placements_size());
+        for (const auto& one : submitted_)
+            count += static_cast<size_t>(one.outcome().plan().placements_size());
         return count;
     }
     // Has the follower compute a plan that takes ten seconds to arrive. The leader's workers are idle.

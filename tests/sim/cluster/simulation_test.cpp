@@ -100,8 +100,8 @@ class FaultSimulation {
                                         &FaultSimulation::scale,
                                         &FaultSimulation::train,
                                         &FaultSimulation::fail_disk,
- &FaultSimulation::kill_planner,
- &FaultSimulation::delay_planner};
+                                        &FaultSimulation::kill_planner,
+                                        &FaultSimulation::delay_planner};
         // Every run has these two faults at least once, while no other fault can prevent them.
         pass(kMinute);
         kill_planner();
@@ -229,14 +229,17 @@ class FaultSimulation {
         pass(2 * kMinute);
     }
     void kill_planner() {
-        plan_on_follower([](size_t) {}, [this](size_t which, const cluster::PlanOutcome& outcome) {
-            if (!outcome.has_plan()) return;
-            note(fmt::format("server {} is killed while it submits a plan", which));
-            ++killed_in_plan_;
-            // The plan may or may not reach the leader first.
-            world_.after(static_cast<int64_t>(pick(6)) * kMillisecond, [this, which] { servers_->kill(which); });
-            world_.after(minutes(1), [this, which] { EXPECT_TRUE(servers_->revive(which)); });
-        });
+        plan_on_follower([](size_t) {},
+                         [this](size_t which, const cluster::PlanOutcome& outcome) {
+                             if (!outcome.has_plan()) return;
+                             note(fmt::format("server {} is killed while it submits a plan", which));
+                             ++killed_in_plan_;
+                             // The plan may or may not reach the leader first.
+                             world_.after(static_cast<int64_t>(pick(6)) * kMillisecond,
+                                          [this, which] { servers_->kill(which); });
+                             world_.after(minutes(1),
+                                          [this, which] { EXPECT_TRUE(servers_->revive(which)); });
+                         });
     }
     void delay_planner() {
         const auto hang_disk = [this](size_t which) {
