@@ -136,14 +136,15 @@ std::optional<EvalBroker::Delivery> EvalBroker::try_dequeue(const std::vector<st
 }
 
 std::optional<EvalBroker::Delivery> EvalBroker::dequeue(const Consumer& consumer, int64_t timeout_ns) {
+    auto& runtime = *options_.runtime;
     Waiter self{consumer, {}};
     std::unique_lock lock(mutex_);
     waiters_.insert(consumer.remote ? waiters_.end() : waiters_.begin(), &self);
     const auto done = [&] { return stopped_ || consumer.cancelled || next_waiter() == &self; };
-    options_.runtime->wait(self.wake, lock, done, timeout_ns);
+    runtime.wait(self.wake, lock, done, timeout_ns);
     std::optional<Delivery> delivery;
     if (!consumer.cancelled && next_waiter() == &self)
-        delivery = take(consumer.types, options_.runtime->mono_now());
+        delivery = take(consumer.types, runtime.mono_now());
     std::erase(waiters_, &self);
     wake_next();
     if (delivery) announce(lock);

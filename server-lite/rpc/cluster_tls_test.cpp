@@ -114,6 +114,14 @@ TEST_F(ClusterTlsTest, OnlyLocalServersMayUseRaft) {
     EXPECT_NE(call_as("server.global.nomad", kRaft).error_code(), grpc::StatusCode::UNAUTHENTICATED);
 }
 
+TEST_F(ClusterTlsTest, OnlyLocalServersMaySchedule) {
+    start("server.global.nomad");
+    for (const std::string name : {"Dequeue", "Renew", "Submit"})
+        for (const auto* caller : {"client.global.nomad", "server.eu.nomad"})
+            EXPECT_EQ(call_as(caller, "/drover.cluster.Scheduling/" + name).error_code(),
+                      grpc::StatusCode::UNAUTHENTICATED);
+}
+
 TEST_F(ClusterTlsTest, OnlyServersMayReadDeploymentProgress) {
     start("server.global.nomad");
     const std::string progress = "/drover.cluster.Rollouts/Progress";

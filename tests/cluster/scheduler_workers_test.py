@@ -46,7 +46,7 @@ class FollowerWorkers(unittest.TestCase):
         wait_complete(leader, eval_id)
         self.assertEqual([batch_plans(server) > 0 for server in (leader, first, second)], [False, True, False])
 
-        # The second worker's Dequeue call stays open while its server is frozen.
+        # A frozen follower's open Dequeue call gets the evaluation, and holds it until the lease expires.
         first.process.send_signal(signal.SIGSTOP)
         try:
             eval_id = submit(leader, "two")
