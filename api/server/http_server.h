@@ -17,6 +17,9 @@
 #include "base/result.h"
 #include "http/tls_server.h"
 
+namespace drover::agentconfig {
+class AgentConfig;
+}  // namespace drover::agentconfig
 namespace drover::model {
 class AgentHealthResponse;
 }  // namespace drover::model
@@ -32,11 +35,13 @@ namespace drover::api {
 // What only the agent itself knows. Each may be empty; all are called from the server's threads and must be
 // thread-safe and quick.
 struct AgentHooks {
+    std::function<std::shared_ptr<const agentconfig::AgentConfig>()> config;  // as of the last reload
     std::function<std::string()> config_json;  // the "config" object of /v1/agent/self, as JSON text
     std::function<void(model::AgentHealthResponse&)> health;  // absent parts are left out
     std::function<Status()> reload;                           // SIGHUP by HTTP
     std::function<Status()> shut_down_node;                   // SIGPWR by HTTP
     std::function<std::vector<std::string>()> servers;  // host:port of the servers that the client knows
+    std::function<Status(const std::vector<std::string>&)> set_servers;  // replaces them; may block
     std::function<std::map<std::string, std::map<std::string, std::string>>()>
         stats;  // more sections of agent-info
     std::function<std::map<std::string, double>()> gauges;  // added to /v1/metrics for every caller
@@ -56,6 +61,7 @@ struct HttpLimits {
 
 class AuditTrail;
 class Exchange;
+struct Services;
 
 struct HttpOptions {
     std::vector<std::string> bind;  // "127.0.0.1:4646", "[::1]:0", "unix:///run/drover/api.sock" (mode 0600)
@@ -98,6 +104,7 @@ class HttpServer {
     static Result<std::unique_ptr<HttpServer>> start(HttpOptions options);  // both
     ~HttpServer();                                                          // stops
 
+    const Services& services() const;  // after serve()
     bool beyond_this_machine() const;  // others can reach it
     // As bound, "host:port" or "unix:///path", in the order of options.bind; port 0 has become the real one.
     const std::vector<std::string>& addresses() const;
