@@ -15,6 +15,8 @@ std::vector<Command> alloc_port_forward_commands();
 std::vector<Command> alloc_status_commands();
 std::vector<Command> auth_method_commands();
 std::vector<Command> autopilot_commands();
+std::vector<Command> check_commands();
+std::vector<Command> client_state_commands();
 std::vector<Command> cluster_setup_commands();
 std::vector<Command> complete_commands();
 std::vector<Command> completion_commands();
@@ -50,10 +52,13 @@ std::vector<Command> plugin_run_commands();
 std::vector<Command> quota_commands();
 std::vector<Command> raft_commands();
 std::vector<Command> service_commands();
+std::vector<Command> setup_consul_commands();
+std::vector<Command> setup_vault_commands();
 std::vector<Command> simulate_commands();
 std::vector<Command> snapshot_commands();
 std::vector<Command> tls_commands();
 std::vector<Command> top_commands();
+std::vector<Command> ui_commands();
 std::vector<Command> var_commands();
 std::vector<Command> var_lock_commands();
 std::vector<Command> volume_commands();
@@ -70,6 +75,8 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     alloc_status_commands,
     auth_method_commands,
     autopilot_commands,
+    check_commands,
+    client_state_commands,
     cluster_setup_commands,
     complete_commands,
     completion_commands,
@@ -105,10 +112,13 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     quota_commands,
     raft_commands,
     service_commands,
+    setup_consul_commands,
+    setup_vault_commands,
     simulate_commands,
     snapshot_commands,
     tls_commands,
     top_commands,
+    ui_commands,
     var_commands,
     var_lock_commands,
     volume_commands,
@@ -157,6 +167,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"scaling policy", "Inspects the scaling policies of jobs"},
     {"server", "Manages server membership"},
     {"service", "Inspects service registrations"},
+    {"setup", "Configures Consul and Vault for workload identities"},
     {"system", "Runs maintenance on the servers"},
     {"system reconcile", "Recomputes derived state"},
     {"tls", "Creates and inspects TLS certificates"},
@@ -169,6 +180,7 @@ constexpr CommandGroup kCommandGroups[] = {
 };
 
 constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
+    {"action", "job action"},
     {"alloc-status", "alloc status"},
     {"eval-status", "eval status"},
     {"exec", "alloc exec"},
