@@ -183,8 +183,17 @@ int acl_token_create(Invocation& in) {
     model::ACLToken token;
     apply_flags(in, token);
     if (in.given("ttl")) token.set_expiration_ttl(in.number("ttl"));
+    token.set_accessor_id(in.text("accessor"));
+    if (token.accessor_id().empty() != in.args.empty())
+        return usage_error(in, "-accessor and the path of the secret ID must be given together");
     auto client = make_client(in);
     if (!client) return kExitError;
+    if (!in.args.empty()) {
+        const auto secret = read_input(in, in.args[0], kPolicyBytesMax);
+        if (!secret) return fail(in, "Error reading the secret: {}", secret.error().message());
+        token.set_secret_id(std::string(trim(*secret)));
+        if (token.secret_id().empty()) return fail(in, "Error reading the secret: the input is empty");
+    }
     const auto stored = decoded<model::ACLToken>(client->put("/v1/acl/token", model::json::encode(token)));
     if (!stored) return fail(in, "Error creating token: {}", stored.error().message());
     return show_token(in, *stored);
@@ -354,11 +363,17 @@ std::vector<Command> acl_commands() {
          .run = acl_policy_self},
         {.name = "acl token create",
          .synopsis = "Creates an ACL token",
-         .usage = "[options]",
-         .description = "Prints the token, including the secret ID to use with -token or NOMAD_TOKEN.",
-         .flags =
-             with(token_flags,
-                  {{"ttl", kDuration, "How long the token is valid. Default: no expiry."}, kJson, kTemplate}),
+         .usage = "[options] [<path>]",
+         .description = "Prints the token, including the secret ID to use with -token or NOMAD_TOKEN. To "
+                        "restore a token with known IDs, pass -accessor and a file that contains the secret "
+                        "ID, or \"-\" for standard input.",
+         .flags = with(token_flags,
+                       {{"ttl", kDuration, "How long the token is valid. Default: no expiry."},
+                        {"accessor", kText,
+                         "The accessor ID, a UUID. Replaces any token with this ID. Default: generated."},
+                        kJson,
+                        kTemplate}),
+         .args = {0, 1, "This command takes no argument or one: <path>"},
          .run = acl_token_create},
         {.name = "acl token update",
          .synopsis = "Updates an ACL token, keeping its secret",

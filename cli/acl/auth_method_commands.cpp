@@ -48,6 +48,13 @@ int show_method(Invocation& in, const model::ACLAuthMethod& method) {
                            {"Signing algorithms", with_commas(config.signing_algs())},
                            {"Claim mappings", mappings(config.claim_mappings())},
                            {"List claim mappings", mappings(config.list_claim_mappings())}}));
+    if (!config.has_oidc_client_assertion()) return kExitOk;
+    const auto& assertion = config.oidc_client_assertion();
+    in.io.line("\nOIDC Client Assertion\n\n" +
+               key_values({{"Key Source", assertion.key_source()},
+                           {"Algorithm", assertion.key_algorithm()},
+                           {"Audience", with_commas(assertion.audience())},
+                           {"Extra Headers", mappings(assertion.extra_headers())}}));
     return kExitOk;
 }
 
@@ -62,7 +69,7 @@ Status read_config(const Invocation& in, model::ACLAuthMethod& method) {
 }
 
 Status apply_flags(const Invocation& in, model::ACLAuthMethod& method) {
-    if (in.given("type")) method.set_type(in.text("type"));
+    if (in.given("type")) method.set_type(to_upper(in.text("type")));
     if (in.given("token-locality")) method.set_token_locality(in.text("token-locality"));
     if (in.given("token-name-format")) method.set_token_name_format(in.text("token-name-format"));
     if (in.given("max-token-ttl")) method.set_max_token_ttl(in.number("max-token-ttl"));

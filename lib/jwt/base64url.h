@@ -1,9 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Detects input that would crash the base64url decoder of the cjose library.
+// Encodes base64url, and detects input that would crash the decoder of the cjose library.
 #pragma once
+#include <string>
 #include <string_view>
 
+#include "base/strings.h"
+
 namespace drover::jwt {
+
+inline std::string base64_url(std::string_view bytes) {
+    auto text = replace_all(replace_all(base64_encode(bytes), "+", "-"), "/", "_");
+    text.resize(text.find_last_not_of('=') + 1);
+    return text;
+}
 
 // Returns true if the text ends in a base64 group of a single character, not counting padding. Such text is
 // invalid, and cjose aborts the process when it decodes the padded form.

@@ -84,6 +84,15 @@ Result<KeyHandle> from_openssl(const EVP_PKEY* key) {
     return own(made);
 }
 
+std::unique_ptr<BIO, decltype(&BIO_free)> pem_reader(std::string_view pem) {
+    return {BIO_new_mem_buf(pem.data(), static_cast<int>(std::min(pem.size(), kJwksBytesMax))), BIO_free};
+}
+
+// Keeps OpenSSL from prompting on the terminal.
+int no_password(char* /*buffer*/, int /*size*/, int /*writing*/, void* /*context*/) {
+    return -1;
+}
+
 }  // namespace
 
 Result<SigningKey> SigningKey::make(const std::string& id) {
@@ -109,9 +118,7 @@ Result<SigningKey> SigningKey::read(std::string_view secret) {
 
 Result<SigningKey> SigningKey::from_pem(std::string_view text) {
     if (text.size() > kJwksBytesMax) return bad_key("a PEM text has more than {} bytes", kJwksBytesMax);
-    const std::unique_ptr<BIO, decltype(&BIO_free)> in(
-        BIO_new_mem_buf(text.data(), static_cast<int>(text.size())), BIO_free);
-    pem_password_cb* const no_password = [](char*, int, int, void*) { return -1; };
+    const auto in = pem_reader(text);
     const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key(
         in ? PEM_read_bio_PrivateKey(in.get(), nullptr, no_password, nullptr) : nullptr, EVP_PKEY_free);
     if (!key || EVP_PKEY_get_base_id(key.get()) != EVP_PKEY_RSA)
@@ -132,6 +139,13 @@ Result<SigningKey> SigningKey::from_pem(std::string_view text) {
     return out;
 }
 
+Result<SigningKey> SigningKey::hmac(std::string_view secret) {
+    const Json jwk = {{"kty", "oct"}, {"k", base64_url(secret)}};
+    SigningKey out;
+    DROVER_TRY(out.key_, import(jwk.dump()));
+    return out;
+}
+
 std::string SigningKey::secret() const {
     return show(key_, true).dump();
 }
@@ -141,6 +155,19 @@ std::string SigningKey::public_key() const {
     key["use"] = "sig";
     key["alg"] = "RS256";
     return key.dump();
+}
+
+Result<std::string> certificate_thumbprint(std::string_view pem, const std::string& hash) {
+    const auto in = pem_reader(pem);
+    const std::unique_ptr<X509, decltype(&X509_free)> certificate(
+        in ? PEM_read_bio_X509(in.get(), nullptr, no_password, nullptr) : nullptr, X509_free);
+    if (!certificate) return bad_key("expected a certificate in PEM");
+    const auto* algorithm = EVP_get_digestbyname(hash.c_str());
+    std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
+    unsigned size = 0;
+    if (!algorithm || X509_digest(certificate.get(), algorithm, digest.data(), &size) != 1)
+        return bad_key("cannot hash the certificate with {}", hash);
+    return base64_url(std::string(digest.begin(), digest.begin() + size));
 }
 
 Status PublicKeys::add(KeyHandle handle) {
@@ -196,8 +223,7 @@ Result<PublicKeys> PublicKeys::from_pem(const std::vector<std::string>& texts) {
     PublicKeys out;
     for (const auto& text : texts) {
         if (text.size() > kJwksBytesMax) return bad_key("a PEM text has more than {} bytes", kJwksBytesMax);
-        const std::unique_ptr<BIO, decltype(&BIO_free)> in(
-            BIO_new_mem_buf(text.data(), static_cast<int>(text.size())), BIO_free);
+        const auto in = pem_reader(text);
         char *name = nullptr, *header = nullptr;
         unsigned char* bytes = nullptr;
         long size = 0;

@@ -15,14 +15,16 @@ namespace drover::jwt {
 
 using KeyHandle = std::shared_ptr<const _cjose_jwk_int>;
 
-// A 2048-bit RSA key. `id` becomes the `kid` header of its tokens.
 class SigningKey {
  public:
+    // Generates a 2048-bit RSA key. `id` becomes the `kid` header of its tokens.
     static Result<SigningKey> make(const std::string& id);
     // Parses the output of secret(). Error messages never include the key material.
     static Result<SigningKey> read(std::string_view secret);
     // Parses an unencrypted RSA private key. Its tokens have no `kid`.
     static Result<SigningKey> from_pem(std::string_view text);
+    // Wraps a shared secret for the HS algorithms. Such a key has no public part.
+    static Result<SigningKey> hmac(std::string_view secret);
 
     std::string secret() const;      // JWK with the private key; store it encrypted
     std::string public_key() const;  // JWK for publishing in a JWKS
@@ -31,6 +33,9 @@ class SigningKey {
  private:
     KeyHandle key_;
 };
+
+// Returns the value of an `x5t` header for the first certificate in `pem`. `hash` is "sha1" or "sha256".
+Result<std::string> certificate_thumbprint(std::string_view pem, const std::string& hash);
 
 class PublicKeys {
  public:

@@ -107,16 +107,19 @@ Status check_names(const Claims& claims, const Expected& expected) {
 
 }  // namespace
 
-Result<std::string> sign(const SigningKey& key, const Claims& claims) {
+Result<std::string> sign(const SigningKey& key, const Claims& claims, Headers headers) {
     cjose_err error{};
     const std::unique_ptr<cjose_header_t, decltype(&cjose_header_release)> header(cjose_header_new(&error),
                                                                                   cjose_header_release);
-    const char* id = cjose_jwk_get_kid(key.handle().get(), nullptr);
+    headers.emplace(CJOSE_HDR_ALG, "RS256");
+    headers.emplace("typ", "JWT");
+    if (const char* id = cjose_jwk_get_kid(key.handle().get(), nullptr)) headers.emplace(CJOSE_HDR_KID, id);
+    const auto set_header = [&](const auto& field) {
+        return cjose_header_set(header.get(), field.first.c_str(), field.second.c_str(), &error);
+    };
     const auto text = claims.dump(-1, ' ', false, Claims::error_handler_t::replace);
     Jws jws(nullptr, cjose_jws_release);
-    if (header && cjose_header_set(header.get(), CJOSE_HDR_ALG, "RS256", &error) &&
-        cjose_header_set(header.get(), "typ", "JWT", &error) &&
-        (!id || cjose_header_set(header.get(), CJOSE_HDR_KID, id, &error)))
+    if (header && std::ranges::all_of(headers, set_header))
         jws.reset(cjose_jws_sign(key.handle().get(), header.get(),
                                  reinterpret_cast<const uint8_t*>(text.data()), text.size(), &error));
     const char* out = nullptr;  // owned by jws

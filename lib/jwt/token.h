@@ -2,6 +2,7 @@
 // Signs and verifies JSON Web Tokens.
 #pragma once
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -17,7 +18,10 @@ using Claims = nlohmann::json;  // always an object
 
 constexpr size_t kTokenBytesMax = 16u << 10;
 
-Result<std::string> sign(const SigningKey& key, const Claims& claims);  // signs the claims with RS256
+using Headers = std::map<std::string, std::string>;
+
+// Signs the claims. Unless `headers` sets them, `alg` is RS256, `typ` is JWT and `kid` is the key's ID.
+Result<std::string> sign(const SigningKey& key, const Claims& claims, Headers headers = {});
 
 struct Expected {
     std::string issuer;                  // required `iss`; empty accepts any

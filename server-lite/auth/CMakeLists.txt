@@ -4,6 +4,7 @@ drover_server_module(
     authoritative_region.cpp
     authorizer.cpp
     login/claims.cpp
+    login/client_assertion.cpp
     login/jwt_verifier.cpp
     login/oidc.cpp
     login/providers.cpp

@@ -2,6 +2,7 @@
 drover_server_module(
   SRCS
     acl/acl_endpoint.cpp
+    acl/acl_responses.cpp
     acl/identity_endpoint.cpp
     acl/login_endpoint.cpp
     common.cpp

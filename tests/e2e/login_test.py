@@ -1,18 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """JWT and OIDC logins create tokens according to binding rules, and rejected logins report the reason."""
+import contextlib
+import hashlib
+import hmac
+import http.client
 import json
 import os
+import ssl
 import subprocess
 import sys
 import time
 import unittest
 import urllib.parse
 import urllib.request
+from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, free_ports, wait_for  # noqa: E402
-from oidc import Provider  # noqa: E402
+from oidc import Provider, SigningKey, decoded, encoded  # noqa: E402
 
 
 class Login(unittest.TestCase):
@@ -89,6 +95,71 @@ class Login(unittest.TestCase):
                     json.dumps({"JWTValidationPubKeys": [provider.key.public_pem()],
                                 "ClaimMappings": {"team": "team"}}))
         self.assertEqual(self.login(provider.token(**claims)).returncode, 0)
+
+    def assertion_of_login(self) -> tuple[dict[str, str], bytes, bytes]:
+        """Logs in, checks the claims of the client assertion, and returns its header, signed text and signature."""
+        provider = self.provider
+        login = {"AuthMethodName": "oidc", "RedirectURI": provider.url, "ClientNonce": "nonce"}
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", provider.port)) as browser:
+            browser.request("GET", self.agent.put("/v1/acl/oidc/auth-url", login)["AuthURL"])
+            redirect = dict(urllib.parse.parse_qsl(browser.getresponse().headers["Location"].partition("?")[2]))
+        self.agent.put("/v1/acl/oidc/complete-auth", {**login, "State": redirect["state"], "Code": redirect["code"]})
+        text, _, signature = provider.assertions.pop().rpartition(".")
+        header, claims = (json.loads(decoded(part)) for part in text.split("."))
+        self.assertEqual([claims[name] for name in ("iss", "sub", "aud")], [provider.CLIENT] * 2 + [provider.url])
+        self.assertTrue(claims["jti"] and claims["nbf"] <= time.time() < claims["exp"], claims)
+        return header, text.encode(), decoded(signature)
+
+    def test_client_assertions(self) -> None:
+        provider, key, secret = self.provider, SigningKey(), "s" * 32
+        provider.people = {"sub": "alice"}
+        wait_for("the feature level", lambda: "raised the feature level" in self.agent.log())
+
+        def configure(source: str, client_secret: str = "redacted", **assertion: Any) -> Any:
+            return self.method("OIDC", {"OIDCDiscoveryURL": provider.url, "OIDCClientID": provider.CLIENT,
+                                        "OIDCClientSecret": client_secret, "AllowedRedirectURIs": [provider.url],
+                                        "OIDCClientAssertion": {"KeySource": source, **assertion}})
+
+        configure("nomad", secret)
+        self.rule("oidc", "", "policy", "look")
+        header, text, signature = self.assertion_of_login()
+        published, = self.agent.get("/.well-known/jwks.json")["keys"]
+        self.assertEqual(header["kid"], published["kid"])
+        padded = pow(int.from_bytes(signature), 65537, int.from_bytes(decoded(published["n"])))
+        self.assertEqual(padded.to_bytes(256)[-32:], hashlib.sha256(text).digest())
+
+        configure("client_secret", ExtraHeaders={"tenant": "a"})  # the placeholder keeps the stored secret
+        header, text, signature = self.assertion_of_login()
+        self.assertEqual(header, {"alg": "HS256", "typ": "JWT", "tenant": "a"})
+        self.assertEqual(signature, hmac.digest(secret.encode(), text, "sha256"))
+
+        pem, certificate, file = key.pem.decode(), key.certificate(), Path(self.agent.dir, "client.pem")
+        file.write_text(pem + certificate)
+        der = ssl.PEM_cert_to_DER_cert(certificate)
+        for private_key, name, key_id in (
+                ({"PemKey": pem, "KeyID": "one"}, "kid", "one"),
+                ({"PemKey": "redacted", "PemCert": certificate}, "x5t#S256", encoded(hashlib.sha256(der).digest())),
+                ({"PemKeyFile": str(file), "PemCertFile": str(file), "KeyIDHeader": "x5t"}, "x5t",
+                 encoded(hashlib.sha1(der).digest()))):
+            self.assertNotIn("PRIVATE KEY", str(configure("private_key", PrivateKey=private_key, KeyAlgorithm="RS384")))
+            header, text, signature = self.assertion_of_login()
+            self.assertEqual(header, {"alg": "RS384", "typ": "JWT", name: key_id})
+            self.assertEqual(signature, key.use("dgst", "-sha384", "-sign", stdin=text))
+        file.unlink()
+        self.assertRaisesRegex(Exception, "cannot sign the client assertion.*client.pem", self.assertion_of_login)
+
+        invalid: list[tuple[str, dict[str, Any], str]] = [
+            ("vault", {}, "expected one of"),
+            ("nomad", {"ExtraHeaders": {"alg": "none"}}, "cannot set"),
+            ("client_secret", {"KeyAlgorithm": "HS512"}, "at least 64"),
+            ("private_key", {}, "set PrivateKey"),
+            ("private_key", {"PrivateKey": {"PemKey": pem}}, "exactly one of KeyID"),
+            ("private_key", {"PrivateKey": {"PemKey": certificate, "KeyID": "a"}}, "RSA private key"),
+            ("private_key", {"PrivateKey": {"PemKey": "redacted", "KeyID": "a"}}, "placeholder"),
+            ("private_key", {"PrivateKey": {"PemKeyFile": "key.pem", "KeyID": "a"}}, "absolute"),
+        ]
+        for source, assertion, error in invalid:
+            self.assertRaisesRegex(Exception, f"400 .*{error}", configure, source, **assertion)
 
     def test_oidc_browser_login(self) -> None:
         provider, callback = self.provider, f"localhost:{free_ports(1)[0]}"

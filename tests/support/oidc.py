@@ -17,6 +17,10 @@ def encoded(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
+def decoded(text: str) -> bytes:
+    return base64.urlsafe_b64decode(text + "==")
+
+
 class SigningKey:
     """An RS256 key that signs with the openssl command."""
 
@@ -40,10 +44,17 @@ class SigningKey:
     def sign(self, claims: dict[str, Any]) -> str:
         head = {"alg": "RS256", "typ": "JWT", "kid": self.id}
         text = ".".join(encoded(json.dumps(part).encode()) for part in (head, claims))
+        return text + "." + encoded(self.use("dgst", "-sha256", "-sign", stdin=text.encode()))
+
+    def certificate(self) -> str:
+        return self.use("req", "-x509", "-subj", "/CN=test", "-key").decode()
+
+    def use(self, *args: str, stdin: bytes = b"") -> bytes:
+        """Runs openssl with a file that holds the key as its last argument."""
         with tempfile.NamedTemporaryFile() as file:
             file.write(self.pem)
             file.flush()
-            return text + "." + encoded(self.openssl("dgst", "-sha256", "-sign", file.name, stdin=text.encode()))
+            return self.openssl(*args, file.name, stdin=stdin)
 
 
 class Provider:
@@ -54,6 +65,7 @@ class Provider:
         self.people: dict[str, Any] = {}  # claims of the user who logs in
         self.codes: dict[str, dict[str, str]] = {}  # parameters of pending logins, by authorization code
         self.asked: list[str] = []
+        self.assertions: list[str] = []  # the client assertions received, for the test to verify
         self.server: ThreadingHTTPServer | None = None
         self.port = 0
         self.start()
@@ -125,7 +137,11 @@ class Provider:
         begun = self.codes.pop(fields.get("code", ""), None)
         verifier = encoded(hashlib.sha256(fields.get("code_verifier", "").encode()).digest())
         client = ":".join(urllib.parse.quote(part, safe="") for part in (self.CLIENT, self.SECRET))
-        if authorization != "Basic " + base64.b64encode(client.encode()).decode():
+        if fields.get("client_assertion_type") == "urn:ietf:params:oauth:client-assertion-type:jwt-bearer":
+            if authorization or "client_secret" in fields:
+                return 400, {"error": "invalid_request", "error_description": "two authentication methods"}
+            self.assertions.append(fields["client_assertion"])
+        elif authorization != "Basic " + base64.b64encode(client.encode()).decode():
             return 401, {"error": "invalid_client"}
         if not begun or begun["code_challenge"] != verifier or begun["redirect_uri"] != fields["redirect_uri"]:
             return 400, {"error": "invalid_grant", "error_description": "no such code"}

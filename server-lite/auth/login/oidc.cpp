@@ -6,21 +6,19 @@
 #include "base/strings.h"
 #include "crypto/digest.h"
 #include "http/url.h"
+#include "jwt/base64url.h"
 #include "proto/cluster/login.pb.h"
+#include "server-lite/auth/login/client_assertion.h"
 #include "server-lite/keyring/keyring.h"
 
 namespace drover::server {
 namespace {
 
 using http::escape_segment;
+using jwt::base64_url;
 
 constexpr int64_t kLoginTimeoutNs = 10 * kMinute;  // time allowed for logging in at the provider
-
-std::string base64_url(std::string_view bytes) {
-    auto text = replace_all(replace_all(base64_encode(bytes), "+", "-"), "/", "_");
-    text.resize(text.find_last_not_of('=') + 1);
-    return text;
-}
+constexpr const char* kAssertionType = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
 
 std::optional<std::string> from_base64_url(std::string_view text) {
     auto usual = replace_all(replace_all(text, "-", "+"), "_", "/");
@@ -101,8 +99,10 @@ Result<jwt::Claims> call_provider(IdentityProviders& providers, http::Request re
 // once.
 Result<jwt::Claims> exchange_code(IdentityProviders& providers, const OidcDiscovery& provider,
                                   const model::ACLAuthMethodConfig& config,
-                                  const cluster::OidcCompleteRequest& request, const std::string& verifier) {
-    const auto &id = config.oidc_client_id(), &secret = config.oidc_client_secret();
+                                  const cluster::OidcCompleteRequest& request, const std::string& verifier,
+                                  const std::string& assertion) {
+    const auto& id = config.oidc_client_id();
+    const auto secret = assertion.empty() ? config.oidc_client_secret() : "";
     const bool basic_auth = !secret.empty() && !provider.secret_in_body;
     http::Request http_request;
     http_request.method = "POST";
@@ -116,7 +116,9 @@ Result<jwt::Claims> exchange_code(IdentityProviders& providers, const OidcDiscov
                                   {"redirect_uri", request.redirect_uri()},
                                   {"code_verifier", verifier},
                                   {"client_id", basic_auth ? "" : id},
-                                  {"client_secret", basic_auth ? "" : secret}});
+                                  {"client_secret", basic_auth ? "" : secret},
+                                  {"client_assertion_type", assertion.empty() ? "" : kAssertionType},
+                                  {"client_assertion", assertion}});
     return call_provider(providers, std::move(http_request), discovery_ca(config));
 }
 
@@ -165,13 +167,19 @@ void oidc_url(Runtime& runtime, const Keyring& keyring, IdentityProviders& provi
 
 void oidc_complete(Runtime& runtime, const Keyring& keyring, IdentityProviders& providers,
                    const AuthMethodPtr& method, const cluster::OidcCompleteRequest& request,
-                   ResultCallback<jwt::Claims> done) {
+                   const std::optional<jwt::SigningKey>& cluster_key, ResultCallback<jwt::Claims> done) {
     auto verifier = decrypt_state(runtime, keyring, request);
     if (!verifier) return done(std::move(verifier).error());
-    const auto exchange = [&runtime, &providers, method, request, verifier = *verifier,
+    const auto exchange = [&runtime, &providers, method, request, cluster_key, verifier = *verifier,
                            done](const OidcDiscovery& provider) {
         const auto& config = method->config();
-        const auto tokens = exchange_code(providers, provider, config, request, verifier);
+        Result<std::string> assertion = std::string();
+        if (config.has_oidc_client_assertion())
+            assertion = sign_client_assertion(runtime, config, cluster_key);
+        if (!assertion)
+            return done(make_error(Code::Internal, "the leader cannot sign the client assertion: {}",
+                                   assertion.error().message()));
+        const auto tokens = exchange_code(providers, provider, config, request, verifier, *assertion);
         if (!tokens) return done(tokens.error());
         const auto then = [&providers, method, provider, nonce = request.client_nonce(),
                            access = string_claim(*tokens, "access_token"), done](Result<jwt::Claims> claims) {

@@ -21,9 +21,10 @@ using ActiveRootKey = std::function<void(ResultCallback<std::string>)>;
 void oidc_url(Runtime& runtime, const Keyring& keyring, IdentityProviders& providers,
               const ActiveRootKey& active_key, const AuthMethodPtr& method,
               const cluster::OidcUrlRequest& request, ResultCallback<std::string> done);
-// Exchanges the authorization code, verifies the ID token and yields the user's claims.
+// Exchanges the authorization code, verifies the ID token and yields the user's claims. `cluster_key` signs
+// the client assertion, if the method asks for that.
 void oidc_complete(Runtime& runtime, const Keyring& keyring, IdentityProviders& providers,
                    const AuthMethodPtr& method, const cluster::OidcCompleteRequest& request,
-                   ResultCallback<jwt::Claims> done);
+                   const std::optional<jwt::SigningKey>& cluster_key, ResultCallback<jwt::Claims> done);
 
 }  // namespace drover::server

@@ -10,6 +10,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
+#include "server-lite/endpoints/acl/acl_responses.h"
 #include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/fsm/apply_access.h"
 
@@ -23,10 +24,6 @@ constexpr std::string_view kResetFile = "acl-bootstrap-reset";
 using model::ACLPolicy;
 using model::ACLRole;
 using model::ACLToken;
-
-cluster::RoleResponse role_at(const State& state, uint64_t index) {
-    return written_at<cluster::RoleResponse, AccessRoles>(state, index, &cluster::RoleResponse::mutable_role);
-}
 
 // ---- tokens
 
@@ -55,10 +52,11 @@ void bootstrap(Replica& replica, const cluster::AccessBootstrapRequest& r,
     token.set_create_time(replica.runtime.unix_now());
     if (auto status = check_token_change(*replica.store.snapshot(), change); !status)
         return done(std::move(status).error());
+    const auto respond = respond_with_row<cluster::TokenResponse, AccessTokens>(token.accessor_id());
     propose_change<cluster::TokenResponse>(replica, r.write(), std::move(change), std::move(done),
-                                           [reset](const State& state, uint64_t index) {
+                                           [reset, respond](const State& state, uint64_t index) {
                                                if (!reset.empty()) static_cast<void>(remove_tree(reset));
-                                               return token_at(state, index);
+                                               return respond(state, index);
                                            });
 }
 
@@ -84,16 +82,17 @@ Status complete_token(const Replica& replica, const State& state, ACLToken& toke
         link.set_id(role->id());
         link.set_name(role->name());
     }
-    // The expiration time overrides the TTL. Nomad returns both fields, so clients may send both back.
-    if (token.expiration_time() != 0) token.clear_expiration_ttl();
+    // The expiration time overrides the TTL. A read returns both fields, so clients may send both back.
+    const bool uses_ttl = token.expiration_time() == 0 && token.expiration_ttl() != 0;
     if (!is_new) {
         if (token.global() != before->global())
             return invalid("a token cannot be changed between global and local");
         if (token.secret_id().empty()) token.set_secret_id(before->secret_id());
-        if (token.expiration_ttl() != 0 ||
+        if ((uses_ttl && token.expiration_ttl() != before->expiration_ttl()) ||
             (token.expiration_time() != 0 && token.expiration_time() != before->expiration_time()))
             return invalid("a token's time of expiry cannot be changed");
         token.set_expiration_time(before->expiration_time());
+        token.set_expiration_ttl(before->expiration_ttl());
         token.set_create_time(before->create_time());
         return {};
     }
@@ -108,8 +107,7 @@ Status complete_token(const Replica& replica, const State& state, ACLToken& toke
     } else if (!is_uuid(token.accessor_id()) || !is_uuid(token.secret_id())) {
         return invalid("AccessorID and SecretID must be UUIDs");
     }
-    if (token.expiration_ttl() != 0) token.set_expiration_time(now + token.expiration_ttl());
-    token.clear_expiration_ttl();
+    if (uses_ttl) token.set_expiration_time(now + std::min(token.expiration_ttl(), INT64_MAX - now));
     const auto& limits = replica.options.config->acl();
     const auto shortest = limits.token_min_expiration_ttl(), longest = limits.token_max_expiration_ttl();
     if (const auto life = token.expiration_time() - now;
@@ -128,7 +126,8 @@ void put_token(Replica& replica, const cluster::PutTokenRequest& r, Reply<cluste
     *change.add_tokens() = token;
     if (auto status = check_token_change(*replica.store.snapshot(), change); !status)
         return done(std::move(status).error());
-    propose_change<cluster::TokenResponse>(replica, r.write(), std::move(change), std::move(done), token_at);
+    const auto respond = respond_with_row<cluster::TokenResponse, AccessTokens>(token.accessor_id());
+    propose_change<cluster::TokenResponse>(replica, r.write(), std::move(change), std::move(done), respond);
 }
 
 // ---- policies and roles
@@ -177,7 +176,8 @@ void put_role(Replica& replica, const cluster::PutRoleRequest& r, Reply<cluster:
     if (role.id().empty()) role.set_id(replica.runtime.new_uuid());
     cmd::AccessChange change;
     *change.add_roles() = role;
-    propose_change<cluster::RoleResponse>(replica, r.write(), std::move(change), std::move(done), role_at);
+    const auto respond = respond_with_row<cluster::RoleResponse, AccessRoles>(role.id());
+    propose_change<cluster::RoleResponse>(replica, r.write(), std::move(change), std::move(done), respond);
 }
 
 // ---- visibility
@@ -219,6 +219,7 @@ void fill_stub(Stub& stub, const Row& row) {
     stub.set_create_index(row.create_index());
     stub.set_modify_index(row.modify_index());
     stub.set_name(row.name());
+    stub.set_hash(content_hash(row));
 }
 
 }  // namespace
@@ -237,14 +238,13 @@ void register_acl_endpoints(Endpoints& e) {
     const auto policies = [](const auto&) { return Keys{watch::table(TableId::AccessPolicies)}; };
     const auto roles = [](const auto&) { return Keys{watch::table(TableId::AccessRoles)}; };
 
-    e.write<AccessBootstrapRequest, TokenResponse>(
-        "Access.Bootstrap", bind_handler(bootstrap, replica),
-        [](const auto&, const State& s, uint64_t index) { return token_at(s, index); });
+    e.write<AccessBootstrapRequest, TokenResponse>("Access.Bootstrap", bind_handler(bootstrap, replica),
+                                                   respond_to_retry<TokenResponse, AccessTokens>);
     e.read<ListRequest, TokenResponse>(
         "Access.WhoAmI", tokens, [caller](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto who, caller(r, s));
             if (who->token) {
-                *out.mutable_token() = *who->token;
+                set_object(out, *who->token);
             } else if (who->node) {
                 out.set_bearer("node " + who->node->id());
             } else if (who->workload) {
@@ -306,11 +306,12 @@ void register_acl_endpoints(Endpoints& e) {
         "Access.GetPolicy", policies, [caller](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto who, caller(r, s));
             if (!has_policy(s, *who, r.name())) return permission_denied();
-            if (const auto policy = s.access_policies.get(r.name())) *out.mutable_policy() = *policy;
+            if (const auto policy = s.access_policies.get(r.name())) set_object(out, *policy);
             return s.table(TableId::AccessPolicies);
         });
     e.write<PutPolicyRequest, WriteMeta>("Access.PutPolicy", bind_handler(put_policy, replica));
     e.write<DeleteByNameRequest, WriteMeta>("Access.DeletePolicy", [&replica](auto r, auto done) {
+        if (auto on = require_acls(replica); !on) return done(std::move(on).error());
         cmd::AccessChange change;
         change.add_removed_policies(r->name());
         propose_change(replica, r->write(), std::move(change), std::move(done));
@@ -338,13 +339,13 @@ void register_acl_endpoints(Endpoints& e) {
             DROVER_TRY(const auto who, caller(r, s));
             if (!who->rights.management() && (!who->token || who->token->accessor_id() != r.name()))
                 return permission_denied();
-            if (const auto token = s.access_tokens.get(r.name())) *out.mutable_token() = *token;
+            if (const auto token = s.access_tokens.get(r.name())) set_object(out, *token);
             return s.table(TableId::AccessTokens);
         });
-    e.write<PutTokenRequest, TokenResponse>(
-        "Access.PutToken", bind_handler(put_token, replica),
-        [](const auto&, const State& s, uint64_t index) { return token_at(s, index); });
+    e.write<PutTokenRequest, TokenResponse>("Access.PutToken", bind_handler(put_token, replica),
+                                            respond_to_retry<TokenResponse, AccessTokens>);
     e.write<DeleteByNameRequest, WriteMeta>("Access.DeleteToken", [&replica](auto r, auto done) {
+        if (auto on = require_acls(replica); !on) return done(std::move(on).error());
         if (!replica.store.snapshot()->access_tokens.get(r->name()))
             return done(invalid("token does not exist: " + r->name()));
         cmd::AccessChange change;
@@ -357,7 +358,7 @@ void register_acl_endpoints(Endpoints& e) {
             DROVER_TRY(const auto who, caller(r, s));
             s.access_roles.each([&](std::string_view, const RowPtr<AccessRoles>& role) {
                 if (role->id().starts_with(r.query().prefix()) && has_role(*who, role->id()))
-                    *out.add_roles() = *role;
+                    (*out.add_roles() = *role).set_hash(content_hash(*role));
             });
             return s.table(TableId::AccessRoles);
         });
@@ -367,13 +368,13 @@ void register_acl_endpoints(Endpoints& e) {
             auto role = s.access_roles.get(r.name());
             for (const auto& named : s.access_roles.in(AccessRoles::ByName, r.name())) role = named;
             if (!has_role(*who, role ? role->id() : "")) return permission_denied();
-            if (role) *out.mutable_role() = *role;
+            if (role) set_object(out, *role);
             return s.table(TableId::AccessRoles);
         });
-    e.write<PutRoleRequest, RoleResponse>(
-        "Access.PutRole", bind_handler(put_role, replica),
-        [](const auto&, const State& s, uint64_t index) { return role_at(s, index); });
+    e.write<PutRoleRequest, RoleResponse>("Access.PutRole", bind_handler(put_role, replica),
+                                          respond_to_retry<RoleResponse, AccessRoles>);
     e.write<DeleteByNameRequest, WriteMeta>("Access.DeleteRole", [&replica](auto r, auto done) {
+        if (auto on = require_acls(replica); !on) return done(std::move(on).error());
         if (!replica.store.snapshot()->access_roles.get(r->name()))
             return done(Error(Code::NotFound, "ACL role not found"));
         cmd::AccessChange change;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Helpers shared by the ACL, login and namespace endpoints, whose writes respond with the written row.
+// Helpers shared by the ACL, login and namespace endpoints.
 #pragma once
 #include <algorithm>
 
@@ -41,21 +41,6 @@ void propose_change(Replica& replica, const cluster::WriteOptions& write, Change
                     Reply<cluster::WriteMeta> done) {
     propose_change<cluster::WriteMeta>(replica, write, std::move(change), std::move(done),
                                        [](const State&, uint64_t index) { return written_meta(index); });
-}
-
-// Returns a response with the row that the log entry at `index` wrote.
-template <class Response, class T>
-Response written_at(const State& state, uint64_t index, typename T::Row* (Response::*row)()) {
-    Response response;
-    response.mutable_meta()->set_index(index);
-    state.of<T>().each([&](std::string_view, const RowPtr<T>& one) {
-        if (one->modify_index() == index) *(response.*row)() = *one;
-    });
-    return response;
-}
-inline cluster::TokenResponse token_at(const State& state, uint64_t index) {
-    return written_at<cluster::TokenResponse, AccessTokens>(state, index,
-                                                            &cluster::TokenResponse::mutable_token);
 }
 
 }  // namespace drover::server

@@ -7,10 +7,13 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/login.pb.h"
 #include "server-lite/auth/login/claims.h"
+#include "server-lite/auth/login/client_assertion.h"
 #include "server-lite/auth/login/oidc.h"
+#include "server-lite/endpoints/acl/acl_responses.h"
 #include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/leader/key_rotator.h"
+#include "server-lite/leader/signer.h"
 
 namespace drover::server {
 namespace {
@@ -21,13 +24,6 @@ constexpr std::string_view kNameFormat = "${auth_method_type}-${auth_method_name
 using cluster::AuthMethodResponse;
 using cluster::BindingRuleResponse;
 using cluster::TokenResponse;
-
-AuthMethodResponse method_at(const State& state, uint64_t index) {
-    return written_at<AuthMethodResponse, AuthMethods>(state, index, &AuthMethodResponse::mutable_method);
-}
-BindingRuleResponse rule_at(const State& state, uint64_t index) {
-    return written_at<BindingRuleResponse, BindingRules>(state, index, &BindingRuleResponse::mutable_rule);
-}
 
 // ---- auth methods
 
@@ -74,9 +70,6 @@ Status check_config(const std::string& type, const model::ACLAuthMethodConfig& c
     }
     if (config.oidc_discovery_url().empty()) return invalid("Config: OIDCDiscoveryURL is missing");
     if (config.oidc_client_id().empty()) return invalid("Config: OIDCClientID is missing");
-    if (config.allowed_redirect_uris().empty()) return invalid("Config: AllowedRedirectURIs are missing");
-    if (config.has_oidc_client_assertion())
-        return invalid("Config: OIDCClientAssertion is not supported: give an OIDCClientSecret, or none");
     return {};
 }
 
@@ -90,12 +83,33 @@ void keep_omitted_fields(const model::ACLAuthMethod& before, model::ACLAuthMetho
     method.set_create_time(before.create_time());
 }
 
+// Replaces the placeholder of a redacted secret with the stored secret.
+Status restore_secret(std::string_view field, const std::string& stored, std::string& secret) {
+    if (secret != kRedactedSecret) return {};
+    if (stored.empty())
+        return invalid(fmt::format("Config: {} is the placeholder \"{}\": provide the real value again",
+                                   field, kRedactedSecret));
+    secret = stored;
+    return {};
+}
+
+Status restore_secrets(const model::ACLAuthMethodConfig& stored, model::ACLAuthMethodConfig& config) {
+    if (config.oidc_client_assertion().has_private_key()) {
+        auto& key = *config.mutable_oidc_client_assertion()->mutable_private_key();
+        DROVER_CHECK(restore_secret("PemKey", stored.oidc_client_assertion().private_key().pem_key(),
+                                    *key.mutable_pem_key()));
+    }
+    return restore_secret("OIDCClientSecret", stored.oidc_client_secret(),
+                          *config.mutable_oidc_client_secret());
+}
+
 Status complete_method(const Replica& replica, const State& state, model::ACLAuthMethod& method) {
     DROVER_CHECK(require_acls(replica));
     DROVER_CHECK(check_name("auth method", method.name()));
     method.set_create_time(replica.runtime.unix_now());
     method.set_modify_time(method.create_time());
-    if (const auto before = state.auth_methods.get(method.name())) keep_omitted_fields(*before, method);
+    const auto before = state.auth_methods.get(method.name());
+    if (before) keep_omitted_fields(*before, method);
     if (method.type() != "OIDC" && method.type() != "JWT")
         return invalid(fmt::format("auth method type \"{}\": OIDC or JWT is expected", method.type()));
     if (method.token_locality() != "local" && method.token_locality() != "global")
@@ -110,7 +124,12 @@ Status complete_method(const Replica& replica, const State& state, model::ACLAut
     if (method.token_name_format().empty()) method.set_token_name_format(std::string(kNameFormat));
     DROVER_CHECK(check_placeholders(method.token_name_format(), true));
     if (!method.has_config()) return invalid("the auth method has no Config");
-    return check_config(method.type(), method.config());
+    auto& config = *method.mutable_config();
+    DROVER_CHECK(check_config(method.type(), config));
+    DROVER_CHECK(restore_secrets(before ? before->config() : model::ACLAuthMethodConfig(), config));
+    if (config.oidc_client_assertion().ByteSizeLong() == 0) config.clear_oidc_client_assertion();
+    if (!config.has_oidc_client_assertion()) return {};
+    return complete_client_assertion(config).context("Config: OIDCClientAssertion");
 }
 
 void put_method(Replica& replica, const cluster::PutAuthMethodRequest& r, Reply<AuthMethodResponse> done) {
@@ -118,10 +137,12 @@ void put_method(Replica& replica, const cluster::PutAuthMethodRequest& r, Reply<
     auto& method = *change.add_auth_methods() = r.method();
     if (auto status = complete_method(replica, *replica.store.snapshot(), method); !status)
         return done(std::move(status).error());
-    propose_change<AuthMethodResponse>(replica, r.write(), std::move(change), std::move(done), method_at);
+    const auto respond = respond_with_row<AuthMethodResponse, AuthMethods>(method.name());
+    propose_change<AuthMethodResponse>(replica, r.write(), std::move(change), std::move(done), respond);
 }
 
 void remove_method(Replica& replica, const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
+    if (auto on = require_acls(replica); !on) return done(std::move(on).error());
     if (!replica.store.snapshot()->auth_methods.get(r.name()))
         return done(Error(Code::NotFound, "ACL auth-method not found"));
     cmd::LoginChange change;
@@ -165,10 +186,12 @@ void put_rule(Replica& replica, const cluster::PutBindingRuleRequest& r, Reply<B
     auto& rule = *change.add_binding_rules() = r.rule();
     if (auto status = complete_rule(replica, *replica.store.snapshot(), rule); !status)
         return done(std::move(status).error());
-    propose_change<BindingRuleResponse>(replica, r.write(), std::move(change), std::move(done), rule_at);
+    const auto respond = respond_with_row<BindingRuleResponse, BindingRules>(rule.id());
+    propose_change<BindingRuleResponse>(replica, r.write(), std::move(change), std::move(done), respond);
 }
 
 void remove_rule(Replica& replica, const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
+    if (auto on = require_acls(replica); !on) return done(std::move(on).error());
     if (!replica.store.snapshot()->binding_rules.get(r.name()))
         return done(Error(Code::NotFound, "ACL binding rule not found"));
     cmd::LoginChange change;
@@ -202,9 +225,11 @@ void issue_token(Replica& replica, const model::ACLAuthMethod& method, const clu
     token->set_secret_id(replica.runtime.new_uuid());
     token->set_create_time(replica.runtime.unix_now());
     token->set_expiration_time(token->create_time() + method.max_token_ttl());
+    token->set_expiration_ttl(method.max_token_ttl());
     cmd::AccessChange change;
     *change.add_tokens() = std::move(*token);
-    propose_change<TokenResponse>(replica, write, std::move(change), std::move(done), token_at);
+    const auto respond = respond_with_row<TokenResponse, AccessTokens>(change.tokens(0).accessor_id());
+    propose_change<TokenResponse>(replica, write, std::move(change), std::move(done), respond);
 }
 
 void jwt_login(Replica& replica, IdentityProviders& providers, const cluster::JwtLoginRequest& r,
@@ -250,17 +275,25 @@ void begin_oidc(Replica& replica, Keyring& keyring, IdentityProviders& providers
 }
 
 void complete_oidc(Replica& replica, Keyring& keyring, IdentityProviders& providers,
-                   const cluster::OidcCompleteRequest& r, Reply<TokenResponse> done) {
+                   const DutyRef<Signer>& current_signer, const cluster::OidcCompleteRequest& r,
+                   Reply<TokenResponse> done) {
     const auto method = method_for(replica, r.auth_method(), "OIDC");
     if (!method) return done(method.error());
     if (auto good = check_redirect(**method, r.redirect_uri(), r.client_nonce()); !good)
         return done(std::move(good).error());
     if (r.code().empty() || r.state().empty()) return done(invalid("Code and State are needed"));
-    oidc_complete(replica.runtime, keyring, providers, *method, r,
-                  [&replica, method = *method, write = r.write(),
-                   done = std::move(done)](const Result<jwt::Claims>& claims) {
-                      claims ? issue_token(replica, *method, write, *claims, done) : done(claims.error());
-                  });
+    const auto complete = [&replica, &keyring, &providers, method = *method, r,
+                           done](const std::optional<jwt::SigningKey>& cluster_key) {
+        oidc_complete(replica.runtime, keyring, providers, method, r, cluster_key,
+                      [&replica, method, write = r.write(), done](const Result<jwt::Claims>& claims) {
+                          claims ? issue_token(replica, *method, write, *claims, done) : done(claims.error());
+                      });
+    };
+    if (!signs_with_cluster_key((*method)->config())) return complete(std::nullopt);
+    const auto signer = current_signer();
+    if (!signer) return done(no_leader_error());
+    signer->active(
+        [complete, done](const Result<jwt::SigningKey>& key) { key ? complete(*key) : done(key.error()); });
 }
 
 // ---- one-time tokens
@@ -291,8 +324,7 @@ TokenResponse exchanged(const State& state, const std::string& secret, uint64_t 
     TokenResponse response;
     response.mutable_meta()->set_index(index);
     for (const auto& used : state.one_time_tokens.in(OneTimeTokens::BySecret, secret))
-        if (const auto token = state.access_tokens.get(used->accessor_id()))
-            *response.mutable_token() = *token;
+        if (const auto token = state.access_tokens.get(used->accessor_id())) set_object(response, *token);
     return response;
 }
 
@@ -311,17 +343,20 @@ void exchange_one_time(Replica& replica, const cluster::OneTimeExchangeRequest& 
 }  // namespace
 
 void register_login_endpoints(Endpoints& e, Keyring& keyring, IdentityProviders& providers,
-                              const DutyRef<KeyRotator>& current_keys) {
+                              const DutyRef<KeyRotator>& current_keys,
+                              const DutyRef<Signer>& current_signer) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
     auto& resolver = e.resolver();
     const auto methods = [](const auto&) { return Keys{watch::table(TableId::AuthMethods)}; };
     const auto rules = [](const auto&) { return Keys{watch::table(TableId::BindingRules)}; };
-    const auto again = [](const auto&, const State& s, uint64_t index) { return token_at(s, index); };
+    const auto again = respond_to_retry<TokenResponse, AccessTokens>;
 
     e.read<ListRequest, AuthMethodListResponse>(
-        "Login.AuthMethods", methods, [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        "Login.AuthMethods", methods,
+        [&replica](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            DROVER_CHECK(require_acls(replica));
             s.auth_methods.each([&](std::string_view, const RowPtr<AuthMethods>& method) {
                 if (!method->name().starts_with(r.query().prefix())) return;
                 auto& stub = *out.add_methods();
@@ -330,22 +365,26 @@ void register_login_endpoints(Endpoints& e, Keyring& keyring, IdentityProviders&
                 stub.set_name(method->name());
                 stub.set_type(method->type());
                 stub.set_default_(method->default_());
+                stub.set_hash(content_hash(*method));
             });
             return s.table(TableId::AuthMethods);
         });
-    e.read<NameRequest, AuthMethodResponse>("Login.GetAuthMethod", methods,
-                                            [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-                                                if (const auto method = s.auth_methods.get(r.name()))
-                                                    *out.mutable_method() = *method;
-                                                return s.table(TableId::AuthMethods);
-                                            });
-    e.write<PutAuthMethodRequest, AuthMethodResponse>(
-        "Login.PutAuthMethod", bind_handler(put_method, replica),
-        [](const auto&, const State& s, uint64_t index) { return method_at(s, index); });
+    e.read<NameRequest, AuthMethodResponse>(
+        "Login.GetAuthMethod", methods,
+        [&replica](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            DROVER_CHECK(require_acls(replica));
+            if (const auto method = s.auth_methods.get(r.name())) set_object(out, *method);
+            return s.table(TableId::AuthMethods);
+        });
+    e.write<PutAuthMethodRequest, AuthMethodResponse>("Login.PutAuthMethod",
+                                                      bind_handler(put_method, replica),
+                                                      respond_to_retry<AuthMethodResponse, AuthMethods>);
     e.write<DeleteByNameRequest, WriteMeta>("Login.DeleteAuthMethod", bind_handler(remove_method, replica));
 
     e.read<ListRequest, BindingRuleListResponse>(
-        "Login.BindingRules", rules, [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        "Login.BindingRules", rules,
+        [&replica](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            DROVER_CHECK(require_acls(replica));
             s.binding_rules.each([&](std::string_view, const RowPtr<BindingRules>& rule) {
                 if (!rule->id().starts_with(r.query().prefix())) return;
                 auto& stub = *out.add_rules();
@@ -354,17 +393,20 @@ void register_login_endpoints(Endpoints& e, Keyring& keyring, IdentityProviders&
                 stub.set_id(rule->id());
                 stub.set_description(rule->description());
                 stub.set_auth_method(rule->auth_method());
+                stub.set_hash(content_hash(*rule));
             });
             return s.table(TableId::BindingRules);
         });
     e.read<NameRequest, BindingRuleResponse>(
-        "Login.GetBindingRule", rules, [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            if (const auto rule = s.binding_rules.get(r.name())) *out.mutable_rule() = *rule;
+        "Login.GetBindingRule", rules,
+        [&replica](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            DROVER_CHECK(require_acls(replica));
+            if (const auto rule = s.binding_rules.get(r.name())) set_object(out, *rule);
             return s.table(TableId::BindingRules);
         });
-    e.write<PutBindingRuleRequest, BindingRuleResponse>(
-        "Login.PutBindingRule", bind_handler(put_rule, replica),
-        [](const auto&, const State& s, uint64_t index) { return rule_at(s, index); });
+    e.write<PutBindingRuleRequest, BindingRuleResponse>("Login.PutBindingRule",
+                                                        bind_handler(put_rule, replica),
+                                                        respond_to_retry<BindingRuleResponse, BindingRules>);
     e.write<DeleteByNameRequest, WriteMeta>("Login.DeleteBindingRule", bind_handler(remove_rule, replica));
 
     e.write<JwtLoginRequest, TokenResponse>("Login.WithJwt", bind_handler(jwt_login, replica, providers),
@@ -372,7 +414,8 @@ void register_login_endpoints(Endpoints& e, Keyring& keyring, IdentityProviders&
     e.answer<OidcUrlRequest, OidcUrlResponse>(
         "Login.OidcUrl", bind_handler(begin_oidc, replica, keyring, providers, current_keys));
     e.write<OidcCompleteRequest, TokenResponse>(
-        "Login.OidcComplete", bind_handler(complete_oidc, replica, keyring, providers), again);
+        "Login.OidcComplete", bind_handler(complete_oidc, replica, keyring, providers, current_signer),
+        again);
     e.answer<StatusRequest, OneTimeTokenResponse>("Login.MakeOneTimeToken",
                                                   bind_handler(make_one_time, replica, resolver));
     e.write<OneTimeExchangeRequest, TokenResponse>(
