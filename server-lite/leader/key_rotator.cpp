@@ -97,6 +97,7 @@ void KeyRotator::propose_new(const Rotation& rotation, const std::string& id, Do
     const auto current = replica_.store.snapshot()->active_root_key();
     const int64_t now = replica_.runtime.unix_now();
     cmd::Command command;
+    command.set_request_id(rotation.request_id);
     auto& set = *command.mutable_root_key_set();
     set.set_replaces(current ? current->key_id() : "");
     set.set_reseal(rotation.full);
@@ -114,9 +115,11 @@ void KeyRotator::propose_new(const Rotation& rotation, const std::string& id, Do
     });
 }
 
-void KeyRotator::remove(const std::string& key_id, bool force, std::function<void(Result<uint64_t>)> done) {
+void KeyRotator::remove(const std::string& key_id, bool force, const std::string& request_id,
+                        std::function<void(Result<uint64_t>)> done) {
     if (auto retired = keyring_.retire(key_id); !retired) return done(std::move(retired).error());
     cmd::Command command;
+    command.set_request_id(request_id);
     command.mutable_root_key_remove()->set_key_id(key_id);
     command.mutable_root_key_remove()->set_force(force);
     term_.propose(std::move(command), [this, key_id, done = std::move(done)](Result<uint64_t> index) {
@@ -174,7 +177,7 @@ void KeyRotator::reconcile() {
             log_key_event("rotating an expired root key", expired, made ? Status() : Status(made.error()));
         });
     if (!unused.empty())
-        remove(unused, false, [unused](const Result<uint64_t>& index) {
+        remove(unused, false, "", [unused](const Result<uint64_t>& index) {
             log_key_event("removing an unused root key", unused, index ? Status() : Status(index.error()));
         });
     if (!busy && !old_key.empty()) reencrypt(old_key, "");

@@ -27,9 +27,11 @@ class KeyRotator final : public Duty {
     struct Rotation {
         bool full = false;         // also re-encrypt existing variables, in the background
         int64_t publish_time = 0;  // when the key becomes active, in Unix ns; 0: now
+        std::string request_id;    // deduplicates retries of a user's request
     };
     void rotate(const Rotation& rotation, Done done);
-    void remove(const std::string& key_id, bool force, std::function<void(Result<uint64_t> index)> done);
+    void remove(const std::string& key_id, bool force, const std::string& request_id,
+                std::function<void(Result<uint64_t> index)> done);
 
  private:
     bool is_only_server() const;

@@ -59,6 +59,22 @@ Status remove_key(Server& server, const std::string& id, bool force = false) {
     return removed ? Status() : Status(std::move(removed).error());
 }
 
+TEST(Variables, ARetriedKeyChangeIsAppliedOnce) {
+    auto server = start();
+    const auto old_key = rotate(*server, false);
+    cluster::KeyringRotateRequest rotation;
+    rotation.mutable_write()->set_request_id("rotation");
+    cluster::KeyringRemoveRequest removal;
+    removal.mutable_write()->set_request_id("removal");
+    removal.set_key_id(old_key);
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        const auto key =
+            ask<cluster::KeyringRotateResponse>(server->port(), "Keyring.Rotate", rotation).key();
+        EXPECT_TRUE(testing::call_rpc<cluster::WriteMeta>(server->port(), "Keyring.Remove", removal));
+        EXPECT_EQ(key_states(*server), (std::map<std::string, std::string>{{key.key_id(), "active"}}));
+    }
+}
+
 TEST(Variables, ACheckAndSetConflictReturnsTheCurrentValue) {
     auto server = start();
     auto request = writing("app/db", "one");
