@@ -78,9 +78,10 @@ TEST_F(EventsTest, ReportJobChangesInOrder) {
     const std::vector<std::string> expected = {"JobRegistered Evaluation " + registered.eval_id(),
                                                "PlanResult Allocation " + alloc.id(),
                                                "AllocationUpdated Allocation " + alloc.id()};
-    std::vector<std::string> received = follow({"Evaluation:web", "Allocation:" + alloc.id()}, before, 4);
-    // The plan also completes the evaluation; that event's position is unspecified.
+    std::vector<std::string> received = follow({"Evaluation:web", "Allocation:" + alloc.id()}, before, 5);
+    // The plan also completes the evaluation; the position of those events is unspecified.
     std::erase(received, "PlanResult Evaluation " + registered.eval_id());
+    EXPECT_EQ(std::erase(received, "EvaluationUpdated Evaluation " + registered.eval_id()), 1u);
     EXPECT_EQ(received, expected);
     EXPECT_EQ(follow({"Job"}, before, 2),
               (std::vector<std::string>{"JobRegistered Job web", "PlanResult Job web"}))

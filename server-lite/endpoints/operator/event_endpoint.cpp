@@ -99,7 +99,12 @@ class Subscription {
                     "topic \"{}\": Job, Allocation, another kind of object or \"*\" is expected, with "
                     "\":ID\" for one of them",
                     text);
-            subscription.keys_[topic].insert(colon == std::string::npos ? "*" : text.substr(colon + 1));
+            // A key can contain colons, as job IDs do, but a leading one is a repeated separator.
+            const auto key = colon == std::string::npos ? "*" : text.substr(colon + 1);
+            if (key.starts_with(':'))
+                return make_error(Code::InvalidArgument,
+                                  "Invalid key value pair {:?}: expected TOPIC or TOPIC:KEY", text);
+            subscription.keys_[topic].insert(key);
         }
         if (subscription.keys_.empty()) subscription.keys_["*"].insert("*");
         return subscription;
@@ -184,8 +189,16 @@ void append_event(const Change& change, const Subscription& subscription, const 
                 *event.mutable_payload()->mutable_allocation() = redactor.redact(spelled_alloc(row));
             else
                 set_payload(row, *event.mutable_payload());
-            if constexpr (std::is_same_v<T, Evals>)
+            if constexpr (std::is_same_v<T, Jobs>) event.mutable_payload()->set_deleted(!after);
+            if constexpr (std::is_same_v<T, Evals>) {
                 redactor.redact_nodes(*event.mutable_payload()->mutable_evaluation());
+                // A plan's log entry also updates its evaluations. Nomad does that in a separate entry, and
+                // consumers select its event by type.
+                if (change.cause == "PlanResult") {
+                    auto& update = *out.add_events() = event;
+                    update.set_type("EvaluationUpdated");
+                }
+            }
         }
     });
 }
