@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `quota` commands.
 #include "base/files.h"
+#include "base/strings.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
@@ -68,6 +69,19 @@ std::optional<model::QuotaSpec> find_quota(Invocation& in, api::Client& client, 
     return std::nullopt;
 }
 
+// An unknown region is not an error, because it may join the cluster later.
+void warn_of_unknown_regions(Invocation& in, api::Client& client, const model::QuotaSpec& quota) {
+    const auto reply = client.get("/v1/regions");
+    model::StringList regions;
+    if (!reply || !model::json::decode(reply->body, regions)) return;
+    const std::vector<std::string> known(regions.values().begin(), regions.values().end());
+    for (const auto& limit : quota.limits())
+        if (std::ranges::find(known, limit.region()) == known.end())
+            in.io.warn_line(
+                fmt::format("Warning: the limit for region {} has no effect; the known regions are: {}",
+                            quoted(limit.region()), join(known, ", ")));
+}
+
 int quota_apply(Invocation& in) {
     model::QuotaSpec quota;
     if (auto read = read_spec_file(in, in.args[0], quota); !read)
@@ -77,6 +91,7 @@ int quota_apply(Invocation& in) {
     if (auto reply = client->put("/v1/quota", model::json::encode(quota)); !reply)
         return fail(in, "Error applying quota specification: {}", reply.error().message());
     in.io.line(fmt::format("Successfully applied quota specification {}!", quoted(quota.name())));
+    warn_of_unknown_regions(in, *client, quota);
     return kExitOk;
 }
 

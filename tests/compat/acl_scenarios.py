@@ -29,3 +29,8 @@ class Acls(Scenario):
     def test_quotas_need_no_license(self) -> None:
         # Nomad has quotas only in its Enterprise edition.
         self.assertEqual(self.agent.status("GET", "/v1/quotas"), differs(nomad=501, drover=200))
+        for region in ("global", "Global"):
+            spec = f'name = "q"\nlimit {{\nregion = "{region}"\nregion_limit {{ cpu = 100 }}\n}}'
+            done = self.agent.cli("quota", "apply", "-", stdin=spec, ok=False)
+            self.assertEqual((done.returncode, "the known regions are: global" in done.stderr),
+                             differs(nomad=(1, False), drover=(0, region == "Global")))
