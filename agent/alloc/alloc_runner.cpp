@@ -233,6 +233,9 @@ void AllocRunner::perform(const alloc_action::Report&) {
     auto update = new_update(machine_.status(views()));
     for (const auto& [name, task] : tasks_)
         (*update->mutable_task_states())[name] = task->machine().record().state();
+    // On the host's network the status is empty rather than null, because API clients dereference it.
+    const auto* group = model::find_group(alloc_->job(), alloc_->task_group());
+    if (group && isolated_mode(*group).empty()) update->mutable_network_status();
     if (network_status_) *update->mutable_network_status() = *network_status_;
     if (machine_.record().has_deployment_status()) {
         *update->mutable_deployment_status() = machine_.record().deployment_status();
