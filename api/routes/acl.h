@@ -74,10 +74,10 @@ inline void remove_acl(const ExchangePtr& exchange, std::string_view method) {
 template <class Response, class Row, class Request>
 void write_acl(const ExchangePtr& exchange, std::string_view method, Request request,
                const Row& (Response::*row)() const) {
-    call_acl<Response>(
-        exchange, method, std::move(request), [row](const ExchangePtr& on, const Response& made) {
-            on->reply_json(model::json::encode((made.*row)()), index_header(made.meta().index()));
-        });
+    call_acl<Response>(exchange, method, std::move(request),
+                       [row](const ExchangePtr& on, const Response& made) {
+                           on->reply_json(model::json::encode((made.*row)()));
+                       });
 }
 
 }  // namespace drover::api

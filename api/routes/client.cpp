@@ -340,6 +340,7 @@ constexpr Route kClientRoutes[] = {
     {"GET", "/v1/client/fs/logs/*", stream_logs, "read-logs|read-fs"},
     {"GET", "/v1/client/allocation/*/stats", alloc_stats, "read-job"},
     {"GET", "/v1/client/allocation/*/checks", alloc_checks, "read-job"},
+    {"GET", "/v1/allocation/*/checks", alloc_checks, "read-job"},
     {"GET", "/v1/client/allocation/*/exec", run_command, "alloc-exec"},
     {"GET", "/v1/client/allocation/*/port-forward", forward_port, "alloc-exec"},
     {"GET", "/v1/client/allocation/*/upload", upload_file, "alloc-exec"},

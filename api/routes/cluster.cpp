@@ -79,8 +79,7 @@ void set_scheduler_config(const ExchangePtr& exchange) {
         exchange, "Cluster.SetSchedulerConfig", std::move(request),
         [](const ExchangePtr& on, auto& response) {
             on->reply_json(
-                fmt::format("{{\"Updated\":{},\"Index\":{}}}", response.updated(), response.meta().index()),
-                index_header(response.meta().index()));
+                fmt::format("{{\"Updated\":{},\"Index\":{}}}", response.updated(), response.meta().index()));
         });
 }
 
@@ -166,6 +165,10 @@ void openid_configuration(const ExchangePtr& exchange) {
         });
 }
 
+void no_license(const ExchangePtr& exchange) {
+    exchange->reply(Response{.status = 204, .content_type = "", .headers = {}, .body = ""});
+}
+
 // Clients tell by this very sentence that it is not worth asking again.
 void paid_by_nomad(const ExchangePtr& exchange) {
     exchange->fail(501, "Nomad Enterprise only endpoint");
@@ -188,7 +191,8 @@ constexpr Route kClusterRoutes[] = {
     {"*", "/v1/recommendations/**", paid_by_nomad},
     {"*", "/v1/recommendation", paid_by_nomad},
     {"*", "/v1/recommendation/**", paid_by_nomad},
-    {"*", "/v1/operator/license", paid_by_nomad},
+    {"GET", "/v1/operator/license", no_license},
+    {"PUT", "/v1/operator/license", paid_by_nomad},
     {"*", "/v1/operator/utilization", paid_by_nomad},
 };
 

@@ -83,7 +83,7 @@ void end_csi(const ExchangePtr& exchange, std::string_view method) {
     request.set_on_node(asked.param_or("node", ""));
     request.set_force(force);
     ask<cluster::WriteMeta>(exchange, method, std::move(request), [](const ExchangePtr& on, auto& meta) {
-        on->reply_json(model::json::encode(meta), index_header(meta.index()));
+        on->reply_json(model::json::encode(meta));
     });
 }
 

@@ -154,10 +154,9 @@ void set_stable(const ExchangePtr& exchange) {
     if (!read_body(exchange, request)) return;
     if (request.job_id() != exchange->args[0]) return exchange->fail(400, "Job ID does not match");
     read_write(exchange, *request.mutable_write());
-    ask<cluster::WriteMeta>(exchange, "JobVersions.SetStable", std::move(request),
-                            [](const ExchangePtr& on, auto& meta) {
-                                on->reply_json(model::json::encode(meta), index_header(meta.index()));
-                            });
+    ask<cluster::WriteMeta>(
+        exchange, "JobVersions.SetStable", std::move(request),
+        [](const ExchangePtr& on, auto& meta) { on->reply_json(model::json::encode(meta)); });
 }
 
 void list_actions(const ExchangePtr& exchange) {

@@ -75,11 +75,9 @@ void oidc_complete(const ExchangePtr& exchange) {
 // ---- one-time tokens
 
 void make_one_time_token(const ExchangePtr& exchange) {
-    call_acl<cluster::OneTimeTokenResponse>(exchange, "Login.MakeOneTimeToken", about_region(exchange),
-                                            [](const ExchangePtr& on, const auto& made) {
-                                                on->reply_json(model::json::encode(made),
-                                                               index_header(made.meta().index()));
-                                            });
+    call_acl<cluster::OneTimeTokenResponse>(
+        exchange, "Login.MakeOneTimeToken", about_region(exchange),
+        [](const ExchangePtr& on, const auto& made) { on->reply_json(model::json::encode(made)); });
 }
 void exchange_one_time_token(const ExchangePtr& exchange) {
     cluster::OneTimeExchangeRequest request;
@@ -88,8 +86,7 @@ void exchange_one_time_token(const ExchangePtr& exchange) {
     call_acl<cluster::TokenResponse>(
         exchange, "Login.ExchangeOneTimeToken", std::move(request),
         [](const ExchangePtr& on, const auto& made) {
-            on->reply_json(fmt::format(R"({{"Token":{}}})", model::json::encode(made.token())),
-                           index_header(made.meta().index()));
+            on->reply_json(fmt::format(R"({{"Token":{}}})", model::json::encode(made.token())));
         });
 }
 

@@ -135,8 +135,8 @@ void get_pool(const ExchangePtr& exchange) {
         });
 }
 
-void answer_pool_written(const ExchangePtr& on, const cluster::WriteMeta& meta) {
-    on->reply(Response{.content_type = "", .headers = index_header(meta.index()), .body = ""});
+void answer_pool_written(const ExchangePtr& on, const cluster::WriteMeta&) {
+    on->reply_empty();
 }
 
 void put_pool(const ExchangePtr& exchange) {

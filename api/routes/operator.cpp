@@ -72,12 +72,10 @@ void set_autopilot(const ExchangePtr& exchange) {
     ports::call<cluster::SetAutopilotResponse>(
         exchange->cluster(), "Operator.SetAutopilot", std::move(request),
         [exchange](Result<cluster::SetAutopilotResponse> response) {
-            if (response)
-                return exchange->reply_json(response->updated() ? "true" : "false",
-                                            index_header(response->meta().index()));
-            if (response.error().code() == Code::InvalidArgument)
-                return exchange->fail(400, response.error().message());
-            exchange->fail(response.error());
+        if (response) return exchange->reply_json(response->updated() ? "true" : "false");
+        if (response.error().code() == Code::InvalidArgument)
+            return exchange->fail(400, response.error().message());
+        exchange->fail(response.error());
         },
         exchange->cancel);
 }
@@ -139,7 +137,7 @@ void save_snapshot(const ExchangePtr& exchange) {
 }
 
 // Uploads the snapshot to the leader and restores it. Returns NotFound if the leader changed.
-Result<cluster::WriteMeta> upload(const Exchange& exchange, cluster::RestoreRequest restore) {
+Result<cluster::WriteMeta> upload(Exchange& exchange, cluster::RestoreRequest restore) {
     auto& cluster = exchange.cluster();
     cluster::WritePieceRequest piece;
     piece.set_id(restore.id());
@@ -182,10 +180,7 @@ void restore_snapshot(const ExchangePtr& exchange) {
         if (!done && done.error().code() == Code::InvalidArgument)
             return exchange->fail(400, done.error().message());
         if (!done) return exchange->fail(done.error());
-        Response response;
-        response.content_type.clear();
-        response.headers = index_header(done->index());
-        exchange->reply(std::move(response));
+        exchange->reply_empty();
     });
 }
 

@@ -3,6 +3,7 @@
 #include "api/server/context.h"
 #include "api/server/router.h"
 #include "base/strings.h"
+#include "proto/cluster/identities.pb.h"
 
 namespace drover::api {
 namespace {
@@ -47,7 +48,6 @@ void write(const ExchangePtr& exchange, VariableWriteRequest request) {
                 return exchange->fail(400, result.error().message());
             if (!result) return exchange->fail(result.error());
             Response response;
-            response.headers = index_header(result->meta().index());
             if (result->conflict()) response.status = 409;
             if (action == VariableWriteRequest::DELETE && !result->conflict()) {
                 response.status = 204;
@@ -115,11 +115,26 @@ void delete_variable(const ExchangePtr& exchange) {
     write(exchange, std::move(request));
 }
 
+// The leader creates the first root key on demand. Requesting the signing keys makes it do so now, because
+// scripts wait for a key to tell that a new cluster is ready. If that fails, the list stays empty.
+void list_first_key(const ExchangePtr& exchange, const cluster::ListRequest& list) {
+    cluster::IdentityKeysRequest request;
+    request.set_region(list.query().region());
+    const auto list_again = [exchange, list](const Result<cluster::IdentityKeysResponse>&) {
+        answer_list(exchange, "Keyring.List", list, &cluster::KeyringListResponse::keys);
+    };
+    ports::call<cluster::IdentityKeysResponse>(exchange->cluster(), "Identities.Keys", std::move(request),
+                                               list_again, exchange->cancel);
+}
+
 void list_keys(const ExchangePtr& exchange) {
     cluster::ListRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
-    answer_list<cluster::KeyringListResponse>(exchange, "Keyring.List", std::move(request),
-                                              &cluster::KeyringListResponse::keys);
+    ask<cluster::KeyringListResponse>(
+        exchange, "Keyring.List", request, [request](const ExchangePtr& on, auto& response) {
+            if (response.keys().empty()) return list_first_key(on, request);
+            on->reply_json(model::json::encode_list(response.keys()), meta_headers(response.meta()));
+        });
 }
 
 void rotate_keys(const ExchangePtr& exchange) {
@@ -138,8 +153,7 @@ void rotate_keys(const ExchangePtr& exchange) {
     ask<cluster::KeyringRotateResponse>(
         exchange, "Keyring.Rotate", std::move(request), [](const ExchangePtr& on, auto& response) {
             on->reply_json(fmt::format("{{\"Index\":{},\"Key\":{}}}", response.meta().index(),
-                                       model::json::encode(response.key())),
-                           index_header(response.meta().index()));
+                                       model::json::encode(response.key())));
         });
 }
 
@@ -150,10 +164,10 @@ void remove_key(const ExchangePtr& exchange) {
     read_write(exchange, *request.mutable_write());
     request.set_key_id(exchange->args[0]);
     request.set_force(force);
-    ask<cluster::WriteMeta>(
-        exchange, "Keyring.Remove", std::move(request), [](const ExchangePtr& on, auto& meta) {
-            on->reply_json(fmt::format("{{\"Index\":{}}}", meta.index()), index_header(meta.index()));
-        });
+    ask<cluster::WriteMeta>(exchange, "Keyring.Remove", std::move(request),
+                            [](const ExchangePtr& on, auto& meta) {
+                                on->reply_json(fmt::format("{{\"Index\":{}}}", meta.index()));
+                            });
 }
 
 constexpr Route kVariableRoutes[] = {

@@ -67,7 +67,7 @@ void delete_by_id(const ExchangePtr& exchange, std::string_view method) {
     request.set_id(exchange->args[0]);
     request.set_force(force);
     ask<cluster::WriteMeta>(exchange, method, std::move(request), [](const ExchangePtr& on, auto& meta) {
-        on->reply_json(model::json::encode(meta), index_header(meta.index()));
+        on->reply_json(model::json::encode(meta));
     });
 }
 

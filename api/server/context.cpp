@@ -77,10 +77,6 @@ Headers meta_headers(const cluster::QueryMeta& meta) {
     return headers;
 }
 
-Headers index_header(uint64_t index) {
-    return {{"X-Nomad-Index", std::to_string(index)}};
-}
-
 bool read_body(const ExchangePtr& exchange, google::protobuf::Message& message) {
     if (trim(exchange->request.body).empty()) return bad(exchange, "Request body is empty");
     if (auto status = model::json::decode(exchange->request.body, message); !status)

@@ -26,7 +26,6 @@ cluster::StatusRequest about_region(const ExchangePtr& exchange);
 void read_write(const ExchangePtr& exchange, cluster::WriteOptions& write);
 
 Headers meta_headers(const cluster::QueryMeta& meta);
-Headers index_header(uint64_t index);
 
 // The body as a message. Answers 400 and returns false when it is empty, no JSON, or of the wrong types.
 bool read_body(const ExchangePtr& exchange, google::protobuf::Message& message);
@@ -59,7 +58,7 @@ void answer_read(const ExchangePtr& on, const Response& response) {
 }
 template <class Response>
 void answer_written(const ExchangePtr& on, const Response& response) {
-    on->reply_json(model::json::encode(response), index_header(response.meta().index()));
+    on->reply_json(model::json::encode(response));
 }
 
 // Asks for a list and answers with an array. A long one takes its time to write, so that is done by the

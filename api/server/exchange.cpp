@@ -19,6 +19,17 @@ Response not_written() {
     return response;
 }
 
+// Returns the `index` field of an RPC response or of its `meta`, or 0 if there is no such field. Like a read,
+// a write that changed nothing reports at least 1, because a query with index 0 never blocks.
+uint64_t reported_index(const google::protobuf::Message& response) {
+    const auto& type = *response.GetDescriptor();
+    const auto& reflection = *response.GetReflection();
+    if (const auto* meta = type.FindFieldByName("meta"); meta && meta->message_type() && !meta->is_repeated())
+        return reported_index(reflection.GetMessage(response, meta));
+    const auto* index = type.FindFieldByName("index");
+    return index ? std::max<uint64_t>(reflection.GetUInt64(response, index), 1) : 0;
+}
+
 }  // namespace
 
 Exchange::Exchange(Request request_in, Services& services_in, std::shared_ptr<ExchangeSink> sink)
@@ -42,6 +53,7 @@ bool Exchange::take_answer() {
 // What the operator configured wins: a header that comes twice is one that browsers refuse.
 void Exchange::add_headers(Response& response) const {
     auto& headers = response.headers;
+    if (const uint64_t index = write_index_) headers.emplace_back("X-Nomad-Index", std::to_string(index));
     if (any_origin) headers.emplace_back("Access-Control-Allow-Origin", "*");
     for (const auto& [name, value] : services.options.response_headers) {
         std::erase_if(headers, [&](const auto& header) { return to_lower(header.first) == to_lower(name); });
@@ -49,8 +61,21 @@ void Exchange::add_headers(Response& response) const {
     }
 }
 
-ports::ClusterPort& Exchange::cluster() const {
-    return audit ? *audit : *services.options.cluster;
+ports::ClusterPort& Exchange::cluster() {
+    return *this;
+}
+
+void Exchange::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> message,
+                    Done done, std::shared_ptr<ports::CancelToken> token) {
+    if (request.method != "GET" && !method.input_type()->FindFieldByName("query"))
+        done = [weak = weak_from_this(), next = std::move(done)](Result<std::unique_ptr<Message>> result) {
+            // Keep the first index: a multiregion job's later writes go to the logs of other regions.
+            if (const auto self = weak.lock(); self && result && self->write_index_ == 0)
+                self->write_index_ = reported_index(**result);
+            next(std::move(result));
+        };
+    auto& port = audit ? *audit : *services.options.cluster;
+    port.call(method, std::move(message), std::move(done), std::move(token));
 }
 
 void Exchange::begin_audit(bool changes, std::function<void()> then) {

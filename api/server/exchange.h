@@ -56,10 +56,10 @@ class ExchangeSink {
     virtual void post(std::function<void()> job) = 0;  // onto the session's strand
 };
 
-class Exchange : public std::enable_shared_from_this<Exchange> {
+class Exchange : public std::enable_shared_from_this<Exchange>, private ports::ClusterPort {
  public:
     Exchange(Request request_in, Services& services_in, std::shared_ptr<ExchangeSink> sink);
-    ~Exchange();  // answers 500 when the handler forgot to
+    ~Exchange() override;  // answers 500 when the handler forgot to
 
     const Request request;
     std::vector<std::string> args;  // what the route's wildcards matched, decoded
@@ -69,8 +69,9 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
     Services& services;
     const std::shared_ptr<ports::CancelToken> cancel = std::make_shared<ports::CancelToken>();
 
-    // Whom routes ask.
-    ports::ClusterPort& cluster() const;
+    // Returns the port for this request's RPCs. It audits them, and reports the log index of the first write
+    // in the response's X-Nomad-Index header.
+    ports::ClusterPort& cluster();
     // From now on each request is written down before it is done, or answered.
     void begin_audit(bool changes, std::function<void()> then);
 
@@ -95,10 +96,13 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
     void run_stream(std::function<void()> job);
 
  private:
+    void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> message,
+              Done done, std::shared_ptr<ports::CancelToken> token) override;
     bool take_answer();
     void add_headers(Response& response) const;
     void make_json_fit(Response& response) const;  // for the client: indented, compressed
     std::atomic<bool> answered_{false};
+    std::atomic<uint64_t> write_index_{0};  // 0 until a write has succeeded
     std::shared_ptr<ExchangeSink> sink_;
 };
 

@@ -153,7 +153,7 @@ void judge(const ExchangePtr& exchange, const Route& route) {
     request.set_right(std::string(route.right));
     const bool action = route.pattern.ends_with("/action");
     const bool of_alloc = action || route.pattern.starts_with("/v1/client/fs/") ||
-                          route.pattern.starts_with("/v1/client/alloc");
+                          route.pattern.find("/allocation/*/") != std::string_view::npos;
     if (of_alloc)
         request.set_alloc_id(action ? exchange->request.param_or("allocID", "") : exchange->args.back());
     request.set_task(exchange->request.param_or("task", ""));

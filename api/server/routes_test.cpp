@@ -126,7 +126,8 @@ TEST_F(HttpServerTest, WhatIsRefusedSaysWhy) {
         return ask(fmt::format("PUT {} HTTP/1.1\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{}", path,
                                body.size(), body));
     };
-    for (std::string_view path : {"/v1/recommendations", "/v1/sentinel/policies", "/v1/operator/license"}) {
+    for (std::string_view path :
+         {"/v1/recommendations", "/v1/sentinel/policies", "/v1/operator/utilization"}) {
         EXPECT_HAS(get(path), "HTTP/1.1 501 ");
         EXPECT_HAS(put(path, "{}"), "\r\n\r\nNomad Enterprise only endpoint");
     }

@@ -163,7 +163,7 @@ TEST_F(VarTest, OneCommandAtATimeHoldsALock) {
 }
 
 TEST_F(VarTest, KeysAreListedRotatedAndRemoved) {
-    shows(run({"operator", "root", "keyring", "list"}), "No root keys");
+    shows(run({"operator", "root", "keyring", "list"}), "active");
     run({"var", "put", "a", "x=1"});
     const auto old_key = run({"operator", "root", "keyring", "list"}).substr(0, 200);
     shows(old_key, "Key       State   Create Time           Publish Time\n");

@@ -160,7 +160,7 @@ class Responses(unittest.TestCase):
             self.run_web()
             self.wait("/v1/client/fs/cat" + log)
             self.wait(local + "/checks")
-            self.get("/v1/allocation", "s?resources=true", "/{alloc_id}")
+            self.get("/v1/allocation", "s?resources=true", "/{alloc_id}", "/{alloc_id}/checks")
             self.get(local, "/stats", "/stats/stream", "/checks", "/pause?task=t")
             self.get("/v1/client/fs/", "ls/{alloc_id}", "stat" + log, "cat" + log, f"readat{log}&offset=0",
                      "stream" + log)
@@ -353,7 +353,7 @@ class Responses(unittest.TestCase):
             self.call("PUT /v1/operator/autopilot/configuration", self.call("GET /v1/operator/autopilot/configuration"))
             server, = self.call("GET /v1/operator/raft/configuration")["Servers"]
             self.call(f"PUT /v1/operator/raft/transfer-leadership?id={server['ID']}")
-            self.agent.put("/v1/var/first", {"Items": {"a": "b"}})  # creates the first root key
+            self.call("GET /v1/operator/license", status=204)
             self.ids["key_id"] = self.call("GET /v1/operator/keyring/keys")[0]["KeyID"]
             self.call("PUT /v1/operator/keyring/rotate")
             self.call("DELETE /v1/operator/keyring/key/{key_id}?force=true")

@@ -17,6 +17,13 @@ OPERATIONS = {f"{method.upper()} {path}": operation
               for path, methods in DOCUMENT["paths"].items() for method, operation in methods.items()}
 WEBSOCKET_HEADERS = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
                      "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA=="}
+# The prefixes of the paths at which PUT and DELETE write nothing to the log. Enrollment responds with
+# credentials only, and writes nothing when it renews them.
+NO_WRITE = ("/v1/cluster/enroll",
+            "/v1/acl/identity/", "/v1/acl/oidc/auth-url", "/v1/agent/", "/v1/client/", "/v1/jobs/parse",
+            "/v1/operator/raft/transfer-leadership", "/v1/system/reconcile/", "/v1/validate/")
+# The suffixes of the paths that return an index although they may change nothing.
+MAY_NOT_WRITE = ("/plan", "/search", "/search/fuzzy", "/statuses", "/system/gc", "/volumes/snapshot")
 
 
 def strict(schema: Any) -> Any:
@@ -76,6 +83,7 @@ class OpenApiClient:
         self.ids: dict[str, str] = {}  # the values to substitute for {placeholders} in request paths
         self.succeeded: set[str] = set()  # the operations that have returned success, as keys of OPERATIONS
         self.tokens: dict[str, str] = {}  # cached ACL tokens, by the capability that each grants
+        self.last_write = 1  # the index of the latest write
         # Called at each heartbeat of a streaming response. A test can use it to make an idle stream send data.
         self.on_heartbeat: Callable[[], object] = lambda: None
 
@@ -115,8 +123,19 @@ class OpenApiClient:
             responses = operation["responses"]
             if status < 400:
                 self.succeeded.add(name)
+                self._check_index(name, response)
             key = str(status) if status < 400 or str(status) in responses else "default"
             return self._read_body(request, response, resolve(responses[key]))
+
+    def _check_index(self, name: str, response: http.client.HTTPResponse) -> None:
+        method, path = name.split()
+        if method == "GET" or path.startswith(NO_WRITE):
+            return
+        indexes = [int(value) for value in response.headers.get_all("X-Nomad-Index", [])]
+        assert len(indexes) == 1, f"{name}: expected one X-Nomad-Index, found {indexes}"
+        if not path.endswith(MAY_NOT_WRITE):
+            assert indexes[0] > self.last_write, f"{name}: index {indexes[0]} follows {self.last_write}"
+            self.last_write = indexes[0]
 
     def _read_body(self, request: str, response: http.client.HTTPResponse, documented: Any) -> Any:
         if "content" not in documented:
