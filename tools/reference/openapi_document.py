@@ -79,6 +79,8 @@ class Builder:
             can_be_unset = is_repeated(field) or field.message_type or field.containing_oneof
             if can_be_unset and enum_name(options, "empty") not in ("OMIT", "EMPTY_LIST"):
                 value = extend(value, nullable=True)
+            if self.schema.option(field, "model.server_set"):
+                value = extend(value, readOnly=True)
             key = Key(self.schema, field)
             if key.kind != "HCL_NONE" and self.schema.comments.get(field.full_name):
                 value = extend(value, description=re.sub(r"\[([^]]+)\]\([^)]+\)", r"\1", key.description()))

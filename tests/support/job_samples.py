@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Valid jobs that together set the fields of the job schema. A new field is included without a change here."""
+from typing import Any
+
+from api_samples import OMIT, SECOND, Overrides, omit, sample
+
+MINUTE = 60 * SECOND
+SIGNAL = {"ChangeMode": "signal", "ChangeSignal": "SIGHUP"}
+MATCH = {"LTarget": "${meta.rack}", "Operand": "="}  # no node matches, so that nothing runs
+# A field is omitted if it is deprecated, is derived by servers, or excludes another. job_samples() sets most of the last.
+FIELDS: Overrides = {
+    "Affinity": MATCH,
+    "Constraint": MATCH,
+    "Consul": {"Cluster": "default", **omit("Namespace", "Partition")},
+    "DisconnectStrategy": {"Reconcile": "keep_original", "StopOnClientAfter": OMIT},
+    "EphemeralDisk": {"SizeMB": 700},
+    "Job": {"Region": "global", "Namespace": "default", "Type": "service", "NodePool": "all",
+            **omit("Multiregion", "Periodic", "ParameterizedJob", "Update", "Reschedule", "Migrate", "Payload",
+                   "Scheduler")},
+    "JobUILink": {"URL": "https://docs.example"},
+    "LogConfig": omit("Enabled"),
+    "MigrateStrategy": {"HealthCheck": "task_states", "HealthyDeadline": MINUTE},
+    "NetworkResource": {"Mode": "bridge", "ReservedPorts": [{"Label": "static", "Value": 8080, "To": 80}],
+                        **omit("Device", "CIDR", "IP", "MBits")},
+    "NUMAResource": {"Affinity": "none", "Devices": OMIT},
+    "ParameterizedJobConfig": {"Payload": "required"},
+    "PeriodicConfig": {"Specs": ["@yearly"], "SpecType": "cron", "TimeZone": "Europe/Paris", "Spec": OMIT},
+    "Port": {"Label": "portlabel", **omit("Value", "IgnoreCollision")},
+    "RequestedDevice": {"Name": "gpu", "Memory": OMIT, "Otherwise": [{"Name": "fpga", "Count": 2}]},
+    "ReschedulePolicy": {"DelayFunction": "constant", "Interval": 10 * MINUTE, "Unlimited": False},
+    "Resources": {"MemoryMB": 70, "MemoryMaxMB": 700, **omit("Cores", "DiskMB", "Networks", "IOPS")},
+    "RestartPolicy": {"Mode": "delay", "Interval": 10 * MINUTE},
+    "ScalingPolicy": {"Type": "horizontal"},
+    "Secret": {"Provider": "nomad", "Env": OMIT},
+    "Service": {"Provider": "consul", "Cluster": "default", "AddressMode": "auto", "OnUpdate": "ignore_warnings",
+                "TaskName": "name", "Kind": "api-gateway", **omit("Connect", "Identity", "CheckRestart", "Namespace")},
+    "ServiceCheck": {"Type": "http", "Path": "/health", "Protocol": "https", "Method": "POST", "AddressMode": "host",
+                     "InitialStatus": "warning", "OnUpdate": "ignore_warnings", "TaskName": "name",
+                     **omit("Expose", "Advertise")},
+    "Task": {"Driver": "external", "KillSignal": "SIGQUIT",
+             **omit("Lifecycle", "Kind", "Services", "Identity", "ScalingPolicies", "Schedule", "DispatchPayload")},
+    "TaskArtifact": {"GetterSource": "http://127.0.0.1/file", "GetterMode": "file"},
+    "TaskCSIPluginConfig": {"Type": "node", "MountDir": "/plugin", "StagePublishBaseDir": "/staging"},
+    "TaskGroup": omit("StopAfterClientDisconnect", "MaxClientDisconnect", "PreventRescheduleOnLost", "MaxRunDuration",
+                      "Gang"),
+    "TaskLifecycle": {"Hook": "prestart"},
+    "Template": {**SIGNAL, "ChangeMode": "script", "Perms": "0600", "VaultGrace": OMIT},
+    "UpdateStrategy": {"HealthCheck": "manual", "HealthyDeadline": MINUTE, "ProgressDeadline": 2 * MINUTE},
+    "Vault": {**SIGNAL, "Cluster": "default", "Policies": OMIT},
+    "VolumeMount": {"Volume": "key", "PropagationMode": "host-to-task", "SELinuxLabel": "Z"},
+    "VolumeRequest": {"Name": "key", "Type": "csi", "AccessMode": "multi-node-reader-only",
+                      "AttachmentMode": "file-system", **omit("Sticky", "PerAlloc")},
+    "WorkloadIdentity": {**SIGNAL, "TTL": 70 * MINUTE, **omit("ServiceName", "ExtraClaims")},
+}
+
+
+def job_samples() -> list[dict[str, Any]]:
+    sidecar = sample("Task", FIELDS, Name="sidecar", Leader=False, Lifecycle=sample("TaskLifecycle", FIELDS),
+                     DispatchPayload={"File": "input"}, Resources={"Cores": 2}, Identity={"Env": True, "File": True})
+    batch = sample("TaskGroup", FIELDS, Tasks=[sample("Task", FIELDS), sidecar], MaxRunDuration=MINUTE,
+                   **omit("Update", "Migrate"))
+    return [sample("Job", FIELDS, ID="service"),
+            sample("Job", FIELDS, ID="batch", Type="batch", TaskGroups=[batch], Periodic=sample("PeriodicConfig", FIELDS),
+                   ParameterizedJob=sample("ParameterizedJobConfig", FIELDS))]
