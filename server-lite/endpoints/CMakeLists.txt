@@ -3,6 +3,7 @@ drover_server_module(
   SRCS
     acl/acl_endpoint.cpp
     acl/acl_responses.cpp
+    acl/default_identities.cpp
     acl/identity_endpoint.cpp
     acl/login_endpoint.cpp
     common.cpp
@@ -35,6 +36,7 @@ drover_server_module(
     operator/replication_endpoint.cpp
     operator/search_endpoint.cpp
     operator/snapshot_endpoint.cpp
+    operator/worker_endpoint.cpp
     registry.cpp
     variable/variable_admission.cpp
     variable/variable_endpoint.cpp
