@@ -14,8 +14,15 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     exec/exec_handshake.cpp
     exec/exec_socket.cpp
     exec/tunnel.cpp
+    metrics/collect.cpp
+    metrics/exporter.cpp
+    metrics/format.cpp
+    metrics/sink.cpp
+    metrics/statsd.cpp
     routes/acl.cpp
     routes/agent.cpp
+    routes/agent_host.cpp
+    routes/agent_log.cpp
     routes/allocs.cpp
     routes/client.cpp
     routes/cluster.cpp
@@ -28,7 +35,6 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     routes/jobs.cpp
     routes/login.cpp
     routes/metrics.cpp
-    routes/metrics_format.cpp
     routes/multiregion.cpp
     routes/namespaces.cpp
     routes/nodes.cpp

@@ -47,9 +47,11 @@ drover_room(NAME cli PCH FULL
     operator/autopilot_commands.cpp
     operator/debug_command.cpp
     operator/debug_redact.cpp
+    operator/debug_sources.cpp
     operator/gossip_commands.cpp
     operator/keyring_commands.cpp
     operator/misc_verbs.cpp
+    operator/monitor_commands.cpp
     operator/raft_commands.cpp
     operator/snapshot_commands.cpp
     operator/tls_commands.cpp

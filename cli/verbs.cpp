@@ -38,6 +38,7 @@ std::vector<Command> keyring_commands();
 std::vector<Command> login_commands();
 std::vector<Command> man_page_commands();
 std::vector<Command> misc_commands();
+std::vector<Command> monitor_commands();
 std::vector<Command> namespace_commands();
 std::vector<Command> node_access_commands();
 std::vector<Command> node_commands();
@@ -93,6 +94,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     login_commands,
     man_page_commands,
     misc_commands,
+    monitor_commands,
     namespace_commands,
     node_access_commands,
     node_commands,
@@ -170,6 +172,7 @@ constexpr CommandGroup kCommandGroups[] = {
 
 constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
     {"alloc-status", "alloc status"},
+    {"debug", "operator debug"},
     {"eval-status", "eval status"},
     {"exec", "alloc exec"},
     {"fs", "alloc fs"},

@@ -20,7 +20,9 @@ drover_room(NAME daemon PCH FULL
     agent_process.cpp
     agent_self.cpp
     certificate_renewer.cpp
+    config_json.cpp
     expiry_monitor.cpp
+    syslog_writer.cpp
   DEPS base proto model jobspec ports api fingerprint)
 
 drover_room(NAME doctor ROOM daemon PCH FULL

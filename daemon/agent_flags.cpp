@@ -174,7 +174,7 @@ const std::vector<AgentFlag>& rows() {
              "The log level: TRACE, DEBUG, INFO, WARN, ERROR or OFF. Default: INFO, or DEBUG with -dev.",
              [](AgentConfig& c) { return c.mutable_log_level(); }),
         toggle("log-json", "Write the log as JSON lines.", [](AgentConfig& c, bool v) { c.set_log_json(v); }),
-        toggle("log-include-location", kIgnoredFlagHelp,
+        toggle("log-include-location", "Add the source file and line to each log line.",
                [](AgentConfig& c, bool v) { c.set_log_include_location(v); }),
         toggle("acl-enabled", "Enable ACLs, so that requests are authorized by their token.",
                [](AgentConfig& c, bool v) { c.mutable_acl()->set_enabled(v); }),

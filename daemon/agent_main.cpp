@@ -30,6 +30,7 @@
 #include "daemon/agent_nomad_state.h"
 #include "daemon/agent_process.h"
 #include "daemon/agent_protection.h"
+#include "daemon/syslog_writer.h"
 #include "jobspec/agent_config.h"
 
 namespace drover::cli {
@@ -54,7 +55,7 @@ void notify_systemd(std::string_view message) {
 }
 
 // On SIGHUP again: a log file that was renamed by a rotation is made anew.
-Status configure_log(const AgentConfig& config, bool terminal) {
+Status configure_log(const AgentConfig& config, bool terminal, SyslogWriter& syslog) {
     if (const auto& file = config.log_file(); !file.empty()) {
         UniqueFd writable(::open(file.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
         if (!writable) return Error::from_errno(fmt::format("log_file {}", file));
@@ -69,7 +70,9 @@ Status configure_log(const AgentConfig& config, bool terminal) {
     options.colour = terminal && config.log_file().empty() && !config.log_json();
     options.fd = STDOUT_FILENO;
     if (!config.log_json()) options.indent = 4;  // below the headlines that start with "==>"
+    options.include_location = config.log_include_location();
     log::configure(options);
+    syslog.configure(config);
     return {};
 }
 
@@ -108,6 +111,9 @@ std::vector<std::string> need_restart(AgentConfig before, AgentConfig now) {
     for (AgentConfig* config : {&before, &now}) {
         config->clear_log_level();
         config->clear_log_file();
+        config->clear_log_include_location();
+        config->clear_enable_syslog();
+        config->clear_syslog_facility();
         config->clear_plugin();
         config->clear_plugin_dir();
         config->clear_leave_on_interrupt();
@@ -129,14 +135,14 @@ std::vector<std::string> need_restart(AgentConfig before, AgentConfig now) {
     return keys;
 }
 
-Status reload(AgentProcess& process, const AgentFlags& flags, const AgentConfig& layer, bool terminal,
+Status reload(AgentProcess& process, const AgentFlags& flags, const AgentConfig& layer, bool terminal, SyslogWriter& syslog,
               const std::vector<std::string>& unenforced_at_start, AgentConfig& current) {
     std::vector<std::string> files, unenforced;
     DROVER_TRY(auto fresh, read_config(flags, layer, files, unenforced));
     for (const auto& problem : unenforced)
         if (std::ranges::count(unenforced_at_start, problem) == 0)
             return Error(Code::InvalidArgument, problem);
-    DROVER_CHECK(configure_log(fresh, terminal));
+    DROVER_CHECK(configure_log(fresh, terminal, syslog));
     DROVER_CHECK(process.reload(fresh, files));
     current.set_leave_on_interrupt(fresh.leave_on_interrupt());
     current.set_leave_on_terminate(fresh.leave_on_terminate());
@@ -251,7 +257,8 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     settings.config = std::move(*config);
     AgentConfig current = settings.config;
     settings.data_dir = settings.config.data_dir();
-    if (auto opened = configure_log(settings.config, streams.out_is_terminal); !opened)
+    SyslogWriter syslog;
+    if (auto opened = configure_log(settings.config, streams.out_is_terminal, syslog); !opened)
         return fail(opened.error());
     if (auto allowed = check_protection(settings.config, flags.dev, unenforced); !allowed)
         return fail(allowed.error());
@@ -310,7 +317,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
         if (signal_number == SIGHUP) {
             notify_systemd("RELOADING=1");
             // A broken file must not take a running agent down: it goes on with what it has.
-            if (auto done = reload(process, flags, layer, streams.out_is_terminal, unenforced, current);
+            if (auto done = reload(process, flags, layer, streams.out_is_terminal, syslog, unenforced, current);
                 !done)
                 log::error("agent", "configuration not reloaded", {{"error", done.error().message()}});
             notify_systemd("READY=1");

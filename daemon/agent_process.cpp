@@ -12,12 +12,14 @@
 #include "agent/services/consul_advertiser.h"
 #include "api/audit/trail.h"
 #include "api/discovery/discovery.h"
+#include "api/metrics/exporter.h"
 #include "api/server/http_server.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/host_port.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "base/uuid.h"
 #include "daemon/agent_address.h"
 #include "daemon/agent_config.h"
 #include "daemon/agent_leave.h"
@@ -158,6 +160,7 @@ Status AgentProcess::start_server() {
     DROVER_TRY(o.keystore_cipher, open_keystore_cipher(settings_.config, settings_.dev));
     o.tls = tls_;
     o.open_http = is_open();
+    o.metrics_token = new_uuid();
     o.give_up = [] { ::kill(::getpid(), SIGTERM); };  // as Nomad's agent ends then
     o.check_config = agent::check_task_config;
     server_options_ = std::make_shared<const server::ServerOptions>(o);
@@ -237,6 +240,10 @@ void AgentProcess::serve_http() {
     o.limits.connections_per_client_max = static_cast<int>(c.limits().http_max_conns_per_client());
     o.limits.requests_per_client_max = c.limits().http_max_requests_per_client();
     o.limits.handshake_timeout_ms = handshake_ms(c.limits().https_handshake_timeout());
+    o.agent.config = [this] {
+        const std::lock_guard lock(settings_mutex_);
+        return std::make_shared<const agentconfig::AgentConfig>(settings_.config);
+    };
     o.agent.config_json = [this] {
         std::lock_guard lock(settings_mutex_);
         return self_config_json(settings_);
@@ -263,6 +270,8 @@ void AgentProcess::serve_http() {
         return ::kill(::getpid(), SIGPWR) == 0 ? Status() : Error::from_errno("signal the agent");
     };
     http_->serve(std::move(o));
+    exporter_ = api::MetricsExporter::start(
+        http_->services(), c, server_ ? server_options_->metrics_token : client_->identity().secret_id);
 }
 
 void AgentProcess::serve_discovery() {
@@ -300,6 +309,7 @@ void AgentProcess::stop(agent::StopKind kind) {
     advert_.reset();
     discovery_.reset();
     renewer_.reset();
+    exporter_.reset();
     if (http_) http_->stop();
     http_.reset();
     // Without a client nothing was ended of what an earlier one may have left in its state: that waits for
@@ -330,6 +340,10 @@ Status AgentProcess::reload(const agentconfig::AgentConfig& config, const std::v
         settings_.config.mutable_tls()->set_ca_file(config.tls().ca_file());
         settings_.config.mutable_tls()->set_cert_file(config.tls().cert_file());
         settings_.config.mutable_tls()->set_key_file(config.tls().key_file());
+        settings_.config.set_log_file(config.log_file());
+        settings_.config.set_log_include_location(config.log_include_location());
+        settings_.config.set_enable_syslog(config.enable_syslog());
+        settings_.config.set_syslog_facility(config.syslog_facility());
         settings_.config.set_log_level(config.log_level());  // this and the next two are in force already
         settings_.config.set_leave_on_interrupt(config.leave_on_interrupt());
         settings_.config.set_leave_on_terminate(config.leave_on_terminate());

@@ -123,6 +123,7 @@ NodeMetrics::NodeMetrics(Sources sources, const agentconfig::Telemetry& config, 
               {"datacenter", node.datacenter()},
               {"node_class", node.node_class()},
               {"node_pool", node.node_pool()}},
+      task_labels_(config),
       core_mhz_(core_mhz(node)),
       probe_(alloc_root, core_mhz_),
       counts_(unix_now(), [this](const std::string& id) { return sources_.registry.find(id) != nullptr; }) {
@@ -132,7 +133,7 @@ NodeMetrics::NodeMetrics(Sources sources, const agentconfig::Telemetry& config, 
 
 void NodeMetrics::reported(const model::Allocation& report) {
     if (!allocs_) return;
-    if (const auto runner = sources_.registry.find(report.id())) counts_.observe(*runner->alloc(), report);
+    if (const auto runner = sources_.registry.find(report.id())) counts_.observe(*runner->alloc(), report, task_labels_);
 }
 
 void NodeMetrics::write(const ports::MetricsScope& scope, cluster::MetricsResponse& out) {
@@ -224,11 +225,7 @@ void NodeMetrics::write_allocs(const ports::MetricsScope& scope, const LogStream
         waiting[stream.id.substr(0, stream.id.rfind('/'))] += stream.waiting_bytes;
     for (const auto& [alloc, samples] : sample_allocs(sources_.registry, scope))
         for (const auto& [task, given] : alloc->allocated_resources().tasks()) {
-            const MetricLabels labels = {{"namespace", alloc->namespace_()},
-                                         {"job", alloc->job_id()},
-                                         {"task_group", alloc->task_group()},
-                                         {"task", task},
-                                         {"alloc_id", alloc->id()}};
+            const auto labels = with_label(task_labels_.of(*alloc, task), "alloc_id", alloc->id());
             const auto& memory = given.memory();
             add_gauge(out, "client.allocs.cpu.allocated", labels, given.cpu().cpu_shares());
             add_gauge(out, "client.allocs.memory.allocated", labels, memory.memory_mb() * kBytesOfMb);

@@ -57,6 +57,7 @@ class NodeMetrics {
     Sources sources_;
     const bool host_, allocs_;  // whether to publish host and allocation metrics
     const std::map<std::string, std::string> labels_;
+    const TaskLabels task_labels_;
     const double core_mhz_;
     HostStatsProbe probe_;  // not shared, so that percentages cover the time since the last scrape
     TaskCounts counts_;

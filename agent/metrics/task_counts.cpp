@@ -28,7 +28,7 @@ std::array<int64_t, kTaskCountNames.size()> last_times(const model::TaskState& t
 
 }  // namespace
 
-void TaskCounts::observe(const model::Allocation& alloc, const model::Allocation& report) {
+void TaskCounts::observe(const model::Allocation& alloc, const model::Allocation& report, const TaskLabels& labels) {
     // Count a periodic or dispatched job under its parent's ID. Otherwise each child job would create a new
     // metric series.
     const auto& job = alloc.job().parent_id().empty() ? alloc.job_id() : alloc.job().parent_id();
@@ -36,7 +36,7 @@ void TaskCounts::observe(const model::Allocation& alloc, const model::Allocation
     if (seen_.size() >= prune_at_) prune();
     for (const auto& [name, task] : report.task_states()) {
         auto& seen = seen_[alloc.id()][name];
-        auto& row = rows_[{alloc.namespace_(), job, alloc.task_group(), name}];
+        auto& row = rows_[ports::with_label(labels.of(alloc, name), "job", job)];
         row.touched = mono_now();
         const auto times = last_times(task);
         for (size_t kind = 0; kind < times.size(); ++kind)
@@ -62,10 +62,8 @@ void TaskCounts::write(const ports::MetricsScope& scope, cluster::MetricsRespons
     std::unique_lock lock(mutex_);
     const auto rows = rows_;
     lock.unlock();
-    for (const auto& [key, row] : rows) {
-        if (!scope.jobs_of(key[0])) continue;
-        const ports::MetricLabels labels = {
-            {"namespace", key[0]}, {"job", key[1]}, {"task_group", key[2]}, {"task", key[3]}};
+    for (const auto& [labels, row] : rows) {
+        if (!scope.jobs_of(labels.at("namespace"))) continue;
         for (size_t kind = 0; kind < row.counts.size(); ++kind)
             ports::add_counter(out, kTaskCountNames[kind], labels, row.counts[kind]);
     }

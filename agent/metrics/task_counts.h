@@ -9,6 +9,7 @@
 #include <mutex>
 #include <string>
 
+#include "agent/metrics/task_labels.h"
 #include "ports/node_port.h"
 
 namespace drover::model {
@@ -24,7 +25,7 @@ class TaskCounts {
     TaskCounts(int64_t began, std::function<bool(const std::string& alloc_id)> kept)
         : began_(began), kept_(std::move(kept)) {}
 
-    void observe(const model::Allocation& alloc, const model::Allocation& report);
+    void observe(const model::Allocation& alloc, const model::Allocation& report, const TaskLabels& labels);
     void write(const ports::MetricsScope& scope, cluster::MetricsResponse& out);
 
  private:
@@ -38,7 +39,7 @@ class TaskCounts {
     const int64_t began_;
     const std::function<bool(const std::string&)> kept_;
     std::mutex mutex_;
-    std::map<std::array<std::string, 4>, Row> rows_;  // by namespace, job, group and task
+    std::map<ports::MetricLabels, Row> rows_;
     // The time of the last event of each kind, by allocation and task.
     std::map<std::string, std::map<std::string, PerKind>> seen_;
     size_t prune_at_ = 0;  // prune when seen_ reaches this size

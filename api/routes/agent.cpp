@@ -1,13 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/agent/*: what this very process says about itself.
-#include <condition_variable>
-
+#include "api/routes/agent_diagnostics.h"
 #include "api/routes/metrics.h"
-#include "api/routes/proxy.h"
 #include "api/server/context.h"
 #include "api/server/router.h"
 #include "base/clock.h"
-#include "base/log_lines.h"
 #include "base/strings.h"
 #include "ports/members_port.h"
 #include "ports/node_port.h"
@@ -185,95 +182,8 @@ void gossip_keys(const ExchangePtr& exchange) {
     });
 }
 
-// Lines from the log's tap to one slow client: bounded, drops the oldest rather than holding up the agent.
-struct LineQueue {
-    std::mutex mutex;
-    std::condition_variable wake;
-    std::deque<std::string> lines;
-    size_t dropped = 0;
-    bool ended = false;
-    static constexpr size_t kLinesMax = 4096;
-
-    void push(std::string_view line) {
-        std::lock_guard lock(mutex);
-        if (lines.size() == kLinesMax) {
-            lines.pop_front();
-            ++dropped;
-        }
-        lines.emplace_back(line);
-        wake.notify_one();
-    }
-};
-
-void follow_log(const ExchangePtr& exchange) {
-    auto text = to_upper(exchange->request.param_or("log_level", "INFO"));
-    log::Level level;
-    if (!log::parse_level(text, &level))
-        return exchange->fail(400, fmt::format("Unknown log level: {}", text));
-    bool plain = false;
-    bool json = false;
-    if (!read_flag(exchange, "plain", plain) || !read_flag(exchange, "log_json", json)) return;
-    const auto format = json ? log::Format::Json : log::Format::Text;
-    exchange->run_stream([exchange, level, plain, format] {
-        auto queue = std::make_shared<LineQueue>();
-        exchange->cancel->on_cancel([queue] {
-            std::lock_guard lock(queue->mutex);
-            queue->ended = true;
-            queue->wake.notify_one();
-        });
-        auto body = exchange->stream(plain ? "text/plain" : "application/json");
-        if (!body) return;
-        int tap = log::add_tap(
-            level, [queue](std::string_view line) { queue->push(line); }, format);
-        constexpr std::chrono::seconds kHeartbeat{1};
-        std::unique_lock lock(queue->mutex);
-        for (bool open = true; open && !queue->ended;) {
-            queue->wake.wait_for(lock, kHeartbeat, [&] { return queue->ended || !queue->lines.empty(); });
-            std::string data;
-            if (auto lost = std::exchange(queue->dropped, 0))
-                data = log::format_log_line(format, log::Level::Warn, "http",
-                                            "lines were dropped, the reader is too slow", {{"lines", lost}});
-            for (auto& line : std::exchange(queue->lines, {})) {
-                data += line;
-                if (!ends_with(line, "\n")) data += '\n';
-            }
-            lock.unlock();
-            if (!plain) {
-                model::StreamFrame frame;
-                frame.set_data(data);
-                data = data.empty() ? "{}" : fmt::format("{{\"Data\":\"{}\"}}", base64_encode(data));
-            }
-            open = body->write(std::move(data)).has_value();
-            lock.lock();
-        }
-        lock.unlock();
-        log::remove_tap(tap);
-        body->finish();
-    });
-}
-
-// ?node_id= and ?server_id= mean the log of another agent.
-void monitor(const ExchangePtr& exchange) {
-    const auto& options = exchange->services.options;
-    const auto node_id = exchange->request.param_or("node_id", "");
-    const auto server_id = exchange->request.param_or("server_id", "");
-    if (!node_id.empty() && !server_id.empty())
-        return exchange->fail(400, "node_id and server_id were given: one of them is expected");
-    const bool own_node = options.node && options.node->node_id() == node_id;
-    if (!node_id.empty() && !own_node) return forward_to_node(exchange, node_id);
-    if (server_id.empty()) return follow_log(exchange);
-    if (!options.server)
-        return exchange->fail(
-            501, fmt::format("no server runs in this agent: ask the agent of server \"{}\" itself", server_id));
-    ask<model::ServerMembers>(
-        exchange, "Cluster.Members", about_region(exchange),
-        [server_id](const ExchangePtr& on, auto& members) {
-            if (server_id == "leader" || server_id == members.server_name()) return follow_log(on);
-            for (const auto& member : members.members())
-                if (server_id == member.name()) return follow_log(on);
-            on->fail(404, fmt::format("unknown server \"{}\": \"{}\" or \"leader\" is expected", server_id,
-                                      members.server_name()));
-        });
+void no_profiler(const ExchangePtr& exchange) {
+    exchange->fail(501, "drover is not a Go program and has no pprof profiles: use perf, or `drover operator debug`");
 }
 
 constexpr Route kAgentRoutes[] = {
@@ -286,9 +196,12 @@ constexpr Route kAgentRoutes[] = {
     {"GET", "/v1/agent/servers", servers, "agent:read"},
     {"PUT", "/v1/agent/shutdown", shut_down_node, "agent:write"},
     {"PUT", "/v1/agent/reload", reload, "agent:write"},
-    {"GET", "/v1/agent/monitor", monitor, "agent:read"},
+    {"GET", "/v1/agent/monitor", monitor_agent, "agent:read"},
+    {"GET", "/v1/agent/monitor/export", export_agent_log, "agent:read"},
     {"GET", "/v1/metrics", metrics},
-    {"GET", "/v1/agent/host", not_supported},
+    {"GET", "/v1/agent/host", describe_agent_host, "agent:read"},
+    {"*", "/v1/agent/pprof/**", no_profiler},
+    {"*", "/debug/pprof/**", no_profiler},
 };
 
 }  // namespace

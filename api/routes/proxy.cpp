@@ -7,6 +7,7 @@
 #include "base/uuid.h"
 #include "http/connection.h"
 #include "ports/node_port.h"
+#include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
 
 namespace drover::api {
@@ -90,12 +91,41 @@ void forward(const ExchangePtr& exchange, cluster::JudgeRequest request, std::st
         });
 }
 
+bool is_own_server(const HttpOptions& options, const std::string& member_name) {
+    if (!options.server || !options.agent.config) return false;
+    const auto config = options.agent.config();
+    return member_name == config->name() + "." + config->region();
+}
+
+void route_to_server(const ExchangePtr& exchange, const std::string& server_id, void (*local)(const ExchangePtr&)) {
+    cluster::FindServerRequest request;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    request.set_server_id(server_id);
+    ask<cluster::FindServerResponse>(exchange, "Cluster.FindServer", std::move(request), [local](const ExchangePtr& on, auto& found) {
+        if (is_own_server(on->services.options, found.name())) return local(on);
+        if (found.http_address().empty() || !on->request.header(kForwarded).empty())
+            return on->fail(404, fmt::format("No path to server {:?}: check its advertise.http, or send the request to it directly", found.name()));
+        on->run_stream([on, found] { send_on(on, found.http_address(), found.http_tls()); });
+    });
+}
+
 }  // namespace
 
 void forward_to_node(const ExchangePtr& exchange, const std::string& node_id) {
     cluster::JudgeRequest request;
     request.set_node_id(node_id);
     forward(exchange, std::move(request), "node");
+}
+
+void route_to_agent(const ExchangePtr& exchange, void (*local)(const ExchangePtr&)) {
+    const auto node_id = exchange->request.param_or("node_id", "");
+    const auto server_id = exchange->request.param_or("server_id", "");
+    if (!node_id.empty() && !server_id.empty())
+        return exchange->fail(400, "node_id and server_id were given: one of them is expected");
+    if (!server_id.empty()) return route_to_server(exchange, server_id, local);
+    const auto* node = exchange->services.options.node;
+    if (node_id.empty() || (node && node->node_id() == node_id)) return local(exchange);
+    forward_to_node(exchange, node_id);
 }
 
 void forward_to_alloc(const ExchangePtr& exchange, const std::string& alloc_id) {

@@ -106,6 +106,7 @@ class HttpServer::Impl : public std::enable_shared_from_this<Impl> {
     void stop();
 
     Status listen_on(const std::string& text);
+    const Services& services() const { return *services_; }
 
     std::vector<std::string> addresses_;
     uint16_t port_ = 0;
@@ -378,6 +379,10 @@ HttpServer::~HttpServer() {
 const std::vector<std::string>& HttpServer::addresses() const {
     return impl_->addresses_;
 }
+const Services& HttpServer::services() const {
+    return impl_->services();
+}
+
 bool HttpServer::beyond_this_machine() const {
     return impl_->beyond_this_machine_;
 }

@@ -156,12 +156,15 @@ TEST_F(HttpServerTest, AnotherServersFiguresAreNotThisAgents) {
     start();
     EXPECT_HAS(get("/v1/agent/self"), R"("member":{},"stats":{"client":{"known_servers":"a"}})");
     EXPECT_HAS(get("/v1/agent/members"), R"("Name":"one.global")");
-    EXPECT_HAS(get("/v1/agent/monitor?server_id=one"), "HTTP/1.1 501 ");
 
     options_.server = true;
     start();
     EXPECT_HAS(get("/v1/agent/self"), R"("stats":{"client":{"known_servers":"a"},"raft":{"term":"7"}})");
-    EXPECT_HAS(get("/v1/agent/monitor?server_id=two"), "HTTP/1.1 404 ");
+    cluster_.on<cluster::FindServerRequest, cluster::FindServerResponse>(
+        "Cluster.FindServer", [](const auto&) -> Result<cluster::FindServerResponse> {
+            return cluster::FindServerResponse();  // an older server advertises no HTTP address
+        });
+    EXPECT_HAS(get("/v1/agent/monitor?server_id=two"), "No path to server");
     EXPECT_HAS(get("/v1/agent/monitor?server_id=one&node_id=x"), "HTTP/1.1 400 ");
 }
 

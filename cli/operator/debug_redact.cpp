@@ -35,7 +35,7 @@ bool is_allowlisted(const std::string& name, ErrorTexts errors) {
         "PciBusID PciSwitch LinkGroup Memory "
         "NetworkInterface Timestamp StartedAt FinishedAt LastRestart Since StableSince UpdateTime "
         "WaitUntil RequireProgressBy LastContact Address Alias Family @timestamp @level @module @message "
-        "alloc_id eval_id node_id job_id namespace task driver plugin type");
+        "alloc_id eval_id node_id job_id namespace task driver plugin type @caller Topic OS version");
     static const auto kErrors = name_set(
         "DisplayMessage Message Reason HealthDescription DriverError DriverMessage SetupError "
         "DownloadError ValidationError KillError KillReason RestartReason VaultError error reason");
@@ -55,7 +55,7 @@ void redact_field(const std::string& name, Document& value, ErrorTexts errors) {
     // their values are redacted, even numbers, which may be PINs.
     static const auto kFreeForm = name_set(
         "Config Env Meta CanaryMeta Options GetterOptions GetterHeaders Header Headers "
-        "HTTPAPIResponseHeaders Policy Parameters Details Connect Secrets TaggedAddresses");
+        "HTTPAPIResponseHeaders Policy Parameters Details Connect Secrets TaggedAddresses Environment Items DebugConfig ExtraClaims");
     // Fingerprinted node attributes and server tags hold no secrets.
     static const auto kPublicMaps = name_set("Attributes Tags");
     if (kFreeForm.contains(name)) return hide_values(value);
@@ -68,6 +68,25 @@ void redact_field(const std::string& name, Document& value, ErrorTexts errors) {
     else if (value.is_string() && !value.get_ref<const std::string&>().empty() &&
              !is_allowlisted(name, errors))
         value = kRedacted;
+}
+
+// Returns the position of a level such as "[INFO]" in a text log line, or npos.
+size_t find_level_tag(const std::string& line) {
+    size_t first = std::string::npos;
+    for (const char* tag : {"[TRACE] ", "[DEBUG] ", "[INFO] ", "[WARN] ", "[ERROR] "}) first = std::min(first, line.find(tag));
+    return first;
+}
+
+// Cuts a text log line at plugin output, or at the first value that is quoted or not on the allowlist.
+std::string redacted_text_line(const std::string& line) {
+    const auto cut_after = [&](size_t at) { return line.substr(0, at + 1).append(kRedacted); };
+    const size_t plugin = line.find(' ', line.find("client.driver_mgr."));
+    for (size_t equals = line.find('='); equals < plugin; equals = line.find('=', equals + 1)) {
+        const size_t key = line.rfind(' ', equals) + 1;
+        if (line[equals + 1] == '"' || !is_allowlisted(line.substr(key, equals - key), ErrorTexts::Redacted))
+            return cut_after(equals);
+    }
+    return plugin == std::string::npos ? line : cut_after(plugin);
 }
 
 }  // namespace
@@ -90,10 +109,24 @@ std::string redacted_log(std::string_view json_lines, ErrorTexts errors) {
         auto line = Document::parse(text, nullptr, false);
         if (!line.is_object()) continue;
         // Redact the messages from the driver manager, because they contain raw plugin output.
-        if (errors == ErrorTexts::Redacted && line["@module"].dump().starts_with("\"client.driver_mgr."))
+        if (errors == ErrorTexts::Redacted && line.value("@module", Document()).dump().starts_with("\"client.driver_mgr."))
             line["@message"] = kRedacted;
         redact_field("", line, errors);
         out += line.dump(-1, ' ', false, Document::error_handler_t::replace) + "\n";
+    }
+    return out;
+}
+
+std::string redacted_export(std::string_view lines, ErrorTexts errors) {
+    std::string out;
+    for (const auto& line : split(lines, '\n')) {
+        const size_t json = line.find("{\"@"), level = find_level_tag(line);
+        if (json < level)
+            out += redacted_log(line.substr(json), errors);
+        else if (errors == ErrorTexts::Kept)
+            out += line + "\n";
+        else if (level != std::string::npos)
+            out += redacted_text_line(line) + "\n";
     }
     return out;
 }

@@ -14,5 +14,7 @@ enum class ErrorTexts { Redacted, Kept };
 
 Result<std::string> redacted_response(std::string_view json, ErrorTexts errors);  // returns indented JSON
 std::string redacted_log(std::string_view json_lines, ErrorTexts errors);
+// Redacts a log file or journal, in text or JSON format. With ErrorTexts::Kept, text lines are kept whole.
+std::string redacted_export(std::string_view lines, ErrorTexts errors);
 
 }  // namespace drover::cli

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// version, status, agent-info, server members, monitor, system, operator.
+// version, status, agent-info, server members, system, operator.
 #include <istream>
 #include <iterator>
 #include <set>
@@ -8,7 +8,6 @@
 #include "base/host_port.h"
 #include "base/strings.h"
 #include "base/version.h"
-#include "cli/alloc/frames.h"
 #include "cli/framework/flags.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
@@ -170,27 +169,6 @@ int server_members(Invocation& in) {
                         join(open, ", ")));
     if (!unknown_leaders.empty()) return fail(in, "\nError determining leaders:{}", unknown_leaders);
     ui_hint(in, *client, "View and manage Nomad servers", "/ui/servers");
-    return kExitOk;
-}
-
-int monitor(Invocation& in) {
-    auto client = make_client(in);
-    if (!client) return kExitError;
-    api::QueryParams query = {{"log_level", in.text("log-level")}};
-    if (in.given("node-id")) {
-        auto id = resolve_node(in, *client, in.text("node-id"));
-        if (!id) return kExitError;
-        query.emplace_back("node_id", *id);
-    }
-    if (in.given("server-id")) query.emplace_back("server_id", in.text("server-id"));
-    FrameReader reader([&](const model::StreamFrame& frame) {
-        in.io.out(frame.data());
-        return true;
-    });
-    auto shown = client->stream("/v1/agent/monitor", query,
-                                [&](std::string_view bytes) { return reader.feed(bytes); });
-    if (shown) shown = reader.finish();
-    if (!shown) return fail(in, "Error starting monitor: {}", shown.error().message());
     return kExitOk;
 }
 
@@ -377,16 +355,6 @@ std::vector<Command> misc_commands() {
          .args = {0, 1, "This command takes up to one argument"},
          .run = status,
          .common = true},
-        {.name = "monitor",
-         .synopsis = "Streams an agent's log",
-         .usage = "[options]",
-         .flags = {{"log-level", kText, "The lowest level to show: TRACE, DEBUG, INFO, WARN or ERROR.",
-                    "INFO"},
-                   {"log-include-location", kBool, kIgnoredFlagHelp},
-                   {"node-id", kText, "Stream the log of this node's agent."},
-                   {"server-id", kText, "Stream the log of this server's agent."},
-                   {"json", kBool, kIgnoredFlagHelp}},
-         .run = monitor},
         {.name = "system gc", .synopsis = "Runs garbage collection now", .run = system_gc},
         {.name = "system reconcile summaries",
          .synopsis = "Reconciles the summaries of all registered jobs",

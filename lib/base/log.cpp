@@ -27,8 +27,16 @@ constexpr const char* kPriorities[] = {"<7>", "<7>", "<6>", "<4>", "<3>", "<3>"}
 
 struct Tap {
     Level level;
-    std::function<void(std::string_view)> call;
-    Format format;
+    std::function<void(Level, std::string_view)> call;
+    LineStyle style;
+};
+
+struct Record {
+    Level level;
+    std::string_view component;
+    std::string message;
+    std::vector<Field> fields;
+    Location location;
 };
 
 struct State {
@@ -77,14 +85,16 @@ void append_value(std::string& line, std::string_view value) {
     line += '"' + replace_all(visible(value), "\"", "\\\"") + '"';
 }
 
-std::string text_line(Level level, std::string_view component, std::string_view message,
-                      const std::vector<Field>& fields, bool colour) {
+std::string text_line(const Record& record, LineStyle style) {
+    const auto& [level, component, message, fields, location] = record;
+    const bool colour = style.colour;
     static constexpr const char* kColours[] = {"\033[35m", "\033[36m", "\033[32m",
                                                "\033[33m", "\033[31m", ""};
     std::string tag = fmt::format("[{}]", kNames[static_cast<int>(level)]);
     std::string line =
         fmt::format("{} {}{:<7}{} ", timestamp(Fraction::Ms), colour ? kColours[static_cast<int>(level)] : "",
                     tag, colour ? "\033[0m" : "");
+    if (style.location) line += fmt::format("{}:{}: ", location.file, location.line);
     if (!component.empty()) line += fmt::format("{}: ", component);
     line += visible(replace_all(message, "\n", " "));
     bool first = true;
@@ -99,11 +109,12 @@ std::string text_line(Level level, std::string_view component, std::string_view 
     return line;
 }
 
-std::string json_line(Level level, std::string_view component, std::string_view message,
-                      const std::vector<Field>& fields) {
+std::string json_line(const Record& record, LineStyle style) {
+    const auto& [level, component, message, fields, location] = record;
     nlohmann::ordered_json object;
     std::string name = kNames[static_cast<int>(level)];
     for (char& c : name) c = static_cast<char>(std::tolower(c));
+    if (style.location) object["@caller"] = fmt::format("{}:{}", location.file, location.line);
     object["@level"] = name;
     object["@message"] = message;
     object["@module"] = component;
@@ -112,10 +123,8 @@ std::string json_line(Level level, std::string_view component, std::string_view 
     return visible(object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)) + "\n";
 }
 
-std::string plain_line(Format format, Level level, std::string_view component, std::string_view message,
-                       const std::vector<Field>& fields) {
-    return format == Format::Json ? json_line(level, component, message, fields)
-                                  : text_line(level, component, message, fields, false);
+std::string styled_line(const Record& record, LineStyle style) {
+    return style.format == Format::Json ? json_line(record, style) : text_line(record, style);
 }
 
 Filter current_filter() {
@@ -162,7 +171,7 @@ bool enabled(Level level) {
 
 std::string format_log_line(Format format, Level level, std::string_view component, std::string_view message,
                             Fields fields) {
-    return plain_line(format, level, component, message, fields);
+    return styled_line({level, component, std::string(message), fields, {}}, {.format = format});
 }
 
 void set_filter(Filter filter) {
@@ -170,19 +179,15 @@ void set_filter(Filter filter) {
     state().filter = std::move(filter);
 }
 
-void write(Level level, std::string_view component, std::string_view raw_message, Fields raw_fields,
-           Location /*location*/) {
-    std::string message(raw_message);
-    std::vector<Field> fields(raw_fields);
-    if (const auto filter = current_filter()) filter(component, message, fields);
+void write(Level level, std::string_view component, std::string_view message, Fields fields, Location location) {
+    Record record{level, component, std::string(message), fields, location};
+    if (const auto filter = current_filter()) filter(component, record.message, record.fields);
     State& s = state();
     std::lock_guard lock(s.mutex);
-    std::string line = s.options.format == Format::Json
-                           ? json_line(level, component, message, fields)
-                           : text_line(level, component, message, fields, s.options.colour);
     for (auto& [id, tap] : s.taps)
-        if (level >= tap.level) tap.call(plain_line(tap.format, level, component, message, fields));
+        if (level >= tap.level) tap.call(level, styled_line(record, tap.style));
     if (level < s.options.level) return;
+    std::string line = styled_line(record, {s.options.format, s.options.include_location, s.options.colour});
     if (s.file) {
         s.file.rotate_if_needed(line.size());
     } else if (s.journal) {
@@ -197,16 +202,16 @@ void write(Level level, std::string_view component, std::string_view raw_message
     s.file.wrote(line.size());
 }
 
-int add_tap(Level level, std::function<void(std::string_view)> tap, Format format) {
+int add_tap(Level level, std::function<void(Level, std::string_view)> tap, LineStyle style) {
     std::lock_guard lock(state().mutex);
     const int id = state().next_tap++;
-    state().taps.emplace(id, Tap{level, std::move(tap), format});
+    state().taps.emplace(id, Tap{level, std::move(tap), style});
     state().update_level();
     return id;
 }
 
 int add_tap(Level level, std::function<void(std::string_view)> tap) {
-    return add_tap(level, std::move(tap), Format::Text);
+    return add_tap(level, [tap = std::move(tap)](Level, std::string_view line) { tap(line); }, {});
 }
 
 void remove_tap(int id) {

@@ -13,6 +13,7 @@ drover_room(NAME jobspec PCH FULL DEPS base proto model hcl
     job.cpp
     job_blocks.cpp
     protective_settings.cpp
+    telemetry_config.cpp
     values.cpp
     variables.cpp
 )

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "jobspec/agent_config.h"
+#include "jobspec/telemetry_config.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::jobspec {
@@ -158,9 +159,7 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
             findings += fmt::format("{} must be an absolute path, found \"{}\"\n", name, dir);
     check_ranges(findings, c);
     if (c.server().has_backup()) check_backup(findings, c);
-    if (const auto& url = c.telemetry().otlp_endpoint();
-        !url.empty() && !url.starts_with("http://") && !url.starts_with("https://"))
-        findings += "telemetry: otlp_endpoint must begin with http:// or https://\n";
+    findings += telemetry_findings(c);
     if (c.server().enabled() && c.server().bootstrap_expect() < 0 && !dev)
         findings += "server: bootstrap_expect must not be negative\n";
     const auto& log = c.server().log();

@@ -40,8 +40,9 @@ Tags own_tags(const Replica& replica) {
     if (expect == 1) tags["bootstrap"] = "1";
     if (!build_revision.empty()) tags["drover_revision"] = build_revision;
     if (replica.options.open_http) tags["http"] = "open";
-    // Enrolled machines renew their certificates at this address.
-    if (!replica.store.snapshot()->cluster_ca.empty()) tags["http_addr"] = config.advertise().http();
+    // Enrolled machines renew their certificates at this address, and agents forward requests to it.
+    if (!config.advertise().http().empty()) tags["http_addr"] = config.advertise().http();
+    if (config.tls().http()) tags["http_tls"] = "1";
     if (const auto cluster = replica.store.snapshot()->cluster_id; !cluster.empty())
         tags["cluster"] = cluster;
     else if (expect == 1 && replica.log().peers().size() <= 1)

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/telemetry/trace_sender.h"
 
+#include <ctime>
+
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/telemetry/server_metrics.h"
 
@@ -13,23 +17,57 @@ constexpr size_t kTracesQueuedMax = 10'000;
 constexpr size_t kTracesAtOnceMax = 256;
 constexpr int64_t kCollectorNs = 10 * kSecond;
 constexpr size_t kCollectorBytesMax = 64 << 10;
+constexpr int64_t kExportRetryFirstNs = 500 * kMillisecond;
+constexpr int64_t kExportRetryMaxNs = 30 * kSecond;
+constexpr int64_t kExportDeadlineNs = 5 * kMinute;  // for all attempts to send one batch
 
 std::string traces_url(std::string endpoint) {
     while (endpoint.ends_with('/')) endpoint.pop_back();
     return endpoint.ends_with("/v1/traces") ? endpoint : endpoint + "/v1/traces";
 }
 
+http::ClientOptions collector_options(const agentconfig::Telemetry& config) {
+    http::ClientOptions options;
+    options.tls.ca_file = config.otlp_ca_file();
+    options.tls.cert_file = config.otlp_cert_file();
+    options.tls.key_file = config.otlp_key_file();
+    return options;
+}
+
+bool is_retryable_export(const Result<http::Response>& response) {
+    if (!response)
+        return response.error().code() == Code::Unavailable || response.error().code() == Code::DeadlineExceeded;
+    return response->status == 429 || (response->status >= 502 && response->status <= 504);
+}
+
+// Returns the delay that a Retry-After header requests, in seconds or as a date; 0 if it is invalid.
+int64_t retry_after_ns(const std::string& header, int64_t now) {
+    int64_t seconds = parse_int(header).value_or(0);
+    if (std::tm date{}; ::strptime(header.c_str(), "%a, %d %b %Y %T GMT", &date))
+        seconds = ::timegm(&date) - now / kSecond;
+    return std::clamp<int64_t>(seconds, 0, kExportDeadlineNs / kSecond) * kSecond;
+}
+
 }  // namespace
 
 TraceSender::TraceSender(Runtime& runtime, ServerMetrics& metrics, const agentconfig::AgentConfig& config)
-    : metrics_(metrics),
+    : runtime_(runtime),
+      metrics_(metrics),
       url_(traces_url(config.telemetry().otlp_endpoint())),
       region_(config.region()),
       server_(config.name()),
-      pool_(runtime.pool(1)) {}
+      client_(collector_options(config.telemetry())),
+      pool_(runtime.waiting_pool(1)) {
+    headers_.emplace_back("Content-Type", "application/json");
+    for (const auto& [name, value] : config.telemetry().otlp_headers()) headers_.emplace_back(name, value);
+}
 
 void TraceSender::stop() {
-    canceller_.cancel();
+    {
+        const std::lock_guard lock(mutex_);
+        canceller_.cancel();
+    }
+    stopping_.notify_all();
     pool_->stop();
 }
 
@@ -54,27 +92,36 @@ void TraceSender::drain() {
             draining_ = !batch.empty();
             if (!draining_) return;
         }
-        const auto sent = post_batch(batch);
-        if (!sent && !failing_ && !canceller_.cancelled())
-            log::warn("server.traces", "traces are dropped until the collector accepts them",
-                      {{"error", sent.error().message()}});
-        failing_ = !sent;
+        const bool sent = deliver(otlp_json(batch, region_, server_));
         metrics_.add(sent ? ServerMetrics::Count::TracesSent : ServerMetrics::Count::TracesDropped,
                      batch.size());
     }
 }
 
-Status TraceSender::post_batch(std::span<const AllocTrace> batch) {
-    http::Request request;
-    request.method = "POST";
-    request.url = url_;
-    request.headers = {{"Content-Type", "application/json"}};
-    request.body = otlp_json(batch, region_, server_);
-    request.canceller = &canceller_;
-    DROVER_TRY(const auto response, client_.call(std::move(request), kCollectorNs, kCollectorBytesMax));
-    if (response.status / 100 != 2)
-        return make_error(Code::Unavailable, "the collector returned status {}", response.status);
-    return {};
+bool TraceSender::deliver(const std::string& body) {
+    const http::Request request{.method = "POST", .url = url_, .headers = headers_, .body = body, .canceller = &canceller_};
+    const int64_t deadline = runtime_.mono_now() + kExportDeadlineNs;
+    for (Backoff backoff(kExportRetryFirstNs, kExportRetryMaxNs);;) {
+        const auto response = client_.call(request, kCollectorNs, kCollectorBytesMax);
+        if (response && response->status / 100 == 2) {
+            failure_.clear();
+            return true;
+        }
+        if (canceller_.cancelled()) return false;
+        const bool retry = is_retryable_export(response) && runtime_.mono_now() < deadline;
+        const std::string message = retry ? "trace export failed, and will be retried"
+                                          : "traces are dropped until the collector accepts them";
+        if (std::exchange(failure_, message) != message)
+            log::warn("server.traces", message,
+                      {{"error", response ? fmt::format("the collector returned status {}", response->status)
+                                          : response.error().message()}});
+        if (!retry) return false;
+        int64_t delay = backoff.next(runtime_.random());
+        if (response)
+            delay = std::max(delay, retry_after_ns(std::string(response->header("Retry-After")), runtime_.unix_now()));
+        std::unique_lock lock(mutex_);
+        runtime_.wait(stopping_, lock, [this] { return canceller_.cancelled(); }, delay);
+    }
 }
 
 }  // namespace drover::server

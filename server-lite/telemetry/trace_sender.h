@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends traces to an OpenTelemetry collector on a dedicated thread. Traces that arrive during a request are
-// batched into the next. Callers never block: traces that overflow the queue or that the collector rejects
-// are dropped and counted. Thread-safe.
+// batched into the next. Temporary failures are retried, as OTLP specifies. Callers never block: traces that
+// overflow the queue or that the collector rejects are dropped and counted. Thread-safe.
 #pragma once
+#include <condition_variable>
 #include <deque>
 #include <mutex>
 
@@ -28,15 +29,18 @@ class TraceSender {
 
  private:
     void drain();
-    Status post_batch(std::span<const AllocTrace> batch);
+    bool deliver(const std::string& body);  // returns false if the batch must be dropped
 
+    Runtime& runtime_;
     ServerMetrics& metrics_;
     const std::string url_, region_, server_;
+    http::Headers headers_;
     const http::Client client_;
     http::Canceller canceller_;
     const std::unique_ptr<WorkPool> pool_;
-    // Whether the last export failed, so that consecutive failures are logged once. Only drain() accesses it.
-    bool failing_ = false;
+    // The last failure, so that repeats of it are logged once. Only deliver() accesses it.
+    std::string failure_;
+    std::condition_variable stopping_;
     std::mutex mutex_;
     std::deque<AllocTrace> queue_;
     bool draining_ = false;

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/host_port.h"
 #include "base/version.h"
+#include "crypto/digest.h"
 #include "model/resources.h"
 #include "model/status.h"
 #include "ports/metrics.h"
@@ -10,7 +11,9 @@
 #include "proto/cluster/regions.pb.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/leader/leader.h"
+#include "server-lite/membership/known_servers.h"
 #include "server-lite/membership/members.h"
+#include "server-lite/telemetry/job_metrics.h"
 #include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
@@ -129,29 +132,6 @@ void node_metrics(const State& state, const std::string& id, cluster::MetricsRes
     gauge(out, "client.allocations.terminal", labels, terminal);
 }
 
-void job_metrics(const State& state, const acl::Permissions& rights, cluster::MetricsResponse& out) {
-    static const auto kRead = acl::RequiredCapability::parse("read-job").value();
-    std::map<std::string, int64_t> by_status = {{"pending", 0}, {"running", 0}, {"dead", 0}};
-    state.jobs.each([&](std::string_view, const JobPtr& job) {
-        ++by_status[job->status()];
-        const auto summary = state.summary(job->namespace_(), job->id());
-        if (!summary || !rights.may(kRead, job->namespace_())) return true;
-        for (const auto& [group, count] : summary->summary()) {
-            const Labels labels = {
-                {"job", job->id()}, {"task_group", group}, {"namespace", job->namespace_()}};
-            gauge(out, "nomad.job_summary.queued", labels, count.queued());
-            gauge(out, "nomad.job_summary.starting", labels, count.starting());
-            gauge(out, "nomad.job_summary.running", labels, count.running());
-            gauge(out, "nomad.job_summary.complete", labels, count.complete());
-            gauge(out, "nomad.job_summary.failed", labels, count.failed());
-            gauge(out, "nomad.job_summary.lost", labels, count.lost());
-            gauge(out, "nomad.job_summary.unknown", labels, count.unknown());
-        }
-        return true;
-    });
-    for (const auto& [status, count] : by_status) gauge(out, "nomad.job_status." + status, {}, count);
-}
-
 void consensus_metrics(Replica& replica, ServerMetrics& metrics, const DutyRef<Leader>& current_leader,
                        cluster::MetricsResponse& out) {
     const auto standing = replica.log().standing();
@@ -196,14 +176,19 @@ cluster::MetricsResponse collect_metrics(Replica& replica, TokenResolver& resolv
     // Everybody is answered; whoever has a secret that is none, as those who have none.
     auto caller = resolver.resolve(*state, r.auth_token());
     if (!caller) caller = resolver.resolve(*state, "");
-    const auto& rights = (*caller)->rights;
-    if (!r.node_id().empty() && rights.may(kReadNodes)) node_metrics(*state, r.node_id(), out);
+    static const acl::Permissions kEverything(true);
+    const auto& exporter = replica.options.metrics_token;
+    // Compares digests, so that the time taken reveals nothing about the token.
+    const bool is_exporter = !exporter.empty() && crypto::sha256(exporter) == crypto::sha256(r.auth_token());
+    const auto& rights = is_exporter ? kEverything : (*caller)->rights;
+    const bool is_own_node = (*caller)->node && (*caller)->node->id() == r.node_id();
+    if (is_own_node || rights.may(kReadNodes)) node_metrics(*state, r.node_id(), out);
     if (!r.node_id().empty()) name_readable_namespaces(*state, rights, out);
     if (!r.server()) return out;
     if (rights.may(kReadNodes)) node_status_metrics(*state, out);
     consensus_metrics(replica, metrics, current_leader, out);
     metrics.write(out);
-    job_metrics(*state, rights, out);
+    write_job_metrics(*state, rights, replica.options.config->telemetry(), out);
     auto set = [&](const char* name, size_t value) { gauge(out, name, {}, static_cast<int64_t>(value)); };
     const auto queued = queues(current_leader);
     const auto& broker = queued.broker;
@@ -218,6 +203,26 @@ cluster::MetricsResponse collect_metrics(Replica& replica, TokenResolver& resolv
     set("nomad.plan.queue_depth", queued.plans);
     set("nomad.heartbeat.active", queued.heartbeats);
     return out;
+}
+
+Result<cluster::FindServerResponse> find_server(const Replica& replica, const Membership& membership, std::string wanted) {
+    if (wanted == "leader") {
+        const auto leader = replica.log().standing().leader;
+        if (!leader) return no_leader_error();
+        wanted = leader->id;
+    }
+    const auto members = membership.members();
+    for (const auto& member : members.members()) {
+        if (member_tag(member, "region") != replica.region) continue;
+        if (member.name() != wanted && member.name() != wanted + "." + replica.region && member_tag(member, "id") != wanted)
+            continue;
+        cluster::FindServerResponse response;
+        response.set_name(member.name());
+        response.set_http_address(member_tag(member, "http_addr"));
+        response.set_http_tls(!member_tag(member, "http_tls").empty());
+        return response;
+    }
+    return make_error(Code::NotFound, "unknown server {:?} in region {:?}: expected \"leader\" or a name from `server members`", wanted, replica.region);
 }
 
 void set_config(Replica& replica, const DutyRef<Leader>& current_leader,
@@ -269,6 +274,9 @@ void register_cluster_endpoints(Endpoints& e, const Membership& membership, Serv
     });
     e.answer<StatusRequest, model::ServerMembers>(
         "Cluster.Members", [&membership](auto, auto done) { done(membership.members()); });
+    e.answer<FindServerRequest, FindServerResponse>("Cluster.FindServer", [&replica, &membership](auto r, auto done) {
+        done(find_server(replica, membership, r->server_id()));
+    });
     e.answer<StatusRequest, RegionListResponse>("Regions.List", [&membership](auto, auto done) {
         RegionListResponse response;
         for (auto& region : membership.regions()) response.add_names(std::move(region));

@@ -11,8 +11,8 @@ class MetricsResponse;
 
 namespace drover::api {
 
-// Both functions add the label `host` to every metric.
-std::string metrics_json(const cluster::MetricsResponse& metrics, const std::string& host, int64_t unix_ns);
-std::string metrics_text(const cluster::MetricsResponse& metrics, const std::string& host);
+// Counters and samples accumulate from the agent's start, so their rates are averages over `uptime_ns`.
+std::string metrics_json(const cluster::MetricsResponse& metrics, int64_t unix_ns, int64_t uptime_ns);
+std::string metrics_text(const cluster::MetricsResponse& metrics);
 
 }  // namespace drover::api
