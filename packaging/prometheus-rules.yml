@@ -51,8 +51,19 @@ groups:
     expr: sum by (namespace, exported_job, task) (increase(nomad_client_allocs_restart[15m])) > 5
     labels: {severity: warning}
     annotations: {summary: "Task {{ $labels.task }} of {{ $labels.exported_job }} restarts repeatedly."}
+  # A task can end before its counter is first scraped. increase() misses that, so these two also match new series.
+  - alert: DroverTaskFailed
+    expr: >
+      sum by (namespace, exported_job, task) (
+        increase(nomad_client_allocs_failed[15m]) > 0
+        or (nomad_client_allocs_failed > 0 unless last_over_time(nomad_client_allocs_failed[1h] offset 15m)))
+    labels: {severity: warning}
+    annotations: {summary: "Task {{ $labels.task }} of {{ $labels.exported_job }} failed. See `drover job status`."}
   - alert: DroverTaskOutOfMemory
-    expr: sum by (namespace, exported_job, task) (increase(nomad_client_allocs_oom_killed[15m])) > 0
+    expr: >
+      sum by (namespace, exported_job, task) (
+        increase(nomad_client_allocs_oom_killed[15m]) > 0
+        or (nomad_client_allocs_oom_killed > 0 unless last_over_time(nomad_client_allocs_oom_killed[1h] offset 15m)))
     labels: {severity: warning}
     annotations: {summary: "Task {{ $labels.task }} of {{ $labels.exported_job }} was OOM-killed."}
   - alert: DroverPluginDown

@@ -125,7 +125,7 @@ discovery {{
   consul_api = "{consul}"
   dns        = "127.0.0.1:{dns}"
 }}
-enable_syslog    = true
+telemetry {{ circonus_api_app = "x" }}
 log_file         = "{state}/log/"
 log_rotate_bytes = 400
 server {{
@@ -144,7 +144,7 @@ client {{
                             and sorted(names))
             self.assertRegex(" ".join(logs), r"^(drover-\d+\.log )+drover\.log$")
             with open(f"{state}/log/{logs[0]}") as f:
-                self.assertIn("do nothing in this version: keys=enable_syslog", f.read())
+                self.assertIn("do nothing in this version: keys=telemetry.circonus_api_app", f.read())
             self.assertEqual(agent.get("/v1/nodes")[0]["SchedulingEligibility"], "ineligible")
 
             def found():

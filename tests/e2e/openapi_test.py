@@ -75,6 +75,8 @@ class Responses(unittest.TestCase):
         """Starts an agent, and checks at the end that all operations with the tag were called successfully."""
         self.agent = TokenAgent(CONFIG)
         self.addCleanup(self.agent.destroy)
+        with open(self.agent.config, "a") as config:
+            config.write(f'log_file = "{self.agent.log_path}"\n')
         os.makedirs(plugins := os.path.join(self.agent.data_dir, "plugins"))
         shutil.copy(os.path.join(BUILD, "lib/drover/test-plugins/drover-device-mock"), plugins)
         self.agent.start(ready=False)
@@ -329,6 +331,7 @@ class Responses(unittest.TestCase):
             # A reload writes to the agent's log, which gives the otherwise idle /v1/agent/monitor stream data to send.
             client.on_heartbeat = lambda: self.agent.put("/v1/agent/reload")
             self.get("/v1/agent/", "self", "health", "members", "servers", "keyring/list", "monitor")
+            self.get("/v1/agent/", "host", "monitor/export?on_disk=true")
             self.get("/v1/metrics", "", "?format=prometheus")
             self.ids["action"] = "install"
             self.call("PUT /v1/agent/keyring/{action}", {"Key": base64.b64encode(bytes(range(32))).decode()})

@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -11,11 +12,19 @@ import unittest
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from consul import Consul  # noqa: E402
 from drover import BUILD, Agent, wait_for  # noqa: E402
+from servers import Server, agree  # noqa: E402
+from vault import Vault  # noqa: E402
 
 GOSSIP = base64.b64encode(b"a key for gossip, of 32 letters.").decode()
 CONFIG = f"""
-acl {{ enabled = true }}
+acl {{
+  enabled           = true
+  replication_token = "planted-replication"
+}}
+telemetry {{ otlp_headers = {{ Name = "planted-otlp" }} }}
+vault {{ address = "http://me:planted-vault@127.0.0.1:1" }}
 server {{ encrypt = "{GOSSIP}" }}
 client {{
   meta {{ Name = "planted-node-meta" }}
@@ -102,6 +111,10 @@ class Debug(unittest.TestCase):
     def setUpClass(cls) -> None:
         cls.agent = agent = Agent(CONFIG)
         cls.addClassCleanup(agent.destroy)
+        agent.env = {name: value for name, value in agent.env.items() if not name.startswith(("CONSUL_", "VAULT_"))}
+        agent.env["DATABASE"] = "planted-environment"
+        with open(agent.config, "a") as config:
+            config.write(f'log_file = "{agent.log_path}"\n')
         os.makedirs(os.path.join(agent.data_dir, "plugins"))
         shutil.copy(os.path.join(BUILD, "lib/drover/test-plugins/drover-device-mock"), agent.data_dir + "/plugins")
         agent.start(ready=False)
@@ -154,6 +167,38 @@ class Debug(unittest.TestCase):
         self.assertEqual(json.loads(files["agent/self.json"])["stats"]["raft"]["state"], "Leader")
         self.assertIn("nomad.raft.appliedIndex", files["agent/metrics-after.json"])
 
+    def test_flags_add_agents_events_snapshots_and_past_logs_without_secrets(self) -> None:
+        consul, vault = Consul(self), Vault(self)
+        done = self.cli("debug", "-duration=1500ms", "-interval=1s", "-node-id=all", "-server-id=leader", "-verbose",
+                        "-event-topic=all", "-event-index=1", "-log-file-export", "-stale=false", "-pprof-duration=1s",
+                        "-consul-http-addr", consul.address, "-consul-token", consul.token,
+                        "-vault-address", vault.address, "-output", self.output())
+        files = unpacked(self.output())
+        self.assertNotIn("Not collected", files["README.txt"])
+        for name, text in files.items():
+            for secret in "planted", self.root, consul.token:
+                self.assertNotIn(secret, text, name)
+        node, = json.loads(files["nodes.json"])
+        for folder in "servers/leader", f"nodes/{node['ID']}":
+            self.assertIn(f"Collected {folder}/log.jsonl", done.stdout)
+            self.assertIn("server is ready", files[f"{folder}/export.log"])
+            self.assertIn("Linux", files[f"{folder}/host.json"])
+        indexes = [json.loads(line)["Index"] for line in files["events.jsonl"].splitlines()]
+        self.assertEqual(indexes, sorted(set(indexes)))
+        self.assertIn("JobRegistered", files["events.jsonl"])
+        self.assertIn("shop", files["interval/0001/jobs.json"])
+        self.assertIn("consul-1", files["consul/members.json"])
+        self.assertIs(json.loads(files["vault/health.json"])["sealed"], False)
+
+    def test_invalid_flags_are_refused(self) -> None:
+        for flag, error in ("-node-class=gpu", "no node"), ("-node-id=zz", "no node"), ("-interval=0s", "-interval"):
+            self.assertIn(error, self.cli("debug", flag, "-output", self.output(), ok=False).stderr)
+
+    def test_agent_routes_show_no_credentials(self) -> None:
+        text = "".join(self.cli("operator", "api", f"/v1/agent/{route}").stdout for route in ("self", "host"))
+        self.assertEqual(set(re.findall(r"planted[-\w]*", text)), {"planted-node-meta", "planted-header"})
+        self.assertNotIn(GOSSIP, text)
+
     def test_error_texts_are_included_on_request(self) -> None:
         self.cli("operator", "debug", "-duration=0s", "-error-texts", "-max-jobs=1", "-output", self.output())
         files = unpacked(self.output())
@@ -179,6 +224,26 @@ class Debug(unittest.TestCase):
         self.assertIn("exists", self.cli("operator", "debug", "-output", mine, ok=False).stderr)
         with open(mine) as f:
             self.assertEqual(f.read(), "mine")
+
+
+class OtherServers(unittest.TestCase):
+    def test_server_id_selects_the_log_of_that_server(self) -> None:
+        servers = [Server("one"), Server("two")]
+        for server in servers:
+            self.addCleanup(server.destroy)
+            server.expect(2, servers[:1])
+            with open(server.config, "a") as config:
+                config.write(f'log_file = "{server.log_path}"\n')
+            server.start(ready=False)
+            wait_for("its API", lambda: server.get("/v1/agent/members"))
+        leader = agree(servers)
+        for asked in servers:
+            for name, meant in ("one", servers[0]), ("two.global", servers[1]), ("leader", leader):
+                self.assertIn(meant.config, asked.cli("monitor", "export", "-on-disk", "-server-id", name).stdout)
+        self.assertIn('unknown server "three"', leader.cli("monitor", "-server-id=three", ok=False).stderr)
+        leader.cli("debug", "-server-id=all", "-duration=1ms", "-consul-http-addr=", "-vault-address=",
+                   "-output", path := f"{leader.dir}/debug.tar.gz")
+        self.assertLess({"servers/one.global/log.jsonl", "servers/two.global/log.jsonl"}, set(unpacked(path)))
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests agent metrics, the packaged dashboard and alerts with a real Prometheus, and the API of `nomad_sd_configs`."""
+import http.server
 import json
 import os
 import re
@@ -15,7 +16,8 @@ from typing import Any
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "support"))
 from certificates import certificates, configure  # noqa: E402
-from drover import BUILD, Agent, free_ports, job, task, wait_for  # noqa: E402
+from drover import BUILD, DEADLINE, Agent, free_ports, job, task, wait_for  # noqa: E402
+from external_server import ExternalServer  # noqa: E402
 from require import require_program  # noqa: E402
 
 PACKAGING = os.path.join(HERE, "..", "..", "packaging")
@@ -61,6 +63,7 @@ def shell(script: str, **more: Any) -> Any:
 class Scraped(unittest.TestCase):
     agent: Any
     port: int
+    alert_port: int
     web: str
 
     @classmethod
@@ -73,10 +76,11 @@ class Scraped(unittest.TestCase):
         os.makedirs(os.path.join(agent.data_dir, "plugins"))
         shutil.copy(os.path.join(BUILD, "lib/drover/test-plugins/drover-device-mock"), agent.data_dir + "/plugins")
         agent.start()
-        cls.port, = free_ports(1)
+        cls.port, cls.alert_port = free_ports(2)
         config = agent.job_file(f"""
 global: {{scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}}
 rule_files: [{RULES}]
+alerting: {{alertmanagers: [{{static_configs: [{{targets: ["127.0.0.1:{cls.alert_port}"]}}]}}]}}
 scrape_configs:
 - job_name: drover
   metrics_path: /v1/metrics
@@ -84,7 +88,8 @@ scrape_configs:
   static_configs: [{{targets: ["127.0.0.1:{agent.http}"]}}]
 """, "prometheus.yml")
         prometheus = subprocess.Popen(["prometheus", f"--config.file={config}", f"--storage.tsdb.path={agent.dir}/tsdb",
-                                       f"--web.listen-address=127.0.0.1:{cls.port}", "--log.level=error"])
+                                       f"--web.listen-address=127.0.0.1:{cls.port}", "--log.level=error",
+                                       "--rules.alert.resend-delay=1s"])
         cls.addClassCleanup(prometheus.wait)
         cls.addClassCleanup(prometheus.kill)
         agent.run_job(job("web", [shell("while :; do echo busy; sleep 0.1; done", Resources={
@@ -178,6 +183,35 @@ scrape_configs:
             self.holds(*re.findall(r"\b(?:nomad_\w+|up)\b(?:\{.*?\})?", rule["query"]))
         self.holds('ALERTS{alertname="DroverJobWaits",exported_job="nowhere"}')
 
+    def test_a_failing_job_reaches_a_receiver_of_alertmanager(self) -> None:
+        alerts: list[Any] = []
+
+        class Webhook(http.server.BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                alerts.extend(json.loads(self.rfile.read(int(self.headers["Content-Length"])))["alerts"])
+                self.send_response(200)
+                self.end_headers()
+        receiver = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Webhook))
+        receiver.timeout = DEADLINE
+        manager = ExternalServer(self, "prometheus-alertmanager")
+        manager.address = f"http://127.0.0.1:{self.alert_port}"
+        (manager.dir / "config.yml").write_text(json.dumps({
+            "route": {"receiver": "nobody", "group_wait": "0s",
+                      "routes": [{"matchers": ["exported_job=report"], "receiver": "team"}]},
+            "receivers": [{"name": "nobody"},
+                          {"name": "team", "webhook_configs": [{"url": f"http://127.0.0.1:{receiver.server_port}"}]}]}))
+        manager.spawn(["--config.file=config.yml", "--storage.path=data", "--cluster.listen-address=",
+                       f"--web.listen-address=127.0.0.1:{self.alert_port}"], lambda: manager.get("/api/v2/status"))
+        self.agent.run_job(job("report", [shell("exit 1")], kind="batch", **ONCE))
+        receiver.handle_request()
+        self.assertEqual([(one["status"], one["labels"]["alertname"], one["annotations"]["summary"]) for one in alerts],
+                         [("firing", "DroverTaskFailed", "Task t of report failed. See `drover job status`.")])
+
+    def test_every_metric_has_a_description(self) -> None:
+        self.holds("nomad_client_allocs_memory_rss")
+        self.assertEqual([name for name, about in self.prometheus("metadata").items()
+                          if not about[0]["help"].endswith(".")], [])
+
     def test_every_alert_fires_only_for_its_fault(self) -> None:
         """Runs promtool on series that are healthy for 20 minutes, then faulty for 20."""
         rises = "0+1x20"
@@ -191,6 +225,7 @@ scrape_configs:
             "JobWaits": ("nomad_nomad_job_summary_queued", 0, "1x20"),
             "SchedulerBehind": ('nomad_nomad_broker_wait_time{quantile="0.9"}', 5, "20000x20"),
             "TaskRestarts": ("nomad_client_allocs_restart", 0, rises),
+            "TaskFailed": ("nomad_client_allocs_failed", 0, rises),
             "TaskOutOfMemory": ("nomad_client_allocs_oom_killed", 0, rises),
             "PluginDown": ("nomad_client_plugin_up", 1, "0x20"),
             "PluginRestarts": ("nomad_client_plugin_restarts", 0, rises),
@@ -245,6 +280,19 @@ class MetricsApi(unittest.TestCase):
         text = json.dumps(agent.get("/v1/metrics"))
         self.assertEqual([name in text for name in ("client.plugin.up", "client.host.", "client.allocs.")],
                          [True, False, False])
+
+    def test_summaries_cover_a_bounded_number_of_dispatched_jobs_of_each_parent(self) -> None:
+        agent = self.agent("", client=False)
+        children = {"a": 2, "b": 105, "c": 1}
+        ids = {}
+        for name, count in children.items():
+            wait_for(name, lambda: agent.put("/v1/jobs", {"Job": dict(job(name, [task()], kind="batch"),
+                                                                      ParameterizedJob={})}))
+            ids[name] = sorted(agent.put(f"/v1/job/{name}/dispatch", {})["DispatchedJobID"] for _ in range(count))
+        self.assertCountEqual([one["Labels"]["job"] for one in agent.get("/v1/metrics")["Gauges"]
+                               if one["Name"].endswith("job_summary.queued")],
+                              [*children, *ids["a"], *ids["b"][-100:], *ids["c"]])
+        self.assertEqual(samples(agent, "nomad.job_status.pending"), [108])
 
     def test_counters_reset_on_agent_restart(self) -> None:
         agent = self.agent(PUBLISH)

@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Trace export over OTLP/HTTP from a real agent, also to a collector that hangs or returns errors."""
+"""Trace export from a real agent to a collector that needs mutual TLS and a key, and may hang or fail."""
 import http.server
 import json
 import os
+import ssl
 import sys
 import threading
+import time
 import unittest
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from certificates import certificates  # noqa: E402
 from drover import Agent, job, task, wait_for  # noqa: E402
 
 
@@ -18,6 +21,8 @@ class Collector(http.server.ThreadingHTTPServer):
         self.spans: list[Any] = []
         self.requests = 0
         self.status = 200
+        self.refusals: list[int] = []  # statuses for the next requests
+        self.arrivals: list[float] = []
         self.answers = threading.Event()
         self.answers.set()
 
@@ -29,10 +34,15 @@ class Receiver(http.server.BaseHTTPRequestHandler):
         self.server.requests += 1
         self.server.answers.wait()
         known = (self.path, self.headers["Content-Type"]) == ("/v1/traces", "application/json")
-        status = self.server.status if known else 404
+        status = self.server.status if known and self.headers["Api-Key"] == "letmein" else 404
+        self.server.arrivals.append(time.monotonic())
+        if self.server.refusals:
+            status = self.server.refusals.pop(0)
         if status == 200:
             self.server.spans += body["resourceSpans"][0]["scopeSpans"][0]["spans"]
         self.send_response(status)
+        if status == 429:
+            self.send_header("Retry-After", "1")
         self.send_header("Content-Length", "0")
         self.end_headers()
 
@@ -51,8 +61,20 @@ class Traces(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.collector = Collector()
+        folder = cls.enterClassContext(certificates())
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=f"{folder}/nomad-agent-ca.pem")
+        context.load_cert_chain(f"{folder}/global-server-nomad.pem", f"{folder}/global-server-nomad-key.pem")
+        context.verify_mode = ssl.CERT_REQUIRED
+        cls.collector.socket = context.wrap_socket(cls.collector.socket, server_side=True)
         threading.Thread(target=cls.collector.serve_forever, daemon=True).start()
-        cls.agent = Agent(f'telemetry {{ otlp_endpoint = "http://127.0.0.1:{cls.collector.server_port}" }}')
+        cls.agent = Agent(f"""
+telemetry {{
+  otlp_endpoint  = "https://127.0.0.1:{cls.collector.server_port}"
+  otlp_headers   = {{ Api-Key = "letmein" }}
+  otlp_ca_file   = "{folder}/nomad-agent-ca.pem"
+  otlp_cert_file = "{folder}/global-client-nomad.pem"
+  otlp_key_file  = "{folder}/global-client-nomad-key.pem"
+}}""")
         cls.addClassCleanup(cls.agent.destroy)
         cls.agent.start()
 
@@ -129,7 +151,7 @@ class Traces(unittest.TestCase):
         wait_for("a request that hangs", lambda: self.collector.requests > requests)
         self.agent.run_job(job("behind", [task()], count=3))
         self.agent.wait_running("behind", 3)
-        self.collector.status = 503
+        self.collector.status = 400
         self.collector.answers.set()
         wait_for("all four dropped", lambda: self.counted("dropped") == dropped + 4)
         self.assertEqual(self.agent.log().count("traces are dropped"), 1)
@@ -137,6 +159,14 @@ class Traces(unittest.TestCase):
         self.agent.run_job(job("after", [task()]))
         self.trace(self.agent.wait_running("after", 1)[0])
         wait_for("counted", lambda: self.counted("sent"))
+
+    def test_temporary_failures_are_retried(self) -> None:
+        dropped = self.counted("dropped")
+        self.collector.arrivals, self.collector.refusals = [], [429, 503]
+        self.agent.run_job(job("retried", [task()]))
+        self.trace(self.agent.wait_running("retried", 1)[0])
+        self.assertEqual((self.collector.refusals, self.counted("dropped")), ([], dropped))
+        self.assertGreaterEqual(self.collector.arrivals[1] - self.collector.arrivals[0], 1)  # Retry-After
 
     def test_an_invalid_endpoint_is_refused(self) -> None:
         wrong = self.agent.job_file('telemetry { otlp_endpoint = "127.0.0.1:4318" }', "wrong.hcl")
