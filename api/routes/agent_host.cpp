@@ -63,16 +63,20 @@ void describe_own_host(const ExchangePtr& exchange) {
     const auto& config = exchange->services.options.agent.config;
     if (exchange->services.open && !(config && config()->enable_debug()))
         return exchange->fail(403, "Permission denied: without ACLs, this needs enable_debug = true");
-    exchange->run_blocking([exchange] {
+    exchange->run_blocking([exchange, &config] {
         utsname os{};
         ::uname(&os);
-        const nlohmann::json host = {
+        nlohmann::json host = {
             {"OS", fmt::format("{} {} {} {} {}", os.machine, os.nodename, os.release, os.sysname, os.version)},
             {"Network", host_addresses()},
             {"ResolvConf", read_file("/etc/resolv.conf", kHostFileBytesMax).value_or("")},
             {"Hosts", read_file("/etc/hosts", kHostFileBytesMax).value_or("")},
             {"Environment", host_environment()},
             {"Disk", host_disks()}};
+        // As in Nomad, the response names the agent only if the request does.
+        auto id = exchange->request.param_or("node_id", "");
+        if (!exchange->request.param_or("server_id", "").empty()) id = config()->name() + "." + config()->region();
+        if (!id.empty()) host = {{"AgentID", id}, {"HostData", host}};
         exchange->reply_json(host.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
     });
 }

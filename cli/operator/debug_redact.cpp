@@ -35,7 +35,7 @@ bool is_allowlisted(const std::string& name, ErrorTexts errors) {
         "PciBusID PciSwitch LinkGroup Memory "
         "NetworkInterface Timestamp StartedAt FinishedAt LastRestart Since StableSince UpdateTime "
         "WaitUntil RequireProgressBy LastContact Address Alias Family @timestamp @level @module @message "
-        "alloc_id eval_id node_id job_id namespace task driver plugin type @caller Topic OS version");
+        "alloc_id eval_id node_id job_id namespace task driver plugin type @caller AgentID Topic OS version");
     static const auto kErrors = name_set(
         "DisplayMessage Message Reason HealthDescription DriverError DriverMessage SetupError "
         "DownloadError ValidationError KillError KillReason RestartReason VaultError error reason");

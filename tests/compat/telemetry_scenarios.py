@@ -89,8 +89,12 @@ telemetry {
         self.assert_has(config["Client"]["TemplateConfig"], DisableSandbox=False)
 
         [node] = self.agent.get("/v1/nodes")
-        for target in "", "server_id=leader", f"node_id={node['ID']}":
+        server = self.agent.get("/v1/agent/self")["member"]["Name"]
+        for target, name in ("", ""), ("server_id=leader", server), (f"node_id={node['ID']}", node["ID"]):
             host = self.agent.get(f"/v1/agent/host?{target}")
+            if target:
+                self.assertEqual(host["AgentID"], name)
+                host = host["HostData"]
             self.assertIn(os.uname().release, host["OS"])
             self.assertEqual(host["Hosts"], Path("/etc/hosts").read_text())
             self.assertIn("127.0.0.1/8", [one["string"] for one in host["Network"]])

@@ -24,7 +24,9 @@ acl {{
   replication_token = "planted-replication"
 }}
 telemetry {{ otlp_headers = {{ Name = "planted-otlp" }} }}
-vault {{ address = "http://me:planted-vault@127.0.0.1:1" }}
+ui {{
+  vault {{ ui_url = "http://me:planted-link@vault.example" }}
+}}
 server {{ encrypt = "{GOSSIP}" }}
 client {{
   meta {{ Name = "planted-node-meta" }}
