@@ -135,8 +135,9 @@ std::vector<std::string> need_restart(AgentConfig before, AgentConfig now) {
     return keys;
 }
 
-Status reload(AgentProcess& process, const AgentFlags& flags, const AgentConfig& layer, bool terminal, SyslogWriter& syslog,
-              const std::vector<std::string>& unenforced_at_start, AgentConfig& current) {
+Status reload(AgentProcess& process, const AgentFlags& flags, const AgentConfig& layer, bool terminal,
+              SyslogWriter& syslog, const std::vector<std::string>& unenforced_at_start,
+              AgentConfig& current) {
     std::vector<std::string> files, unenforced;
     DROVER_TRY(auto fresh, read_config(flags, layer, files, unenforced));
     for (const auto& problem : unenforced)
@@ -317,7 +318,8 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
         if (signal_number == SIGHUP) {
             notify_systemd("RELOADING=1");
             // A broken file must not take a running agent down: it goes on with what it has.
-            if (auto done = reload(process, flags, layer, streams.out_is_terminal, syslog, unenforced, current);
+            if (auto done =
+                    reload(process, flags, layer, streams.out_is_terminal, syslog, unenforced, current);
                 !done)
                 log::error("agent", "configuration not reloaded", {{"error", done.error().message()}});
             notify_systemd("READY=1");

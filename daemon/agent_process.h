@@ -33,7 +33,7 @@ namespace drover::api {
 class AuditTrail;
 class HttpServer;
 class MetricsExporter;
-}
+}  // namespace drover::api
 namespace drover::discovery {
 class Discovery;
 }
@@ -107,7 +107,7 @@ class AgentProcess {
     std::unique_ptr<agent::ClientAgent> client_;
     std::unique_ptr<api::AuditTrail> audit_;  // null when nothing is to be written down
     std::unique_ptr<api::HttpServer> http_;
-    std::unique_ptr<api::MetricsExporter> exporter_;  // null without a metrics sink
+    std::unique_ptr<api::MetricsExporter> exporter_;   // null without a metrics sink
     std::unique_ptr<discovery::Discovery> discovery_;  // null when the configuration has none
     std::map<std::string, std::shared_ptr<const agent::ConsulClient>> consuls_;  // the same
     std::map<std::string, std::shared_ptr<const agent::VaultClient>> vaults_;    // by name

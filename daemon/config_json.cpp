@@ -78,7 +78,8 @@ std::string json_name_of(const FieldDescriptor& field) {
     for (const auto& [irregular, name] : kIrregularNames)
         if (irregular == key) return std::string(name);
     constexpr std::string_view kAcronyms =
-        "acl api ca cidr cli cni csi dns gc gcs grpc http https id jwt mb oidc otlp rpc ssl tls ttl ui url uuid";
+        "acl api ca cidr cli cni csi dns gc gcs grpc http https id jwt mb oidc otlp rpc ssl tls ttl ui url "
+        "uuid";
     std::string name;
     for (const auto& word : split(field.name(), '_'))
         name += is_listed(word, kAcronyms) ? to_upper(word) : to_upper(word.substr(0, 1)) + word.substr(1);
@@ -132,18 +133,23 @@ nlohmann::json singular_json(const Message& block, const FieldDescriptor* field)
     const auto& reflection = *block.GetReflection();
     const bool present = reflection.HasField(block, field);
     switch (field->cpp_type()) {
-        case FieldDescriptor::CPPTYPE_BOOL: return reflection.GetBool(block, field);
-        case FieldDescriptor::CPPTYPE_DOUBLE: return reflection.GetDouble(block, field);
-        case FieldDescriptor::CPPTYPE_STRING: return redacted_setting(field->name(), reflection.GetString(block, field));
+        case FieldDescriptor::CPPTYPE_BOOL:
+            return reflection.GetBool(block, field);
+        case FieldDescriptor::CPPTYPE_DOUBLE:
+            return reflection.GetDouble(block, field);
+        case FieldDescriptor::CPPTYPE_STRING:
+            return redacted_setting(field->name(), reflection.GetString(block, field));
         case FieldDescriptor::CPPTYPE_INT64:
             if (!is_text_duration(*field)) return reflection.GetInt64(block, field);
             return present ? format_duration(reflection.GetInt64(block, field)) : "";
         case FieldDescriptor::CPPTYPE_MESSAGE:
             // These blocks take effect by being present.
-            if (!present && is_listed(field->message_type()->name(), "DrainOnShutdown Identity SchedulerConfig ServerBackup Wait"))
+            if (!present && is_listed(field->message_type()->name(),
+                                      "DrainOnShutdown Identity SchedulerConfig ServerBackup Wait"))
                 return nullptr;
             return block_json(reflection.GetMessage(block, field));
-        default: return nullptr;
+        default:
+            return nullptr;
     }
 }
 
@@ -153,7 +159,8 @@ nlohmann::json block_json(const Message& block) {
     for (int i = 0; i < type->field_count(); ++i) {
         const auto* field = type->field(i);
         if (field->message_type() == model::MapValue::descriptor()) continue;
-        object[json_name_of(*field)] = field->is_repeated() ? repeated_json(block, field) : singular_json(block, field);
+        object[json_name_of(*field)] =
+            field->is_repeated() ? repeated_json(block, field) : singular_json(block, field);
     }
     return object;
 }

@@ -51,7 +51,8 @@ struct SyslogWriter::Queue {
             const size_t lost = std::exchange(dropped, 0);
             lock.unlock();
             if (lost > 0)
-                ::syslog((priority & LOG_FACMASK) | LOG_WARNING, "%zu lines were dropped: syslog is too slow", lost);
+                ::syslog((priority & LOG_FACMASK) | LOG_WARNING, "%zu lines were dropped: syslog is too slow",
+                         lost);
             ::syslog(priority, "%s", line.c_str());
             lock.lock();
         }
@@ -66,7 +67,8 @@ SyslogWriter::~SyslogWriter() {
     std::unique_lock lock(queue_->mutex);
     queue_->stopping = true;
     queue_->changed.notify_all();
-    const bool stopped = queue_->changed.wait_for(lock, std::chrono::seconds(1), [this] { return queue_->stopped; });
+    const bool stopped =
+        queue_->changed.wait_for(lock, std::chrono::seconds(1), [this] { return queue_->stopped; });
     lock.unlock();
     stopped ? thread_.join() : thread_.detach();
 }
@@ -95,7 +97,8 @@ void SyslogWriter::configure(const agentconfig::AgentConfig& config) {
         if (!json) line.remove_prefix(line.find(']') + 1);  // syslog has its own time and level
         queue->push(facility | kSyslogSeverities[static_cast<size_t>(level)], trim(line));
     };
-    tap_ = log::add_tap(lowest, push, {json ? log::Format::Json : log::Format::Text, config.log_include_location()});
+    tap_ = log::add_tap(lowest, push,
+                        {json ? log::Format::Json : log::Format::Text, config.log_include_location()});
 }
 
 }  // namespace drover::cli

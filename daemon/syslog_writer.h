@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copies the agent's log to syslog. syslog(3) blocks while the daemon is stalled, so it runs on a thread of its
-// own, behind a bounded queue. Lines that overflow the queue are dropped and counted.
+// Copies the agent's log to syslog. syslog(3) blocks while the daemon is stalled, so it runs on a thread of
+// its own, behind a bounded queue. Lines that overflow the queue are dropped and counted.
 #pragma once
 #include <memory>
 #include <thread>

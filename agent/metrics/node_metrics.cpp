@@ -133,7 +133,8 @@ NodeMetrics::NodeMetrics(Sources sources, const agentconfig::Telemetry& config, 
 
 void NodeMetrics::reported(const model::Allocation& report) {
     if (!allocs_) return;
-    if (const auto runner = sources_.registry.find(report.id())) counts_.observe(*runner->alloc(), report, task_labels_);
+    if (const auto runner = sources_.registry.find(report.id()))
+        counts_.observe(*runner->alloc(), report, task_labels_);
 }
 
 void NodeMetrics::write(const ports::MetricsScope& scope, cluster::MetricsResponse& out) {

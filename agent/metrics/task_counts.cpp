@@ -28,7 +28,8 @@ std::array<int64_t, kTaskCountNames.size()> last_times(const model::TaskState& t
 
 }  // namespace
 
-void TaskCounts::observe(const model::Allocation& alloc, const model::Allocation& report, const TaskLabels& labels) {
+void TaskCounts::observe(const model::Allocation& alloc, const model::Allocation& report,
+                         const TaskLabels& labels) {
     // Count a periodic or dispatched job under its parent's ID. Otherwise each child job would create a new
     // metric series.
     const auto& job = alloc.job().parent_id().empty() ? alloc.job_id() : alloc.job().parent_id();

@@ -52,9 +52,11 @@ void apply_telemetry_config(const agentconfig::AgentConfig& config, cluster::Met
     const auto erase = [](auto& list, const auto& unwanted) {
         list.erase(std::remove_if(list.begin(), list.end(), unwanted), list.end());
     };
-    erase(*metrics.mutable_gauges(), [&](const Metric& gauge) { return !is_published(telemetry, gauge.name()); });
+    erase(*metrics.mutable_gauges(),
+          [&](const Metric& gauge) { return !is_published(telemetry, gauge.name()); });
     erase(*metrics.mutable_counters(), [&](const Metric& counter) {
-        return counter.name() == ports::kReadableNamespace || !is_published(telemetry, counter_family(counter));
+        return counter.name() == ports::kReadableNamespace ||
+               !is_published(telemetry, counter_family(counter));
     });
     if (telemetry.disable_hostname()) return;
     static const std::string kHostName = own_host_name();
@@ -73,7 +75,8 @@ cluster::MetricsRequest metrics_request(const Services& services, std::string to
     return request;
 }
 
-void complete_metrics(const Services& services, ports::MetricsScope scope, cluster::MetricsResponse& metrics) {
+void complete_metrics(const Services& services, ports::MetricsScope scope,
+                      cluster::MetricsResponse& metrics) {
     const auto& options = services.options;
     if (options.node) add_client_metrics(*options.node, std::move(scope), metrics);
     ports::add_gauge(metrics, "nomad.agent.http.connections", {}, services.connections.load());
@@ -81,7 +84,9 @@ void complete_metrics(const Services& services, ports::MetricsScope scope, clust
     ports::add_gauge(metrics, "nomad.agent.http.errors", {}, services.errors.load());
     if (options.agent.gauges)
         for (const auto& [name, value] : options.agent.gauges()) ports::add_gauge(metrics, name, {}, value);
-    apply_telemetry_config(options.agent.config ? *options.agent.config() : agentconfig::AgentConfig::default_instance(), metrics);
+    apply_telemetry_config(
+        options.agent.config ? *options.agent.config() : agentconfig::AgentConfig::default_instance(),
+        metrics);
 }
 
 std::string_view counter_family(const Metric& counter) {

@@ -22,8 +22,10 @@ class PeriodicExporter final : public MetricsExporter {
     PeriodicExporter(const Services& services, const agentconfig::Telemetry& config, std::string token)
         : services_(services), token_(std::move(token)) {
         using Transport = MetricsSink::Transport;
-        const auto add = [this](const std::string& address, Transport transport, const StatsdEncoder& encoder) {
-            if (!address.empty()) targets_.emplace_back(encoder, std::make_unique<MetricsSink>(address, transport));
+        const auto add = [this](const std::string& address, Transport transport,
+                                const StatsdEncoder& encoder) {
+            if (!address.empty())
+                targets_.emplace_back(encoder, std::make_unique<MetricsSink>(address, transport));
         };
         const StatsdEncoder plain(StatsdEncoder::Dialect::Plain, {});
         const std::vector<std::string> tags(config.datadog_tags().begin(), config.datadog_tags().end());
@@ -59,7 +61,8 @@ class PeriodicExporter final : public MetricsExporter {
             const auto promise = std::make_shared<std::promise<Reply>>();
             pending_ = promise->get_future();
             cancel_ = std::make_shared<ports::CancelToken>();
-            ports::call<cluster::MetricsResponse>(*services_.options.cluster, "Cluster.Metrics", metrics_request(services_, token_),
+            ports::call<cluster::MetricsResponse>(
+                *services_.options.cluster, "Cluster.Metrics", metrics_request(services_, token_),
                 [promise](Reply reply) { promise->set_value(std::move(reply)); }, cancel_);
             pending_.wait_for(kClusterMetricsWait);
         }
@@ -83,10 +86,12 @@ class PeriodicExporter final : public MetricsExporter {
 
 }  // namespace
 
-std::unique_ptr<MetricsExporter> MetricsExporter::start(const Services& services, const agentconfig::AgentConfig& config,
+std::unique_ptr<MetricsExporter> MetricsExporter::start(const Services& services,
+                                                        const agentconfig::AgentConfig& config,
                                                         std::string token) {
     const auto& telemetry = config.telemetry();
-    if (telemetry.statsd_address().empty() && telemetry.statsite_address().empty() && telemetry.datadog_address().empty())
+    if (telemetry.statsd_address().empty() && telemetry.statsite_address().empty() &&
+        telemetry.datadog_address().empty())
         return nullptr;
     return std::make_unique<PeriodicExporter>(services, telemetry, std::move(token));
 }

@@ -14,9 +14,10 @@ struct Services;
 
 class MetricsExporter {
  public:
-    // Returns null if no sink is configured. `token` authorizes Cluster.Metrics. `services` must outlive the result.
-    static std::unique_ptr<MetricsExporter> start(const Services& services, const agentconfig::AgentConfig& config,
-                                                  std::string token);
+    // Returns null if no sink is configured. `token` authorizes Cluster.Metrics. `services` must outlive the
+    // result.
+    static std::unique_ptr<MetricsExporter> start(const Services& services,
+                                                  const agentconfig::AgentConfig& config, std::string token);
     virtual ~MetricsExporter() = default;
 };
 

@@ -16,12 +16,13 @@ ports::MetricLabels labels_of(const Metric& metric) {
     return {metric.labels().begin(), metric.labels().end()};
 }
 
-std::string statistics_json(double count, const cluster::MetricsResponse::Distribution& of, int64_t uptime_ns) {
+std::string statistics_json(double count, const cluster::MetricsResponse::Distribution& of,
+                            int64_t uptime_ns) {
     const double mean = count > 0 ? of.sum() / count : 0;
     const double variance = count > 1 ? (of.sum_of_squares() - of.sum() * mean) / (count - 1) : 0;
     const double rate = of.sum() * kSecond / static_cast<double>(std::max(uptime_ns, kSecond));
-    return fmt::format(R"("Count":{:.0f},"Sum":{},"Mean":{},"Min":{},"Max":{},"Stddev":{},"Rate":{})", count, of.sum(),
-                       mean, of.min(), of.max(), std::sqrt(std::max(variance, 0.0)), rate);
+    return fmt::format(R"("Count":{:.0f},"Sum":{},"Mean":{},"Min":{},"Max":{},"Stddev":{},"Rate":{})", count,
+                       of.sum(), mean, of.min(), of.max(), std::sqrt(std::max(variance, 0.0)), rate);
 }
 
 // Describes a counter as a series of increments by one.
@@ -58,7 +59,8 @@ std::string prometheus_line(const Metric& metric) {
         labels += fmt::format("{}{}=\"{}\"", labels.empty() ? "" : ",", label, escaped);
     }
     const auto value = std::isfinite(metric.value()) ? fmt::format("{}", metric.value()) : "NaN";
-    return fmt::format("{}{} {}\n", prometheus_name(metric.name()), labels.empty() ? "" : "{" + labels + "}", value);
+    return fmt::format("{}{} {}\n", prometheus_name(metric.name()), labels.empty() ? "" : "{" + labels + "}",
+                       value);
 }
 
 }  // namespace
@@ -67,14 +69,15 @@ std::string metrics_json(const cluster::MetricsResponse& metrics, int64_t unix_n
     std::string gauges, counters, samples;
     for (const auto& gauge : metrics.gauges())
         if (std::isfinite(gauge.value()) && gauge.labels().count("quantile") == 0)
-            append_metric(gauges, gauge.name(), labels_of(gauge),
-                          fmt::format("\"Value\":{}", gauge.value()));
+            append_metric(gauges, gauge.name(), labels_of(gauge), fmt::format("\"Value\":{}", gauge.value()));
     for (const auto& counter : metrics.counters()) {
         const double count = counter.value();
         if (const auto family = counter_family(counter); family == counter.name())
-            append_metric(counters, family, labels_of(counter), statistics_json(count, increments_of(count), uptime_ns));
+            append_metric(counters, family, labels_of(counter),
+                          statistics_json(count, increments_of(count), uptime_ns));
         else if (counter.has_distribution())
-            append_metric(samples, family, labels_of(counter), statistics_json(count, counter.distribution(), uptime_ns));
+            append_metric(samples, family, labels_of(counter),
+                          statistics_json(count, counter.distribution(), uptime_ns));
     }
     return fmt::format(
         "{{\"Counters\":[{}],\"Gauges\":[{}],\"Points\":[],\"PrecisionGauges\":[],\"Samples\":[{}],"
@@ -103,7 +106,8 @@ std::string metrics_text(const cluster::MetricsResponse& metrics) {
     }
     std::string text;
     for (const auto& [name, family] : families)
-        text += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n{3}", prometheus_name(name), metric_help(name), family.type, family.lines);
+        text += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n{3}", prometheus_name(name), metric_help(name),
+                            family.type, family.lines);
     return text;
 }
 

@@ -14,7 +14,7 @@ namespace drover::api {
 namespace {
 
 constexpr size_t kMetricBatchesQueuedMax = 8;
-constexpr size_t kMetricDatagramBytes = 1400;  // fits an Ethernet frame
+constexpr size_t kMetricDatagramBytes = 1400;    // fits an Ethernet frame
 constexpr size_t kMetricLineBytesMax = 8 << 10;  // the default receive buffer of DogStatsD
 constexpr int64_t kMetricsTimeoutNs = 10 * kSecond;
 // UDP does not notice that a server has moved, so its name is resolved again.
@@ -36,7 +36,8 @@ Result<drover::http::Address> datagram_address(const std::string& text, drover::
     }
     if (found.empty()) return make_error(Code::DeadlineExceeded, "lookup {}: timed out", target.host);
     // Prefers IPv4, on which statsd servers listen by default.
-    return *std::ranges::min_element(found, {}, [](const auto& one) { return one.storage.ss_family != AF_INET; });
+    return *std::ranges::min_element(found, {},
+                                     [](const auto& one) { return one.storage.ss_family != AF_INET; });
 }
 
 // Returns as many whole lines as fit into a datagram, but at least one.

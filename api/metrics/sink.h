@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sends lines to one metrics server, on a thread of its own so that a stalled server delays nothing else. Lines
-// that cannot be sent are dropped, and the next batch reconnects.
+// Sends lines to one metrics server, on a thread of its own so that a stalled server delays nothing else.
+// Lines that cannot be sent are dropped, and the next batch reconnects.
 #pragma once
 #include <string>
 

@@ -6,9 +6,15 @@
 namespace drover::api {
 namespace {
 
-// Nomad's order of labels, which plain statsd names depend on. Other labels follow by name, and `host` is last.
-constexpr std::string_view kLabelOrder[] = {"job", "task_group", "alloc_id", "task", "namespace", "parent_id", "dispatch_id",
-    "periodic_id", "node_id", "datacenter", "node_class", "node_pool", "node_status", "node_scheduling_eligibility"};
+// Nomad's order of labels, which plain statsd names depend on. Other labels follow by name, and `host` is
+// last.
+constexpr std::string_view kLabelOrder[] = {"job",         "task_group",
+                                            "alloc_id",    "task",
+                                            "namespace",   "parent_id",
+                                            "dispatch_id", "periodic_id",
+                                            "node_id",     "datacenter",
+                                            "node_class",  "node_pool",
+                                            "node_status", "node_scheduling_eligibility"};
 
 std::vector<std::pair<std::string_view, std::string_view>> ordered_labels(const Metric& metric) {
     std::vector<std::pair<std::string_view, std::string_view>> labels;
@@ -51,7 +57,8 @@ StatsdEncoder::Series StatsdEncoder::series_of(std::string_view name, const Metr
         if (dialect_ == Dialect::Plain)
             series.name += "." + statsd_safe(value);
         else
-            series.tags += fmt::format("{}{}:{}", series.tags.empty() ? "|#" : ",", label, statsd_safe(value));
+            series.tags +=
+                fmt::format("{}{}:{}", series.tags.empty() ? "|#" : ",", label, statsd_safe(value));
     }
     return series;
 }
@@ -70,10 +77,12 @@ std::string StatsdEncoder::encode(const cluster::MetricsResponse& metrics) {
         const auto family = counter_family(counter);
         if (family != counter.name() && !counter.has_distribution()) continue;
         std::string key = counter.name();  // not the encoded name, which different counters may share
-        for (const auto& [label, value] : ordered_labels(counter)) key += fmt::format(" {}={:?}", label, value);
+        for (const auto& [label, value] : ordered_labels(counter))
+            key += fmt::format(" {}={:?}", label, value);
         counts_[key] = counter.value();
         const double before = previous[key];
-        const double added = counter.value() < before ? counter.value() : counter.value() - before;  // after a reset
+        const double added =
+            counter.value() < before ? counter.value() : counter.value() - before;  // after a reset
         if (added == 0) continue;
         const auto series = series_of(family, counter);
         if (!counter.has_distribution()) {
@@ -83,7 +92,8 @@ std::string StatsdEncoder::encode(const cluster::MetricsResponse& metrics) {
         const auto& recent = counter.distribution().recent();
         const double kept = std::min<double>(added, recent.size());
         const auto type = kept < added ? "ms|@" + statsd_number(kept / added) : "ms";
-        for (int i = recent.size() - static_cast<int>(kept); i < recent.size(); ++i) series.append(lines, recent[i], type);
+        for (int i = recent.size() - static_cast<int>(kept); i < recent.size(); ++i)
+            series.append(lines, recent[i], type);
     }
     return lines;
 }

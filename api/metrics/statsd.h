@@ -15,7 +15,8 @@ class StatsdEncoder {
     enum class Dialect { Plain, Tagged };
     StatsdEncoder(Dialect dialect, const std::vector<std::string>& tags);
 
-    // Returns a line for each gauge, and for the counter increments and timer samples since the previous call.
+    // Returns a line for each gauge, and for the counter increments and timer samples since the previous
+    // call.
     std::string encode(const cluster::MetricsResponse& metrics);
 
  private:

@@ -183,7 +183,8 @@ void gossip_keys(const ExchangePtr& exchange) {
 }
 
 void no_profiler(const ExchangePtr& exchange) {
-    exchange->fail(501, "drover is not a Go program and has no pprof profiles: use perf, or `drover operator debug`");
+    exchange->fail(
+        501, "drover is not a Go program and has no pprof profiles: use perf, or `drover operator debug`");
 }
 
 constexpr Route kAgentRoutes[] = {

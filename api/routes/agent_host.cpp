@@ -21,7 +21,8 @@ constexpr uint64_t kHostFileBytesMax = 1 << 20;
 
 // Any variable may hold a credential, so only the values of well-known ones are shown.
 nlohmann::json host_environment() {
-    static const std::set<std::string> kPublic = {"HOME", "LANG", "LC_ALL", "LOGNAME", "PATH", "PWD", "SHELL", "TERM", "TMPDIR", "TZ", "USER"};
+    static const std::set<std::string> kPublic = {"HOME",  "LANG", "LC_ALL", "LOGNAME", "PATH", "PWD",
+                                                  "SHELL", "TERM", "TMPDIR", "TZ",      "USER"};
     auto variables = nlohmann::json::object();
     for (char** entry = environ; *entry != nullptr; ++entry) {
         const std::string text = *entry;
@@ -52,7 +53,7 @@ nlohmann::json host_disks() {
     for (mntent entry{}; mounts && ::getmntent_r(mounts.get(), &entry, buffer, sizeof buffer);) {
         const std::string device = entry.mnt_fsname, path = entry.mnt_dir;
         const bool wanted = (device.starts_with("/dev/") && devices.insert(device).second) || path == "/";
-        if (struct statvfs usage {}; wanted && ::statvfs(path.c_str(), &usage) == 0)
+        if (struct statvfs usage{}; wanted && ::statvfs(path.c_str(), &usage) == 0)
             disks[path] = {{"DiskMB", (usage.f_blocks * usage.f_frsize) >> 20},
                            {"UsedMB", ((usage.f_blocks - usage.f_bavail) * usage.f_frsize) >> 20}};
     }
@@ -66,16 +67,17 @@ void describe_own_host(const ExchangePtr& exchange) {
     exchange->run_blocking([exchange, &config] {
         utsname os{};
         ::uname(&os);
-        nlohmann::json host = {
-            {"OS", fmt::format("{} {} {} {} {}", os.machine, os.nodename, os.release, os.sysname, os.version)},
-            {"Network", host_addresses()},
-            {"ResolvConf", read_file("/etc/resolv.conf", kHostFileBytesMax).value_or("")},
-            {"Hosts", read_file("/etc/hosts", kHostFileBytesMax).value_or("")},
-            {"Environment", host_environment()},
-            {"Disk", host_disks()}};
+        nlohmann::json host = {{"OS", fmt::format("{} {} {} {} {}", os.machine, os.nodename, os.release,
+                                                  os.sysname, os.version)},
+                               {"Network", host_addresses()},
+                               {"ResolvConf", read_file("/etc/resolv.conf", kHostFileBytesMax).value_or("")},
+                               {"Hosts", read_file("/etc/hosts", kHostFileBytesMax).value_or("")},
+                               {"Environment", host_environment()},
+                               {"Disk", host_disks()}};
         // As in Nomad, the response names the agent only if the request does.
         auto id = exchange->request.param_or("node_id", "");
-        if (!exchange->request.param_or("server_id", "").empty()) id = config()->name() + "." + config()->region();
+        if (!exchange->request.param_or("server_id", "").empty())
+            id = config()->name() + "." + config()->region();
         if (!id.empty()) host = {{"AgentID", id}, {"HostData", host}};
         exchange->reply_json(host.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
     });

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/agent/monitor streams the agent's new log lines; /v1/agent/monitor/export sends its log file or journal.
+// /v1/agent/monitor streams the agent's new log lines; /v1/agent/monitor/export sends its log file or
+// journal.
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/stat.h>
@@ -72,7 +73,8 @@ void stream_new_lines(const ExchangePtr& exchange, log::Level level, log::LineSt
         queue->wake.notify_one();
     });
     // Subscribes first, so that a client that has the response's headers misses no later line.
-    const int tap = log::add_tap(level, [queue](log::Level, std::string_view line) { queue->push(line); }, style);
+    const int tap = log::add_tap(
+        level, [queue](log::Level, std::string_view line) { queue->push(line); }, style);
     const LogResponse response(exchange, plain);
     std::unique_lock lock(queue->mutex);
     for (bool open = true; open && !queue->ended;) {
@@ -101,7 +103,8 @@ void follow_own_log(const ExchangePtr& exchange) {
         !read_flag(exchange, "log_include_location", location))
         return;
     const log::LineStyle style{json ? log::Format::Json : log::Format::Text, location};
-    exchange->run_stream([exchange, level, style, plain] { stream_new_lines(exchange, level, style, plain); });
+    exchange->run_stream(
+        [exchange, level, style, plain] { stream_new_lines(exchange, level, style, plain); });
 }
 
 // Sends what `fd` yields, up to `limit` bytes. Returns false if reading fails or the client is gone.
@@ -123,24 +126,31 @@ bool copy_log(const ExchangePtr& exchange, int fd, size_t limit, const LogRespon
 void export_log_file(const ExchangePtr& exchange, bool plain) {
     const auto& config = exchange->services.options.agent.config;
     const std::string path = config ? config()->log_file() : "";
-    if (path.empty()) return exchange->fail(400, "this agent has no log_file: export its journal with -service-name");
+    if (path.empty())
+        return exchange->fail(400, "this agent has no log_file: export its journal with -service-name");
     const UniqueFd file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
     struct stat info {};
-    if (!file || ::fstat(file.get(), &info) != 0) return exchange->fail(500, Error::from_errno("open " + path).message());
-    if (!S_ISREG(info.st_mode)) return exchange->fail(400, fmt::format("log_file {} is not a regular file", path));
+    if (!file || ::fstat(file.get(), &info) != 0)
+        return exchange->fail(500, Error::from_errno("open " + path).message());
+    if (!S_ISREG(info.st_mode))
+        return exchange->fail(400, fmt::format("log_file {} is not a regular file", path));
     const LogResponse response(exchange, plain);
     response.end(copy_log(exchange, file.get(), static_cast<size_t>(info.st_size), response));
 }
 
-void export_journal(const ExchangePtr& exchange, const std::string& unit, int64_t age, bool follow, bool plain) {
+void export_journal(const ExchangePtr& exchange, const std::string& unit, int64_t age, bool follow,
+                    bool plain) {
     const auto program = find_program("journalctl");
-    if (!program) return exchange->fail(400, "journalctl is not installed: export the log file with -on-disk");
+    if (!program)
+        return exchange->fail(400, "journalctl is not installed: export the log file with -on-disk");
     int ends[2];
     if (::pipe2(ends, O_CLOEXEC) != 0) return exchange->fail(Error::from_errno("create a pipe"));
     UniqueFd reader(ends[0]), writer(ends[1]);
     Launch command;
-    command.argv = {*program, "--no-pager", "--no-tail", "--all", "--unit=" + unit,
-                    fmt::format("--since=@{}", std::max<int64_t>(unix_now() - age, 0) / kSecond)};
+    command.argv = {
+        *program,         "--no-pager",
+        "--no-tail",      "--all",
+        "--unit=" + unit, fmt::format("--since=@{}", std::max<int64_t>(unix_now() - age, 0) / kSecond)};
     if (follow) command.argv.emplace_back("--follow");
     command.descriptors = {-1, writer.get(), writer.get()};
     command.death_signal = SIGKILL;
@@ -157,7 +167,9 @@ void export_journal(const ExchangePtr& exchange, const std::string& unit, int64_
 
 // `agent:read` must not open the journals of other services, so patterns and paths are refused too.
 bool is_agent_unit(const std::string& name) {
-    const auto allowed = [](unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.' || c == '@'; };
+    const auto allowed = [](unsigned char c) {
+        return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.' || c == '@';
+    };
     // A slice or scope could contain tasks.
     if (name.size() > kUnitNameBytesMax || name.ends_with(".slice") || name.ends_with(".scope")) return false;
     return std::ranges::all_of(name, allowed) &&
@@ -166,18 +178,26 @@ bool is_agent_unit(const std::string& name) {
 
 void export_own_log(const ExchangePtr& exchange) {
     bool on_disk = false, follow = false, plain = false;
-    if (!read_flag(exchange, "on_disk", on_disk) || !read_flag(exchange, "follow", follow) || !read_flag(exchange, "plain", plain))
+    if (!read_flag(exchange, "on_disk", on_disk) || !read_flag(exchange, "follow", follow) ||
+        !read_flag(exchange, "plain", plain))
         return;
     const auto unit = exchange->request.param_or("service_name", "");
     const auto since = exchange->request.param_or("logs_since", "");
     const int64_t age = since.empty() ? 0 : parse_duration(since).value_or(-1);
-    if (age < 0) return exchange->fail(400, fmt::format("logs_since is {:?}, expected a duration such as 2h", since));
-    if (on_disk != unit.empty()) return exchange->fail(400, "exactly one of -on-disk and -service-name is expected");
+    if (age < 0)
+        return exchange->fail(400, fmt::format("logs_since is {:?}, expected a duration such as 2h", since));
+    if (on_disk != unit.empty())
+        return exchange->fail(400, "exactly one of -on-disk and -service-name is expected");
     if (on_disk && follow) return exchange->fail(400, "the log file cannot be followed: use `monitor`");
     if (on_disk) return exchange->run_stream([exchange, plain] { export_log_file(exchange, plain); });
     if (!is_agent_unit(unit))
-        return exchange->fail(422, fmt::format("service name is {:?}, expected a systemd service with \"drover\" or \"nomad\" in its name", unit));
-    exchange->run_stream([=] { export_journal(exchange, unit, age > 0 ? age : kJournalAgeNs, follow, plain); });
+        return exchange->fail(
+            422,
+            fmt::format(
+                "service name is {:?}, expected a systemd service with \"drover\" or \"nomad\" in its name",
+                unit));
+    exchange->run_stream(
+        [=] { export_journal(exchange, unit, age > 0 ? age : kJournalAgeNs, follow, plain); });
 }
 
 }  // namespace

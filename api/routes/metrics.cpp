@@ -26,18 +26,23 @@ std::string process_metrics() {
     };  // of proc(5)
     std::string text;
     const auto add = [&](std::string_view name, std::string_view type, std::string_view help, auto value) {
-        text += fmt::format("# HELP process_{0} {3}\n# TYPE process_{0} {1}\nprocess_{0} {2}\n", name, type, value, help);
+        text += fmt::format("# HELP process_{0} {3}\n# TYPE process_{0} {1}\nprocess_{0} {2}\n", name, type,
+                            value, help);
     };
     const auto ticks = static_cast<double>(::sysconf(_SC_CLK_TCK));
     add("cpu_seconds_total", "counter", "CPU time used by the agent.", (field(14) + field(15)) / ticks);
     add("threads", "gauge", "Threads of the agent.", field(20));
     add("virtual_memory_bytes", "gauge", "Address space of the agent.", field(23));
-    add("resident_memory_bytes", "gauge", "Resident memory of the agent.", field(24) * static_cast<double>(::sysconf(_SC_PAGESIZE)));
+    add("resident_memory_bytes", "gauge", "Resident memory of the agent.",
+        field(24) * static_cast<double>(::sysconf(_SC_PAGESIZE)));
     for (const auto& line : split(read_file("/proc/stat").value_or(""), '\n'))
         if (line.starts_with("btime "))
-            add("start_time_seconds", "gauge", "Unix time at which the agent started.", parse_double(line.substr(6)).value_or(0) + field(22) / ticks);
-    if (const auto open = list_dir("/proc/self/fd")) add("open_fds", "gauge", "Open file descriptors.", open->size());
-    if (rlimit limit{}; ::getrlimit(RLIMIT_NOFILE, &limit) == 0) add("max_fds", "gauge", "Limit on file descriptors.", limit.rlim_cur);
+            add("start_time_seconds", "gauge", "Unix time at which the agent started.",
+                parse_double(line.substr(6)).value_or(0) + field(22) / ticks);
+    if (const auto open = list_dir("/proc/self/fd"))
+        add("open_fds", "gauge", "Open file descriptors.", open->size());
+    if (rlimit limit{}; ::getrlimit(RLIMIT_NOFILE, &limit) == 0)
+        add("max_fds", "gauge", "Limit on file descriptors.", limit.rlim_cur);
     return text;
 }
 

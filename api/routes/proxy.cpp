@@ -97,16 +97,20 @@ bool is_own_server(const HttpOptions& options, const std::string& member_name) {
     return member_name == config->name() + "." + config->region();
 }
 
-void route_to_server(const ExchangePtr& exchange, const std::string& server_id, void (*local)(const ExchangePtr&)) {
+void route_to_server(const ExchangePtr& exchange, const std::string& server_id,
+                     void (*local)(const ExchangePtr&)) {
     cluster::FindServerRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
     request.set_server_id(server_id);
-    ask<cluster::FindServerResponse>(exchange, "Cluster.FindServer", std::move(request), [local](const ExchangePtr& on, auto& found) {
-        if (is_own_server(on->services.options, found.name())) return local(on);
-        if (found.http_address().empty() || !on->request.header(kForwarded).empty())
-            return on->fail(404, fmt::format("No path to server {:?}: check its advertise.http, or send the request to it directly", found.name()));
-        on->run_stream([on, found] { send_on(on, found.http_address(), found.http_tls()); });
-    });
+    ask<cluster::FindServerResponse>(
+        exchange, "Cluster.FindServer", std::move(request), [local](const ExchangePtr& on, auto& found) {
+            if (is_own_server(on->services.options, found.name())) return local(on);
+            if (found.http_address().empty() || !on->request.header(kForwarded).empty())
+                return on->fail(404, fmt::format("No path to server {:?}: check its advertise.http, or send "
+                                                 "the request to it directly",
+                                                 found.name()));
+            on->run_stream([on, found] { send_on(on, found.http_address(), found.http_tls()); });
+        });
 }
 
 }  // namespace

@@ -110,13 +110,17 @@ class DebugReport {
         if (std::erase(servers, "all") > 0) {
             model::ServerMembers members;
             DROVER_CHECK(client_.get_message("/v1/agent/members", members).context("list the servers"));
-            const auto& region = client_.options().region.empty() ? members.server_region() : client_.options().region;
+            const auto& region =
+                client_.options().region.empty() ? members.server_region() : client_.options().region;
             for (const auto& member : members.members())
-                if (member.name().ends_with("." + region) && member.status() != "left") servers.push_back(member.name());
+                if (member.name().ends_with("." + region) && member.status() != "left")
+                    servers.push_back(member.name());
         }
-        for (const auto& name : servers) agents.push_back({"servers/" + api::escape_segment(name), {{"server_id", name}}});
+        for (const auto& name : servers)
+            agents.push_back({"servers/" + api::escape_segment(name), {{"server_id", name}}});
         if (in_.given("node-id") || in_.given("node-class"))
-            for (const auto& node : nodes) agents.push_back({"nodes/" + api::escape_segment(node.id()), {{"node_id", node.id()}}});
+            for (const auto& node : nodes)
+                agents.push_back({"nodes/" + api::escape_segment(node.id()), {{"node_id", node.id()}}});
         return agents;
     }
 
@@ -141,15 +145,19 @@ class DebugReport {
                       job_path(job.id()), {{"namespace", job.namespace_()}});
     }
 
-    // Records the agents' logs and the events for -duration, and takes a snapshot at each -interval meanwhile.
+    // Records the agents' logs and the events for -duration, and takes a snapshot at each -interval
+    // meanwhile.
     void record(const std::vector<DebugAgent>& agents) {
         const int64_t start = mono_now(), end = start + in_.number("duration");
-        const api::QueryParams query = {{"log_level", in_.text("log-level")}, {"log_json", "true"},
-                                        {"log_include_location", fmt::to_string(in_.on("log-include-location"))}};
+        const api::QueryParams query = {
+            {"log_level", in_.text("log-level")},
+            {"log_json", "true"},
+            {"log_include_location", fmt::to_string(in_.on("log-include-location"))}};
         std::map<std::string, std::future<Recording>> streams;
         for (const auto& agent : agents)
             if (auto& stream = streams[agent.folder + "/log.jsonl"]; !stream.valid())
-                stream = std::async(std::launch::async, record_log, client_.options(), "/v1/agent/monitor", agent.with(query), end);
+                stream = std::async(std::launch::async, record_log, client_.options(), "/v1/agent/monitor",
+                                    agent.with(query), end);
         auto topics = comma_list(in_, "event-topic");
         std::erase(topics, "none");
         if (std::erase(topics, "all") > 0) topics.emplace_back("*");
@@ -174,8 +182,10 @@ class DebugReport {
             query = {{"service_name", "drover"}, {"logs_since", format_duration(age)}};
         else if (!in_.on("log-file-export"))
             return;
-        store_recording(agent.folder + "/export.log",
-                        record_log(client_.options(), "/v1/agent/monitor/export", agent.with(query), INT64_MAX), redacted_export);
+        store_recording(
+            agent.folder + "/export.log",
+            record_log(client_.options(), "/v1/agent/monitor/export", agent.with(query), INT64_MAX),
+            redacted_export);
     }
 
     void add_consul_and_vault() {
@@ -195,7 +205,8 @@ class DebugReport {
             missing.push_back(name + ": " + replace_all(text.error().message(), client_.address(), ""));
     }
 
-    void store_recording(const std::string& name, const Recording& recording, std::string (*redact)(std::string_view, ErrorTexts)) {
+    void store_recording(const std::string& name, const Recording& recording,
+                         std::string (*redact)(std::string_view, ErrorTexts)) {
         if (!recording.status) store(name, recording.status.error());
         if (recording.status || !recording.text.empty()) store(name, redact(recording.text, errors_));
     }
@@ -280,7 +291,8 @@ int operator_debug(Invocation& in) {
     for (const char* flag : {"duration", "event-index", "log-lookback", "max-jobs", "max-nodes"})
         if (in.number(flag) < 0) return usage_error(in, fmt::format("-{} cannot be negative", flag));
     if (in.number("interval") <= in.number("duration") / kDebugSnapshotsMax)
-        return usage_error(in, fmt::format("-interval must be more than 1/{} of -duration", kDebugSnapshotsMax));
+        return usage_error(in,
+                           fmt::format("-interval must be more than 1/{} of -duration", kDebugSnapshotsMax));
     if (in.on("log-file-export") && in.number("log-lookback") > 0)
         return usage_error(in, "-log-file-export and -log-lookback cannot be combined");
     const auto default_client = make_client(in);
@@ -312,38 +324,41 @@ std::vector<Command> debug_commands() {
                         "servers, nodes, jobs, allocations, evaluations and deployments. Names, addresses, "
                         "states and numbers are kept. Variables, tokens, and the values of env, meta, "
                         "config, templates and artifacts are omitted.",
-         .flags = {{"output", kText, "The file to write. Default: drover-debug-<time>.tar.gz."},
-                   {"duration", kDuration, "How long to record the agent's log.", "10s"},
-                   {"log-level", kText, "The lowest log level to record.", "debug"},
-                   {"max-nodes", kInt, "The maximum number of nodes to collect in detail.", "50"},
-                   {"max-jobs", kInt, "The maximum number of jobs to collect in detail.", "500"},
-                   {"error-texts", kBool, "Keep error messages and task events, which may contain secrets."},
-{"interval", kDuration, "The time between snapshots of the cluster during -duration.", "30s"},
-{"server-id", kText, "Also record these servers: names separated by commas, leader or all."},
-{"node-id", kText, "Collect and record these nodes: ID prefixes separated by commas, or all."},
-{"node-class", kText, "Collect and record the nodes of this class."},
-{"log-include-location", kBool, "Add the source file and line to each log line.", "true"},
-{"log-file-export", kBool, "Add each recorded agent's log file."},
-{"log-lookback", kDuration, "Add this much of each recorded agent's journal.", "0s"},
-{"event-topic", kText, "Record these events: Topic[:key] separated by commas, all or none.", "none"},
-{"event-index", kInt, "The index of the first event to record.", "0"},
-{"stale", kBool, "Let any server answer, so that no leader is needed.", "true"},
-{"verbose", kBool, "Print the name of each collected file."},
-{"pprof-duration", kDuration, kIgnoredFlagHelp},
-{"pprof-interval", kDuration, kIgnoredFlagHelp},
-{"consul-http-addr", kText, "The address of a Consul agent to query. Default: CONSUL_HTTP_ADDR."},
-{"consul-token", kText, "The Consul token. Default: CONSUL_HTTP_TOKEN."},
-{"consul-token-file", kText, "A file with the Consul token. Default: CONSUL_HTTP_TOKEN_FILE."},
-{"consul-ca-cert", kText, "The CA file for Consul. Default: CONSUL_CACERT."},
-{"consul-ca-path", kText, "The CA directory for Consul. Default: CONSUL_CAPATH."},
-{"consul-client-cert", kText, "The certificate for Consul. Default: CONSUL_CLIENT_CERT."},
-{"consul-client-key", kText, "Its private key. Default: CONSUL_CLIENT_KEY."},
-{"vault-address", kText, "The address of a Vault server to query. Default: VAULT_ADDR."},
-{"vault-token", kText, "The Vault token. Default: VAULT_TOKEN."},
-{"vault-ca-cert", kText, "The CA file for Vault. Default: VAULT_CACERT."},
-{"vault-ca-path", kText, "The CA directory for Vault. Default: VAULT_CAPATH."},
-{"vault-client-cert", kText, "The certificate for Vault. Default: VAULT_CLIENT_CERT."},
-{"vault-client-key", kText, "Its private key. Default: VAULT_CLIENT_KEY."}},
+         .flags =
+             {{"output", kText, "The file to write. Default: drover-debug-<time>.tar.gz."},
+              {"duration", kDuration, "How long to record the agent's log.", "10s"},
+              {"log-level", kText, "The lowest log level to record.", "debug"},
+              {"max-nodes", kInt, "The maximum number of nodes to collect in detail.", "50"},
+              {"max-jobs", kInt, "The maximum number of jobs to collect in detail.", "500"},
+              {"error-texts", kBool, "Keep error messages and task events, which may contain secrets."},
+              {"interval", kDuration, "The time between snapshots of the cluster during -duration.", "30s"},
+              {"server-id", kText, "Also record these servers: names separated by commas, leader or all."},
+              {"node-id", kText, "Collect and record these nodes: ID prefixes separated by commas, or all."},
+              {"node-class", kText, "Collect and record the nodes of this class."},
+              {"log-include-location", kBool, "Add the source file and line to each log line.", "true"},
+              {"log-file-export", kBool, "Add each recorded agent's log file."},
+              {"log-lookback", kDuration, "Add this much of each recorded agent's journal.", "0s"},
+              {"event-topic", kText, "Record these events: Topic[:key] separated by commas, all or none.",
+               "none"},
+              {"event-index", kInt, "The index of the first event to record.", "0"},
+              {"stale", kBool, "Let any server answer, so that no leader is needed.", "true"},
+              {"verbose", kBool, "Print the name of each collected file."},
+              {"pprof-duration", kDuration, kIgnoredFlagHelp},
+              {"pprof-interval", kDuration, kIgnoredFlagHelp},
+              {"consul-http-addr", kText,
+               "The address of a Consul agent to query. Default: CONSUL_HTTP_ADDR."},
+              {"consul-token", kText, "The Consul token. Default: CONSUL_HTTP_TOKEN."},
+              {"consul-token-file", kText, "A file with the Consul token. Default: CONSUL_HTTP_TOKEN_FILE."},
+              {"consul-ca-cert", kText, "The CA file for Consul. Default: CONSUL_CACERT."},
+              {"consul-ca-path", kText, "The CA directory for Consul. Default: CONSUL_CAPATH."},
+              {"consul-client-cert", kText, "The certificate for Consul. Default: CONSUL_CLIENT_CERT."},
+              {"consul-client-key", kText, "Its private key. Default: CONSUL_CLIENT_KEY."},
+              {"vault-address", kText, "The address of a Vault server to query. Default: VAULT_ADDR."},
+              {"vault-token", kText, "The Vault token. Default: VAULT_TOKEN."},
+              {"vault-ca-cert", kText, "The CA file for Vault. Default: VAULT_CACERT."},
+              {"vault-ca-path", kText, "The CA directory for Vault. Default: VAULT_CAPATH."},
+              {"vault-client-cert", kText, "The certificate for Vault. Default: VAULT_CLIENT_CERT."},
+              {"vault-client-key", kText, "Its private key. Default: VAULT_CLIENT_KEY."}},
          .run = operator_debug},
     };
 }

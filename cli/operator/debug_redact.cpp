@@ -55,7 +55,8 @@ void redact_field(const std::string& name, Document& value, ErrorTexts errors) {
     // their values are redacted, even numbers, which may be PINs.
     static const auto kFreeForm = name_set(
         "Config Env Meta CanaryMeta Options GetterOptions GetterHeaders Header Headers "
-        "HTTPAPIResponseHeaders Policy Parameters Details Connect Secrets TaggedAddresses Environment Items DebugConfig ExtraClaims");
+        "HTTPAPIResponseHeaders Policy Parameters Details Connect Secrets TaggedAddresses Environment Items "
+        "DebugConfig ExtraClaims");
     // Fingerprinted node attributes and server tags hold no secrets.
     static const auto kPublicMaps = name_set("Attributes Tags");
     if (kFreeForm.contains(name)) return hide_values(value);
@@ -73,7 +74,8 @@ void redact_field(const std::string& name, Document& value, ErrorTexts errors) {
 // Returns the position of a level such as "[INFO]" in a text log line, or npos.
 size_t find_level_tag(const std::string& line) {
     size_t first = std::string::npos;
-    for (const char* tag : {"[TRACE] ", "[DEBUG] ", "[INFO] ", "[WARN] ", "[ERROR] "}) first = std::min(first, line.find(tag));
+    for (const char* tag : {"[TRACE] ", "[DEBUG] ", "[INFO] ", "[WARN] ", "[ERROR] "})
+        first = std::min(first, line.find(tag));
     return first;
 }
 
@@ -109,7 +111,8 @@ std::string redacted_log(std::string_view json_lines, ErrorTexts errors) {
         auto line = Document::parse(text, nullptr, false);
         if (!line.is_object()) continue;
         // Redact the messages from the driver manager, because they contain raw plugin output.
-        if (errors == ErrorTexts::Redacted && line.value("@module", Document()).dump().starts_with("\"client.driver_mgr."))
+        if (errors == ErrorTexts::Redacted &&
+            line.value("@module", Document()).dump().starts_with("\"client.driver_mgr."))
             line["@message"] = kRedacted;
         redact_field("", line, errors);
         out += line.dump(-1, ' ', false, Document::error_handler_t::replace) + "\n";

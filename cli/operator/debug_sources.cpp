@@ -34,8 +34,8 @@ struct IntegrationSettings {
     }
 };
 
-Result<std::string> query_integration(const IntegrationSettings& settings, std::string address, const std::string& path,
-                                      const std::string& token) {
+Result<std::string> query_integration(const IntegrationSettings& settings, std::string address,
+                                      const std::string& path, const std::string& token) {
     http::ClientOptions options;
     options.tls.ca_file = settings.get("ca-cert", "CACERT");
     options.tls.ca_dir = settings.get("ca-path", "CAPATH");
@@ -50,8 +50,10 @@ Result<std::string> query_integration(const IntegrationSettings& settings, std::
     if (address.ends_with('/')) address.pop_back();
     http::Request request{.url = address + path};
     if (!token.empty()) request.headers.emplace_back("Authorization", "Bearer " + token);
-    DROVER_TRY(auto response, http::Client(std::move(options)).call(std::move(request), kIntegrationTimeoutNs));
-    if (response.status != 200) return make_error(Code::Unavailable, "Unexpected response code: {}", response.status);
+    DROVER_TRY(auto response,
+               http::Client(std::move(options)).call(std::move(request), kIntegrationTimeoutNs));
+    if (response.status != 200)
+        return make_error(Code::Unavailable, "Unexpected response code: {}", response.status);
     return std::move(response.body);
 }
 
@@ -64,7 +66,8 @@ Result<std::string> debug_consul_token(const IntegrationSettings& consul) {
 
 }  // namespace
 
-Recording record_log(api::ClientOptions options, const std::string& path, const api::QueryParams& query, int64_t end) {
+Recording record_log(api::ClientOptions options, const std::string& path, const api::QueryParams& query,
+                     int64_t end) {
     auto client = api::Client::create(std::move(options));
     if (!client) return {"", client.error()};
     std::string text;
@@ -77,8 +80,10 @@ Recording record_log(api::ClientOptions options, const std::string& path, const 
     return {std::move(text), std::move(status)};
 }
 
-// An idle event stream is silent for too long to notice the deadline, so this uses a short read timeout and resumes.
-Recording record_events(api::ClientOptions options, const std::vector<std::string>& topics, uint64_t index, int64_t end) {
+// An idle event stream is silent for too long to notice the deadline, so this uses a short read timeout and
+// resumes.
+Recording record_events(api::ClientOptions options, const std::vector<std::string>& topics, uint64_t index,
+                        int64_t end) {
     options.read_timeout_ms = kEventsIdleNs / kMillisecond;
     auto client = api::Client::create(std::move(options));
     if (!client) return {"", client.error()};
@@ -112,12 +117,17 @@ std::vector<std::pair<std::string, Result<std::string>>> query_consul_and_vault(
     if (const auto address = consul.get("http-addr", "HTTP_ADDR"); !address.empty()) {
         const auto token = debug_consul_token(consul);
         for (const std::string name : {"self", "members"})
-            responses.emplace_back("consul/" + name, token ? query_integration(consul, address, "/v1/agent/" + name, *token) : token);
+            responses.emplace_back(
+                "consul/" + name,
+                token ? query_integration(consul, address, "/v1/agent/" + name, *token) : token);
     }
     if (const auto address = vault.get("address", "ADDR"); !address.empty())
-        responses.emplace_back("vault/health",
-            query_integration(vault, address, "/v1/sys/health?standbyok=true&perfstandbyok=true&sealedcode=200&uninitcode=200",
-                              vault.get("token", "TOKEN")));
+        responses.emplace_back(
+            "vault/health",
+            query_integration(
+                vault, address,
+                "/v1/sys/health?standbyok=true&perfstandbyok=true&sealedcode=200&uninitcode=200",
+                vault.get("token", "TOKEN")));
     return responses;
 }
 

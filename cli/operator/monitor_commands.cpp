@@ -9,7 +9,8 @@ namespace drover::cli {
 namespace {
 
 constexpr Flag kMonitorNode{"node-id", kText, "Read the log of this node's agent."};
-constexpr Flag kMonitorServer{"server-id", kText, "Read the log of this server: a name, an ID or \"leader\"."};
+constexpr Flag kMonitorServer{"server-id", kText,
+                              "Read the log of this server: a name, an ID or \"leader\"."};
 
 int print_agent_log(Invocation& in, std::string_view path, api::QueryParams query) {
     auto client = make_client(in);
@@ -53,7 +54,8 @@ std::vector<Command> monitor_commands() {
          .synopsis = "Streams an agent's log",
          .usage = "[options]",
          .description = "For earlier lines, use `drover monitor export`.",
-         .flags = {{"log-level", kText, "The lowest level to show: TRACE, DEBUG, INFO, WARN or ERROR.", "INFO"},
+         .flags = {{"log-level", kText, "The lowest level to show: TRACE, DEBUG, INFO, WARN or ERROR.",
+                    "INFO"},
                    {"log-include-location", kBool, "Add the source file and line to each log line."},
                    kMonitorNode,
                    kMonitorServer,

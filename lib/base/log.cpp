@@ -179,7 +179,8 @@ void set_filter(Filter filter) {
     state().filter = std::move(filter);
 }
 
-void write(Level level, std::string_view component, std::string_view message, Fields fields, Location location) {
+void write(Level level, std::string_view component, std::string_view message, Fields fields,
+           Location location) {
     Record record{level, component, std::string(message), fields, location};
     if (const auto filter = current_filter()) filter(component, record.message, record.fields);
     State& s = state();

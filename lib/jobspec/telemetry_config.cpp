@@ -14,7 +14,11 @@ namespace {
 constexpr int64_t kCollectionIntervalMinNs = 10 * kMillisecond;
 
 constexpr std::pair<std::string_view, int> kSyslogFacilities[] = {
-{"KERN", LOG_KERN}, {"USER", LOG_USER}, {"MAIL", LOG_MAIL}, {"DAEMON", LOG_DAEMON}, {"AUTH", LOG_AUTH}, {"SYSLOG", LOG_SYSLOG}, {"LPR", LOG_LPR}, {"NEWS", LOG_NEWS}, {"UUCP", LOG_UUCP}, {"CRON", LOG_CRON}, {"AUTHPRIV", LOG_AUTHPRIV}, {"FTP", LOG_FTP}, {"LOCAL0", LOG_LOCAL0}, {"LOCAL1", LOG_LOCAL1}, {"LOCAL2", LOG_LOCAL2}, {"LOCAL3", LOG_LOCAL3}, {"LOCAL4", LOG_LOCAL4}, {"LOCAL5", LOG_LOCAL5}, {"LOCAL6", LOG_LOCAL6}, {"LOCAL7", LOG_LOCAL7}};
+    {"KERN", LOG_KERN},     {"USER", LOG_USER},     {"MAIL", LOG_MAIL},         {"DAEMON", LOG_DAEMON},
+    {"AUTH", LOG_AUTH},     {"SYSLOG", LOG_SYSLOG}, {"LPR", LOG_LPR},           {"NEWS", LOG_NEWS},
+    {"UUCP", LOG_UUCP},     {"CRON", LOG_CRON},     {"AUTHPRIV", LOG_AUTHPRIV}, {"FTP", LOG_FTP},
+    {"LOCAL0", LOG_LOCAL0}, {"LOCAL1", LOG_LOCAL1}, {"LOCAL2", LOG_LOCAL2},     {"LOCAL3", LOG_LOCAL3},
+    {"LOCAL4", LOG_LOCAL4}, {"LOCAL5", LOG_LOCAL5}, {"LOCAL6", LOG_LOCAL6},     {"LOCAL7", LOG_LOCAL7}};
 
 void check_metric_sinks(std::string& findings, const agentconfig::Telemetry& config) {
     const auto address = [&](std::string_view key, const std::string& found, std::string_view expected) {
@@ -28,10 +32,12 @@ void check_metric_sinks(std::string& findings, const agentconfig::Telemetry& con
         address("datadog_address", config.datadog_address(), "host:port or unix:///path");
     if (config.has_collection_interval() && config.collection_interval() < kCollectionIntervalMinNs)
         findings += fmt::format("telemetry: collection_interval is {}, expected {} or more\n",
-                                format_duration(config.collection_interval()), format_duration(kCollectionIntervalMinNs));
+                                format_duration(config.collection_interval()),
+                                format_duration(kCollectionIntervalMinNs));
     for (const auto& rule : config.prefix_filter())
         if (!rule.empty() && rule[0] != '+' && rule[0] != '-')
-            findings += fmt::format("telemetry: prefix_filter has {:?}, expected + or - before the prefix\n", rule);
+            findings +=
+                fmt::format("telemetry: prefix_filter has {:?}, expected + or - before the prefix\n", rule);
 }
 
 void check_trace_export(std::string& findings, const agentconfig::Telemetry& config) {
@@ -45,7 +51,8 @@ void check_trace_export(std::string& findings, const agentconfig::Telemetry& con
     for (const auto& [name, value] : config.otlp_headers())
         if (name.empty() || name.find_first_of(": \t\r\n") != std::string::npos ||
             value.find_first_of("\r\n") != std::string::npos)
-            findings += fmt::format("telemetry: otlp_headers has {:?}, expected a header name with a one-line value\n", name);
+            findings += fmt::format(
+                "telemetry: otlp_headers has {:?}, expected a header name with a one-line value\n", name);
 }
 
 }  // namespace
@@ -62,8 +69,9 @@ std::string telemetry_findings(const agentconfig::AgentConfig& config) {
     check_metric_sinks(findings, config.telemetry());
     check_trace_export(findings, config.telemetry());
     if (config.enable_syslog() && !syslog_facility(config.syslog_facility()))
-        findings += fmt::format("syslog_facility is {:?}, expected a name such as DAEMON or LOCAL0 to LOCAL7\n",
-                                config.syslog_facility());
+        findings +=
+            fmt::format("syslog_facility is {:?}, expected a name such as DAEMON or LOCAL0 to LOCAL7\n",
+                        config.syslog_facility());
     return findings;
 }
 

@@ -34,8 +34,9 @@ void write_job_summary(const State& state, const model::Job& job, cluster::Metri
     }
 }
 
-// Visits the jobs of a namespace, but only the last `dispatched_max` dispatched jobs of each parent. Those have
-// adjacent keys that end in their dispatch time, so a backward scan meets the newest first and can skip the rest.
+// Visits the jobs of a namespace, but only the last `dispatched_max` dispatched jobs of each parent. Those
+// have adjacent keys that end in their dispatch time, so a backward scan meets the newest first and can skip
+// the rest.
 void visit_summarized_jobs(const State& state, const std::string& ns, size_t dispatched_max,
                            const std::function<void(const model::Job&)>& visit) {
     std::string end = ns + '\1';  // follows every job_key() of the namespace
@@ -60,10 +61,11 @@ void visit_summarized_jobs(const State& state, const std::string& ns, size_t dis
 
 }  // namespace
 
-void write_job_metrics(const State& state, const acl::Permissions& rights, const agentconfig::Telemetry& config,
-                       cluster::MetricsResponse& out) {
+void write_job_metrics(const State& state, const acl::Permissions& rights,
+                       const agentconfig::Telemetry& config, cluster::MetricsResponse& out) {
     static const auto kRead = acl::RequiredCapability::parse("read-job").value();
-    const size_t dispatched_max = config.disable_dispatched_job_summary_metrics() ? 0 : kDispatchedSummariesMax;
+    const size_t dispatched_max =
+        config.disable_dispatched_job_summary_metrics() ? 0 : kDispatchedSummariesMax;
     state.namespaces.each([&](std::string_view, const RowPtr<Namespaces>& ns) {
         if (!rights.may(kRead, ns->name())) return;
         visit_summarized_jobs(state, ns->name(), dispatched_max,

@@ -17,7 +17,7 @@ namespace drover::server {
 struct State;
 
 // Includes summaries only for the namespaces in which `rights` may read jobs.
-void write_job_metrics(const State& state, const acl::Permissions& rights, const agentconfig::Telemetry& config,
-                       cluster::MetricsResponse& out);
+void write_job_metrics(const State& state, const acl::Permissions& rights,
+                       const agentconfig::Telemetry& config, cluster::MetricsResponse& out);
 
 }  // namespace drover::server

@@ -36,7 +36,8 @@ http::ClientOptions collector_options(const agentconfig::Telemetry& config) {
 
 bool is_retryable_export(const Result<http::Response>& response) {
     if (!response)
-        return response.error().code() == Code::Unavailable || response.error().code() == Code::DeadlineExceeded;
+        return response.error().code() == Code::Unavailable ||
+               response.error().code() == Code::DeadlineExceeded;
     return response->status == 429 || (response->status >= 502 && response->status <= 504);
 }
 
@@ -99,7 +100,8 @@ void TraceSender::drain() {
 }
 
 bool TraceSender::deliver(const std::string& body) {
-    const http::Request request{.method = "POST", .url = url_, .headers = headers_, .body = body, .canceller = &canceller_};
+    const http::Request request{
+        .method = "POST", .url = url_, .headers = headers_, .body = body, .canceller = &canceller_};
     const int64_t deadline = runtime_.mono_now() + kExportDeadlineNs;
     for (Backoff backoff(kExportRetryFirstNs, kExportRetryMaxNs);;) {
         const auto response = client_.call(request, kCollectorNs, kCollectorBytesMax);
@@ -118,9 +120,11 @@ bool TraceSender::deliver(const std::string& body) {
         if (!retry) return false;
         int64_t delay = backoff.next(runtime_.random());
         if (response)
-            delay = std::max(delay, retry_after_ns(std::string(response->header("Retry-After")), runtime_.unix_now()));
+            delay = std::max(
+                delay, retry_after_ns(std::string(response->header("Retry-After")), runtime_.unix_now()));
         std::unique_lock lock(mutex_);
-        runtime_.wait(stopping_, lock, [this] { return canceller_.cancelled(); }, delay);
+        runtime_.wait(
+            stopping_, lock, [this] { return canceller_.cancelled(); }, delay);
     }
 }
 

@@ -23,7 +23,7 @@ class StatsdReceiver:
                         lines.append(line.decode().strip())
         server: Any
         if path:
-            server = socketserver.UnixDatagramServer(path, Handler)  # type: ignore[arg-type]
+            server = socketserver.UnixDatagramServer(path, Handler)
         else:
             server = (socketserver.ThreadingTCPServer if tcp else socketserver.UDPServer)(("127.0.0.1", port), Handler)
         server.daemon_threads = True

@@ -205,7 +205,8 @@ cluster::MetricsResponse collect_metrics(Replica& replica, TokenResolver& resolv
     return out;
 }
 
-Result<cluster::FindServerResponse> find_server(const Replica& replica, const Membership& membership, std::string wanted) {
+Result<cluster::FindServerResponse> find_server(const Replica& replica, const Membership& membership,
+                                                std::string wanted) {
     if (wanted == "leader") {
         const auto leader = replica.log().standing().leader;
         if (!leader) return no_leader_error();
@@ -214,7 +215,8 @@ Result<cluster::FindServerResponse> find_server(const Replica& replica, const Me
     const auto members = membership.members();
     for (const auto& member : members.members()) {
         if (member_tag(member, "region") != replica.region) continue;
-        if (member.name() != wanted && member.name() != wanted + "." + replica.region && member_tag(member, "id") != wanted)
+        if (member.name() != wanted && member.name() != wanted + "." + replica.region &&
+            member_tag(member, "id") != wanted)
             continue;
         cluster::FindServerResponse response;
         response.set_name(member.name());
@@ -222,7 +224,10 @@ Result<cluster::FindServerResponse> find_server(const Replica& replica, const Me
         response.set_http_tls(!member_tag(member, "http_tls").empty());
         return response;
     }
-    return make_error(Code::NotFound, "unknown server {:?} in region {:?}: expected \"leader\" or a name from `server members`", wanted, replica.region);
+    return make_error(
+        Code::NotFound,
+        "unknown server {:?} in region {:?}: expected \"leader\" or a name from `server members`", wanted,
+        replica.region);
 }
 
 void set_config(Replica& replica, const DutyRef<Leader>& current_leader,
@@ -274,9 +279,10 @@ void register_cluster_endpoints(Endpoints& e, const Membership& membership, Serv
     });
     e.answer<StatusRequest, model::ServerMembers>(
         "Cluster.Members", [&membership](auto, auto done) { done(membership.members()); });
-    e.answer<FindServerRequest, FindServerResponse>("Cluster.FindServer", [&replica, &membership](auto r, auto done) {
-        done(find_server(replica, membership, r->server_id()));
-    });
+    e.answer<FindServerRequest, FindServerResponse>(
+        "Cluster.FindServer", [&replica, &membership](auto r, auto done) {
+            done(find_server(replica, membership, r->server_id()));
+        });
     e.answer<StatusRequest, RegionListResponse>("Regions.List", [&membership](auto, auto done) {
         RegionListResponse response;
         for (auto& region : membership.regions()) response.add_names(std::move(region));
