@@ -1,0 +1,23 @@
+# SPDX-License-Identifier: Apache-2.0
+drover_room(NAME cloud DEPS base crypto http SUBS base_regex
+  SRCS
+    aws_credentials.cpp
+    aws_profile.cpp
+    aws_request.cpp
+    credential_cache.cpp
+    discover.cpp
+    discover_aws.cpp
+    discover_azure.cpp
+    discover_gce.cpp
+    document.cpp
+    metadata.cpp
+    oauth_credentials.cpp
+    session.cpp
+)
+target_link_libraries(drover_cloud PUBLIC PkgConfig::XML PRIVATE drover_jwt)
+drover_test(NAME cloud DEPS cloud http_testing jwt
+  SRCS
+    credentials_test.cpp
+    discover_test.cpp
+)
+drover_fuzz(NAME cloud SRCS cloud_fuzz.cpp DEPS cloud)

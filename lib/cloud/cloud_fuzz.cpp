@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+// Fuzzes the parsers of go-discover strings, AWS profiles and API responses.
+#include "cloud/aws_profile.h"
+#include "cloud/discover.h"
+#include "cloud/session.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+    using namespace drover::cloud;
+    const std::string text(reinterpret_cast<const char*>(data), size);
+    for (const char* provider : {"aws", "azure", "gce"}) {
+        const std::string query = fmt::format("provider={} {}", provider, text);
+        static_cast<void>(parse_discover_query(query));
+        redact_discover_query(query);
+    }
+    AwsProfile profile;
+    parse_aws_section(text, "a", profile);
+    static_cast<void>(response_error({.status = 400, .body = text}));
+    return 0;
+}
