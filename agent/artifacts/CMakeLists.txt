@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base crypto http SUBS agent_allocdir LIBS PkgConfig::XML
+drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base cloud crypto http SUBS agent_allocdir base_regex
   SRCS
     artifacts.cpp
-    aws_signature.cpp
+    bucket_auth.cpp
     checksum.cpp
     downloads.cpp
+    gcs.cpp
     git.cpp
     place.cpp
     run_confined.cpp
@@ -16,11 +17,11 @@ drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base crypto http SUBS 
 drover_test(NAME agent_artifacts PCH FULL DEPS agent_artifacts http_testing
   SRCS
     artifacts_test.cpp
+    bucket_test.cpp
     checksum_test.cpp
     downloads_test.cpp
     place_test.cpp
     run_confined_test.cpp
-    s3_test.cpp
     source_test.cpp
 )
 add_dependencies(agent_artifacts_test drover-confined)

@@ -31,6 +31,14 @@ std::map<std::string, std::string> environment_of(const agentconfig::Client& cli
     return out;
 }
 
+std::unique_ptr<BucketAuth> make_bucket_auth(const agentconfig::Artifact& config,
+                                             const cloud::Environment& shared) {
+    const auto& namespaces = config.node_credentials_namespaces();
+    return std::make_unique<BucketAuth>(cloud::Environment::of_process(),
+                                        std::vector<std::string>(namespaces.begin(), namespaces.end()),
+                                        cloud::aws_environment_credentials(shared));
+}
+
 }  // namespace
 
 Artifacts::Artifacts(const agentconfig::Client& client, UserPool& users, std::string program,
@@ -40,6 +48,7 @@ Artifacts::Artifacts(const agentconfig::Client& client, UserPool& users, std::st
       program_(std::move(program)),
       staging_root_(client.alloc_dir() + "/.artifacts"),
       environment_(environment_of(client)),
+      buckets_(make_bucket_auth(client.artifact(), {environment_})),
       pool_(std::make_unique<boost::asio::thread_pool>(kThreads)),
       unpacking_(
           std::make_unique<boost::asio::thread_pool>(std::max(2u, std::thread::hardware_concurrency()))),

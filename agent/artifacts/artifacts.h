@@ -25,6 +25,7 @@ class Client;
 
 namespace drover::agent {
 
+class BucketAuth;
 class Downloads;
 class UserPool;
 
@@ -45,6 +46,7 @@ struct TaskArtifacts {
     std::vector<Artifact> artifacts;
     std::set<size_t> placed;       // indexes of the artifacts that are already in place
     int64_t since_ns = INT64_MAX;  // unix time at which the task became eligible to start
+    std::string job_namespace;
 
     // Called on any thread while the fetch runs.
     std::function<void(size_t)> on_placed;
@@ -74,6 +76,7 @@ class Artifacts {
     UserPool& users_;
     const std::string program_, staging_root_;
     const std::map<std::string, std::string> environment_;  // environment variables for fetches
+    const std::unique_ptr<BucketAuth> buckets_;
     const std::unique_ptr<boost::asio::thread_pool> pool_;
     // Unpacks archives. Limited to one thread per core, so that when many tasks unpack at once, the first
     // ones finish and start early.

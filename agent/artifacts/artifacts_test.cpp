@@ -14,6 +14,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
+#include "cloud/testing/fake_api.h"
 #include "http/testing/server.h"
 #include "proto/agent/config.pb.h"
 
@@ -71,12 +72,14 @@ class ArtifactsTest : public ::testing::Test {
         client_.set_state_dir(dir_ + "/state");
         client_.set_alloc_dir(dir_ + "/alloc");
         auto& config = *client_.mutable_artifact();
-        for (auto set : {&agentconfig::Artifact::set_http_read_timeout,
-                         &agentconfig::Artifact::set_git_timeout, &agentconfig::Artifact::set_s3_timeout})
+        for (auto set :
+             {&agentconfig::Artifact::set_http_read_timeout, &agentconfig::Artifact::set_git_timeout,
+              &agentconfig::Artifact::set_s3_timeout, &agentconfig::Artifact::set_gcs_timeout})
             (config.*set)(kMinute);
         config.set_http_max_size("1GB");
         config.set_decompression_size_limit("2MB");
         config.set_decompression_file_count_limit(20);
+        ::setenv("STORAGE_EMULATOR_HOST", gcs_.url().c_str(), 1);
         const char* build = std::getenv("DROVER_BUILD_DIR");
         ASSERT_TRUE(build) << "run by ctest, or set DROVER_BUILD_DIR";
         artifacts_ = std::make_unique<Artifacts>(
@@ -132,6 +135,7 @@ class ArtifactsTest : public ::testing::Test {
 
     std::string dir_;
     Server server_{[this](Peer& peer) { serve(peer); }};
+    cloud::testing::FakeApi gcs_;
     agentconfig::Client client_;
     UserPool users_{80'000, 80'100};
     std::unique_ptr<Artifacts> artifacts_;
@@ -182,7 +186,7 @@ TEST_F(ArtifactsTest, RejectsMaliciousArchivesAndNamesTheEntry) {
     EXPECT_NE(fetch("http://SERVER/broken.tar.gz"), "ok");
     EXPECT_EQ(fetch("file:///etc/passwd"),
               "artifact: file:// cannot be fetched: expected an address that begins with http://, https://, "
-              "git:: or s3::");
+              "s3://, git::, s3:: or gcs::");
     EXPECT_FALSE(path_exists(dir_ + "/alloc/a1/task/local/zeros"));
 }
 
@@ -270,6 +274,51 @@ TEST_F(ArtifactsTest, FoldersOfBuckets) {
     EXPECT_EQ(fetch({wanted}), "ok");
     EXPECT_EQ(there("a"), "first");
     EXPECT_EQ(there("sub/b c"), "second");
+}
+
+TEST_F(ArtifactsTest, ObjectsAndFoldersInGoogleCloudStorage) {
+    gcs_.on({}, R"({"error": {"message": "no token"}})", "401 Unauthorized");
+    gcs_.on({"Bearer t"}, "", "404 Not Found");
+    gcs_.on({"Bearer t", "/storage/v1/b/b/o?", "prefix=dir%2F "},
+            R"({"items": [{"name": "dir/"}, {"name": "dir/a"}], "nextPageToken": "2"})");
+    gcs_.on({"Bearer t", "pageToken=2"}, R"({"items": [{"name": "dir/sub/b"}]})");
+    gcs_.on({"Bearer t", "/o/dir%2Fa?alt=media "}, "first");
+    gcs_.on({"Bearer t", "/o/dir%2Fa?alt=media&generation=1 "}, "older");
+    gcs_.on({"Bearer t", "/o/dir%2Fsub%2Fb?alt=media "}, "second");
+    Artifact wanted = artifact("gcs::https://www.googleapis.com/storage/v1/b/dir");
+    EXPECT_TRUE(fetch({wanted}).starts_with("artifact: bad response code: 401: no token (anonymous request"));
+    wanted.headers["Authorization"] = "Bearer t";
+    EXPECT_EQ(fetch({wanted}), "ok");
+    EXPECT_EQ(there("a") + there("sub/b"), "firstsecond");
+    wanted.source += "/a#1";
+    EXPECT_EQ(fetch({wanted}), "ok");
+    EXPECT_EQ(there("a"), "older");
+}
+
+TEST_F(ArtifactsTest, FileModeNeedsExactlyOneFile) {
+    EXPECT_EQ(fetch("http://SERVER/good.zip", "local/run", "file"), "ok");
+    EXPECT_EQ(there("run"), "run");
+    EXPECT_TRUE(fetch("http://SERVER/good.tar.gz", "local/x", "file").ends_with("found several"));
+}
+
+TEST_F(ArtifactsTest, DecodesGzipContentEncoding) {
+    run({"/bin/sh", "-c",
+         "cd " + dir_ +
+             "/web && gzip -c plain plain >twice && head -c 20 twice >cut && "
+             "head -c 3000000 /dev/zero | gzip >large && sha256sum good.tar.gz >SUMS"});
+    Server server([&](Peer& peer) {
+        const auto content = read_file(dir_ + "/web" + split(peer.read_request(), ' ')[1]);
+        peer.answer(*content, "200 OK", "Content-Encoding: gzip\r\nConnection: close\r\n");
+    });
+    EXPECT_EQ(fetch(server.url("/twice")), "ok");
+    EXPECT_EQ(there("twice"), "plainplain");
+    EXPECT_EQ(fetch(server.url("/large")), "ok");
+    EXPECT_EQ(there("large").size(), 3'000'000u);
+    EXPECT_EQ(fetch(server.url("/good.tar.gz?checksum=file:http://SERVER/SUMS")), "ok");
+    EXPECT_EQ(fetch(server.url("/cut")), "artifact: the gzip body is truncated");
+    EXPECT_TRUE(fetch(server.url("/plain")).ends_with("not valid gzip data"));
+    client_.mutable_artifact()->set_http_max_size("1MB");
+    EXPECT_EQ(fetch(server.url("/large")), "artifact: it has more than 1000000 bytes");
 }
 
 TEST_F(ArtifactsTest, CancelAbortsAStalledDownload) {

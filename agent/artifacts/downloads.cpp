@@ -95,7 +95,8 @@ uint64_t Downloads::get(Download wanted, Progress progress, Done done) {
     // The cache key says whether TLS was verified. Verified downloads need a prefix too, because earlier
     // drover versions cached unverified files under the unprefixed key.
     const std::string trust = wanted.insecure ? "insecure\n" : "verified\n";
-    const std::string key = hex(crypto::sha256(trust + wanted.identity + '\0' + sum));
+    const std::string form = wanted.decode ? "decoded\n" : "";
+    const std::string key = hex(crypto::sha256(trust + form + wanted.identity + '\0' + sum));
     std::lock_guard lock(mutex_);
     const uint64_t number = ++last_number_;
     auto& transfer = transfers_[key];
@@ -190,12 +191,13 @@ Result<Downloads::File> Downloads::finish(Transfer& transfer, UniqueFd file, Ver
 // Revalidates the cached file with a conditional request.
 bool Downloads::is_unchanged(Transfer& transfer, const Version& version) {
     if (version.text.empty()) return false;
-    http::Request request = transfer.wanted.request();
-    request.canceller = transfer.canceller.get();
+    auto request = transfer.wanted.request(*transfer.canceller);
+    if (!request) return false;
+    request->canceller = transfer.canceller.get();
     const bool tag = starts_with(version.text, "\"");
-    request.headers.emplace_back(tag ? "If-None-Match" : "If-Modified-Since", version.text);
+    request->headers.emplace_back(tag ? "If-None-Match" : "If-Modified-Since", version.text);
     const auto response =
-        client(transfer.wanted.insecure).begin(std::move(request), mono_now() + kRevalidateTimeoutNs);
+        client(transfer.wanted.insecure).begin(std::move(*request), mono_now() + kRevalidateTimeoutNs);
     return response && (*response)->status() == 304;
 }
 
@@ -203,14 +205,15 @@ Status Downloads::resume(Transfer& transfer, const UniqueFd& file, Version& vers
     const int64_t deadline = mono_now() + transfer.wanted.timeout_ns;
     for (int tries = 1;; ++tries) {
         std::string saved = version.text;
-        http::DownloadOptions options{.bytes_max = transfer.wanted.bytes_max, .deadline = deadline};
+        http::DownloadOptions options{
+            .bytes_max = transfer.wanted.bytes_max, .deadline = deadline, .decode = transfer.wanted.decode};
         options.progress = [&](uint64_t received, uint64_t total) {
             if (version.text != saved) version.save();
             saved = version.text;
             tries = 0;
             report_progress(transfer, received, total);
         };
-        http::Request request = transfer.wanted.request();
+        DROVER_TRY(http::Request request, transfer.wanted.request(*transfer.canceller));
         request.canceller = transfer.canceller.get();
         Status got = http::download(client(transfer.wanted.insecure), std::move(request), file.get(),
                                     version.text, options);

@@ -27,8 +27,10 @@ namespace drover::agent {
 
 struct Download {
     std::string identity;  // everything that the content depends on: URL, headers and credentials
-    std::function<http::Request()> request;  // called for each attempt, since signatures expire
-    bool insecure = false;                   // skips TLS certificate verification
+    // Called for each attempt, since credentials and signatures expire.
+    std::function<Result<http::Request>(http::Canceller&)> request;
+    bool decode = false;    // undoes a gzip Content-Encoding
+    bool insecure = false;  // skips TLS certificate verification
     std::optional<Checksum> checksum;
     // A cached file that was downloaded after this unix time is used without revalidation.
     int64_t wanted_since_ns = INT64_MAX;

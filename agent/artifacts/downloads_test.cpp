@@ -75,7 +75,8 @@ class DownloadsTest : public ::testing::Test {
         pool_.reset();
     }
     static Download of(const std::string& url, const char* sum = nullptr) {
-        Download what{.identity = url, .request = [url] { return http::Request{.url = url}; }};
+        Download what{.identity = url,
+                      .request = [url](http::Canceller&) { return http::Request{.url = url}; }};
         if (sum != nullptr) what.checksum = Checksum{"sha256", sum};
         what.timeout_ns = kMinute;
         return what;

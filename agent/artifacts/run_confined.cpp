@@ -70,6 +70,7 @@ Status run_confined(const Sandbox& where, std::vector<std::string> arguments, in
     DROVER_TRY(const http::Socket cancellation, cancel_socket(where.canceller, other_end));
 
     Launch program{.argv = {where.program}, .environment = &where.environment};
+    for (const std::string& path : where.writable) program.argv.insert(program.argv.end(), {"--write", path});
     program.argv.insert(program.argv.end(), arguments.begin(), arguments.end());
     program.descriptors = {input, output_writer.get(), output_writer.get(), dir.self().fd.get()};
     if (where.user != 0) program.user = LaunchUser{where.user, where.user, {}};

@@ -12,11 +12,12 @@ namespace drover::agent {
 
 struct Sandbox {
     std::string program;  // path of drover-confined
-    std::string dir;      // working directory, and the only writable one
+    std::string dir;      // working directory, which is writable
     uint32_t user = 0;    // UID to run as; 0 keeps the UID of a non-root agent
     std::vector<std::string> environment;
     int64_t timeout_ns = 0;
     http::Canceller* canceller = nullptr;
+    std::vector<std::string> writable;  // other writable files and directories
 };
 
 // Runs drover-confined with `input` as its stdin (-1 for /dev/null). If it fails, the error message is taken

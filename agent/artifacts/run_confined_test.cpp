@@ -51,6 +51,12 @@ TEST_F(RunConfinedTest, WritesIntoItsDirectoryAlone) {
     EXPECT_NE(shell("echo x >" + dir_ + "/open/x").find("Permission denied"), std::string::npos);
     EXPECT_NE(shell("mkfifo pipe").find("Permission denied"), std::string::npos);
     EXPECT_FALSE(path_exists(dir_ + "/open/x"));
+
+    where_.writable = {dir_ + "/open", dir_ + "/missing"};
+    EXPECT_EQ(shell("echo x >" + dir_ + "/open/x"), "ok");
+    where_.writable = {dir_ + "/open/x"};
+    EXPECT_EQ(shell("echo y >" + dir_ + "/open/x"), "ok");
+    EXPECT_NE(shell("echo y >" + dir_ + "/open/y"), "ok");
 }
 
 TEST_F(RunConfinedTest, RunsAsNobodyWithoutPrivileges) {

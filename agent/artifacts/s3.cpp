@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/artifacts/s3.h"
-
-#include <libxml/parser.h>
-
-#include <memory>
-#include <mutex>
-
+// Buckets in Amazon S3 and compatible storage.
+#include "agent/artifacts/bucket.h"
+#include "base/clock.h"
 #include "base/escape.h"
+#include "base/regex.h"
 #include "base/strings.h"
-#include "http/url.h"
+#include "cloud/aws_request.h"
 
 namespace drover::agent {
 namespace {
@@ -17,8 +14,7 @@ constexpr const char* kDefaultRegion = "us-east-1";  // for host names without a
 
 // The parts of an AWS host name, such as "bucket.s3.eu-west-1.amazonaws.com" or "s3-eu-west-1.amazonaws.com".
 struct AmazonHost {
-    bool amazon = false;
-    bool has_bucket = false;
+    std::string bucket;  // empty if the path names it
     std::string region = kDefaultRegion;
 };
 
@@ -26,13 +22,12 @@ AmazonHost read_host(const std::string& host) {
     AmazonHost out;
     const size_t end = host.rfind(".amazonaws.com");
     if (end == std::string::npos) return out;
-    out.amazon = true;
     const std::string front = host.substr(0, end);
     // Bucket names may contain ".s3", so use the last occurrence.
     const size_t s3 =
         starts_with(front, "s3") && front.find(".s3") == std::string::npos ? 0 : front.rfind(".s3");
     if (s3 == std::string::npos) return out;
-    out.has_bucket = s3 > 0;
+    out.bucket = front.substr(0, s3);
     std::string service = front.substr(s3 > 0 ? s3 + 1 : 0);
     if (const size_t dot = service.rfind('.'); dot != std::string::npos)
         out.region = service.substr(dot + 1);
@@ -41,104 +36,93 @@ AmazonHost read_host(const std::string& host) {
     return out;
 }
 
-using XmlDocument = std::unique_ptr<xmlDoc, decltype(&xmlFreeDoc)>;
-
-// Returns null for malformed or deeply nested input, and for a DTD, whose entities could expand without
-// limit.
-XmlDocument parse_xml(const std::string& xml) {
-    static std::once_flag initialized;
-    std::call_once(initialized, xmlInitParser);
-    if (xml.find("<!DOCTYPE") != std::string::npos) return {nullptr, xmlFreeDoc};
-    constexpr int kOptions = XML_PARSE_NONET | XML_PARSE_IGNORE_ENC | XML_PARSE_NOERROR | XML_PARSE_NOWARNING;
-    return {xmlReadMemory(xml.data(), static_cast<int>(xml.size()), nullptr, "UTF-8", kOptions), xmlFreeDoc};
+// The domain alone proves nothing: customers control other hosts in it, such as instances and load balancers.
+bool is_amazon_s3(const std::string& host) {
+    static const Regex pattern =
+        *Regex::compile(R"(^([a-z0-9._-]+\.)?s3(-fips|-accelerate|-external-1)?(\.dualstack)?)"
+                        R"(([.-][a-z]{2}(-[a-z]+)+-[0-9]+)?\.amazonaws\.com(\.cn)?$)");
+    return pattern.matches(host).value_or(false);
 }
 
-bool is_element(const xmlNode& node, std::string_view name) {
-    return node.type == XML_ELEMENT_NODE && name == reinterpret_cast<const char*>(node.name);
-}
+struct S3Location {
+    http::Url endpoint;
+    bool trusted = false;
+    std::string bucket;  // empty if the endpoint's host name includes the bucket
+    std::string key, region, version;
+};
 
-Result<std::string> child_text(const xmlNode& parent, std::string_view name) {
-    for (const xmlNode* child = parent.children; child != nullptr; child = child->next) {
-        if (!is_element(*child, name)) continue;
-        const std::unique_ptr<xmlChar, xmlFreeFunc> text(xmlNodeGetContent(child), xmlFree);
-        if (text) return std::string(reinterpret_cast<const char*>(text.get()));
+class S3Bucket final : public Bucket {
+ public:
+    explicit S3Bucket(S3Location location) : at_(std::move(location)) {}
+
+    const std::string& key() const override { return at_.key; }
+    bool has_trusted_endpoint() const override { return at_.trusted; }
+
+    http::Request get(const std::string& object, const cloud::Credentials& credentials) const override {
+        return request(at_.bucket.empty() ? object : at_.bucket + "/" + object, {{"versionId", at_.version}},
+                       credentials);
     }
-    return make_error(Code::DataLoss, "the list of objects cannot be read: expected a {} element", name);
-}
+    http::Request list(const std::string& token, const cloud::Credentials& credentials) const override {
+        return request(at_.bucket, {{"list-type", "2"}, {"prefix", prefix()}, {"continuation-token", token}},
+                       credentials);
+    }
+    Result<ObjectPage> parse_page(const std::string& body) const override {
+        DROVER_TRY(const cloud::Document listing, cloud::parse_xml(body, "ListBucketResult"));
+        ObjectPage page;
+        for (const cloud::Document* object : listing.all("Contents")) {
+            page.keys.push_back((*object)["Key"].text);
+            if (page.keys.back().empty()) return make_error(Code::DataLoss, "expected a Key element");
+        }
+        if (listing["IsTruncated"].text != "true") return page;
+        page.next = listing["NextContinuationToken"].text;
+        if (page.next.empty()) return make_error(Code::DataLoss, "expected a NextContinuationToken element");
+        return page;
+    }
 
-http::Request signed_get(const S3Location& place, AwsRequest request, int64_t now_ns) {
-    request.host = place.host;
-    http::Request out{.url = place.origin + aws_target(request)};
-    if (!place.keys.id.empty()) out.headers = aws_signature(request, place.keys, place.region, now_ns);
-    return out;
-}
+ private:
+    http::Request request(const std::string& path, cloud::Parameters query,
+                          const cloud::Credentials& credentials) const {
+        return cloud::sign_aws_request({.service = "s3",
+                                        .region = at_.region,
+                                        .endpoint = at_.endpoint,
+                                        .path = "/" + path,
+                                        .query = std::move(query)},
+                                       credentials, unix_now());
+    }
+
+    const S3Location at_;
+};
 
 }  // namespace
 
-Result<S3Location> parse_s3(const Source& source, const std::map<std::string, std::string>& environment) {
+Result<std::shared_ptr<const Bucket>> s3_bucket(const Source& source, const cloud::Environment& environment) {
     DROVER_TRY(const http::Url url, http::parse_url(source.url));
-    S3Location place;
-    place.host = url.authority();
-    place.origin = fmt::format("{}://{}", url.tls ? "https" : "http", place.host);
     const std::string escaped = url.target.substr(0, url.target.find('?'));
     const auto path = percent_decode(escaped);
     if (!path)
         return make_error(Code::InvalidArgument, "in \"{}\", % must be followed by two hex digits", escaped);
     const AmazonHost host = read_host(url.host);
-    place.region = host.region;
-    place.key = path->substr(1);
-    if (!host.has_bucket) {
-        const size_t slash = place.key.find('/');
-        place.bucket = place.key.substr(0, slash);
-        place.key.erase(0, slash == std::string::npos ? slash : slash + 1);
-        if (place.bucket.empty()) return make_error(Code::InvalidArgument, "the address names no bucket");
+    S3Location at{.endpoint = url,
+                  .key = path->substr(1),
+                  .region = host.region,
+                  .version = source.parameter("version")};
+    if (host.bucket.empty()) {
+        const size_t slash = at.key.find('/');
+        at.bucket = at.key.substr(0, slash);
+        at.key.erase(0, slash == std::string::npos ? slash : slash + 1);
+        if (at.bucket.empty()) return make_error(Code::InvalidArgument, "the address names no bucket");
     }
-    if (const std::string region = source.parameter("region"); !region.empty()) place.region = region;
-    place.version = source.parameter("version");
-    if (!source.parameter("aws_profile").empty())
-        return make_error(Code::Unimplemented,
-                          "aws_profile is not supported: set aws_access_key_id and aws_access_key_secret");
-    place.keys = {source.parameter("aws_access_key_id"), source.parameter("aws_access_key_secret"),
-                  source.parameter("aws_access_token")};
-    if (!place.keys.id.empty()) return place;
-    const auto own = [&](const char* name) {
-        const auto found = environment.find(name);
-        return found == environment.end() ? std::string() : found->second;
-    };
-    place.keys = {own("AWS_ACCESS_KEY_ID"), own("AWS_SECRET_ACCESS_KEY"), own("AWS_SESSION_TOKEN")};
-    return place;
-}
+    if (const std::string region = source.parameter("region"); !region.empty()) at.region = region;
 
-http::Request s3_get(const S3Location& place, const std::string& key, int64_t now_ns) {
-    AwsRequest request{.path = place.bucket.empty() ? "/" + key : fmt::format("/{}/{}", place.bucket, key)};
-    if (!place.version.empty()) request.query.emplace_back("versionId", place.version);
-    return signed_get(place, std::move(request), now_ns);
-}
-
-http::Request s3_list(const S3Location& place, const std::string& token, int64_t now_ns) {
-    AwsRequest request{.path = "/" + place.bucket};
-    const bool whole = place.key.empty() || ends_with(place.key, "/");
-    request.query = {{"list-type", "2"}, {"prefix", whole ? place.key : place.key + "/"}};
-    if (!token.empty()) request.query.emplace_back("continuation-token", token);
-    return signed_get(place, std::move(request), now_ns);
-}
-
-Result<S3Page> parse_s3_page(const std::string& xml) {
-    const XmlDocument document = parse_xml(xml);
-    const xmlNode* list = xmlDocGetRootElement(document.get());
-    if (list == nullptr || !is_element(*list, "ListBucketResult"))
-        return make_error(Code::DataLoss,
-                          "the list of objects cannot be read: expected a ListBucketResult in XML");
-    S3Page page;
-    for (const xmlNode* child = list->children; child != nullptr; child = child->next) {
-        if (!is_element(*child, "Contents")) continue;
-        DROVER_TRY(auto key, child_text(*child, "Key"));
-        page.keys.push_back(std::move(key));
+    const bool amazon = is_amazon_s3(url.host);
+    at.trusted = amazon && url.tls && url.port == 443;
+    if (const std::string configured = cloud::aws_endpoint_override(environment, "s3"); !configured.empty()) {
+        DROVER_TRY(const http::Url endpoint, http::parse_url(configured).context("the agent's S3 endpoint"));
+        if (amazon) at.endpoint = endpoint;
+        if (amazon && at.bucket.empty()) at.bucket = host.bucket;
+        at.trusted = at.endpoint.origin() == endpoint.origin();
     }
-    if (child_text(*list, "IsTruncated").value_or("") == "true") {
-        DROVER_TRY(page.next, child_text(*list, "NextContinuationToken"));
-    }
-    return page;
+    return std::make_shared<const S3Bucket>(std::move(at));
 }
 
 }  // namespace drover::agent

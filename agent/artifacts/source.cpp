@@ -21,8 +21,9 @@ constexpr std::pair<std::string_view, const char*> kFormats[] = {
 using Parameters = std::map<std::string, std::string>;
 
 Error unsupported(std::string_view what) {
-    return make_error(Code::InvalidArgument,
-                      "{}: expected an address that begins with http://, https://, git:: or s3::", what);
+    return make_error(
+        Code::InvalidArgument,
+        "{}: expected an address that begins with http://, https://, s3://, git::, s3:: or gcs::", what);
 }
 
 // Unescapes a path segment. Returns an empty string unless it is a safe file name.
@@ -44,7 +45,7 @@ std::string hosted(std::string_view address) {
     return folder.empty() ? url : url + "//" + join(folder, "/");
 }
 
-// Expands a shorthand source that has no scheme, and sets `getter` to the detected "git" or "s3".
+// Expands a shorthand source that has no scheme, and sets `getter` to the detected "git", "s3" or "gcs".
 Result<std::string> with_scheme(const std::string& address, std::string& getter) {
     const size_t slash = address.find('/'), colon = address.find(':'), at = address.find('@');
     const std::string host = to_lower(std::string_view(address).substr(0, slash));
@@ -63,6 +64,10 @@ Result<std::string> with_scheme(const std::string& address, std::string& getter)
     }
     if (host.find("amazonaws.com") != std::string::npos) {
         getter = "s3";
+        return "https://" + address;
+    }
+    if (host.ends_with(".googleapis.com")) {
+        getter = "gcs";
         return "https://" + address;
     }
     return unsupported("a path cannot be fetched");
@@ -89,6 +94,7 @@ std::string take_parameters(std::string_view query, const std::set<std::string_v
 const std::set<std::string_view>& known_parameters(Source::Kind kind) {
     static const std::set<std::string_view> http{"archive", "checksum", "filename"},
         git{"archive", "checksum", "filename", "ref", "depth", "sshkey"},
+        gcs{"archive", "checksum", "filename", "google_credentials"},
         s3{"archive",
            "checksum",
            "filename",
@@ -98,6 +104,7 @@ const std::set<std::string_view>& known_parameters(Source::Kind kind) {
            "aws_access_key_secret",
            "aws_access_token",
            "aws_profile"};
+    if (kind == Source::Kind::Gcs) return gcs;
     return kind == Source::Kind::Git ? git : kind == Source::Kind::S3 ? s3 : http;
 }
 
@@ -124,6 +131,7 @@ Result<Source::Kind> kind_of(const std::string& getter, const std::string& schem
         return unsupported(fmt::format("git over {}:// is not allowed", scheme));
     }
     if (!web) return unsupported(fmt::format("{}:// cannot be fetched", scheme));
+    if (getter == "gcs") return Source::Kind::Gcs;
     if (getter == "s3") return Source::Kind::S3;
     if (getter.empty() || getter == "http" || getter == "https") return Source::Kind::Http;
     return unsupported(getter + ":: cannot be fetched");
@@ -148,10 +156,19 @@ Result<Source> parse_source(const std::string& text, const Parameters& options) 
     if (address.find("://") == std::string::npos) {
         DROVER_TRY(address, with_scheme(address, getter));
     }
+    if (to_lower(address).starts_with("s3://") && (getter.empty() || getter == "s3")) {
+        getter = "s3";
+        address.replace(0, 2, "https");
+    }
 
     Source source;
     const size_t scheme = address.find("://");
     DROVER_TRY(source.kind, kind_of(getter, to_lower(std::string_view(address).substr(0, scheme))));
+    std::string& tail = query.empty() ? address : query;
+    if (const size_t mark = tail.find('#'); source.kind == Source::Kind::Gcs && mark != tail.npos) {
+        source.parameters["generation"] = tail.substr(mark + 1);
+        tail.erase(mark);
+    }
     if (const size_t folder = address.find("//", scheme + 3); folder != std::string::npos) {
         source.folder = trim(address.substr(folder + 2));
         address.erase(folder);

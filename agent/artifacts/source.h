@@ -9,7 +9,7 @@
 namespace drover::agent {
 
 struct Source {
-    enum class Kind { Http, S3, Git };
+    enum class Kind { Http, S3, Git, Gcs };
     Kind kind = Kind::Http;
     std::string url;     // without the subdirectory and the recognized options
     std::string folder;  // subdirectory to extract, such as "app-*/bin"; empty for everything
@@ -17,7 +17,7 @@ struct Source {
     std::string format;  // "tar", "zip", "raw" (one compressed file), or empty to skip unpacking
     std::string checksum;
     // For Git: ref, depth, sshkey. For S3: region, version, aws_access_key_id, aws_access_key_secret,
-    // aws_access_token.
+    // aws_access_token, aws_profile. For GCS: generation, google_credentials.
     std::map<std::string, std::string> parameters;
 
     std::string parameter(const std::string& name) const {

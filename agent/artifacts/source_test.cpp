@@ -12,7 +12,7 @@ using Options = std::map<std::string, std::string>;
 std::string meaning(const std::string& text, const Options& options = {}) {
     const auto source = parse_source(text, options);
     if (!source) return source.error().message();
-    constexpr const char* kKinds[] = {"http", "s3", "git"};
+    constexpr const char* kKinds[] = {"http", "s3", "git", "gcs"};
     std::string out = fmt::format("{} {}", kKinds[static_cast<int>(source->kind)], source->url);
     if (!source->folder.empty()) out += " //" + source->folder;
     for (const std::string& part : {source->name, source->format, source->checksum})
@@ -49,6 +49,9 @@ TEST(ArtifactSource, Repositories) {
 }
 
 TEST(ArtifactSource, Buckets) {
+    EXPECT_EQ(meaning("s3://h/b/k"), "s3 https://h/b/k k");
+    EXPECT_EQ(meaning("www.googleapis.com/storage/v1/b/k?archive=zip#7"),
+              "gcs https://www.googleapis.com/storage/v1/b/k k zip generation=7");
     EXPECT_EQ(meaning("s3::https://s3-eu-west-1.amazonaws.com/b/k.tgz"),
               "s3 https://s3-eu-west-1.amazonaws.com/b/k.tgz k.tgz tar");
     EXPECT_EQ(meaning("b.s3.eu-west-1.amazonaws.com/dir/k"),
@@ -59,7 +62,8 @@ TEST(ArtifactSource, Buckets) {
 }
 
 TEST(ArtifactSource, ErrorsExplainTheRejection) {
-    const std::string expected = ": expected an address that begins with http://, https://, git:: or s3::";
+    const std::string expected =
+        ": expected an address that begins with http://, https://, s3://, git::, s3:: or gcs::";
     EXPECT_EQ(meaning("/etc/passwd"), "a path cannot be fetched" + expected);
     EXPECT_EQ(meaning("file:///etc/passwd"), "file:// cannot be fetched" + expected);
     EXPECT_EQ(meaning("git::file:///srv/r.git"), "git over file:// is not allowed" + expected);

@@ -72,14 +72,24 @@ Result<std::string> match_path(const Directory& dir, const std::string& pattern)
 }
 
 Result<std::string> only_file(const Directory& dir) {
-    DROVER_TRY(const auto names, dir.list());
-    if (names.size() == 1) {
-        DROVER_TRY(const auto entry, dir.find(names[0]));
-        if (S_ISREG(entry.mode)) return names[0];
+    std::vector<std::string> files;
+    DROVER_TRY(auto pending, dir.list());
+    while (!pending.empty() && files.size() < 2) {
+        const std::string path = std::move(pending.back());
+        pending.pop_back();
+        DROVER_TRY(auto entry, dir.find(path));
+        if (!S_ISDIR(entry.mode)) {
+            files.push_back(path);
+            continue;
+        }
+        DROVER_TRY(const auto inside, Directory::from(std::move(entry)));
+        DROVER_TRY(const auto names, inside.list());
+        for (const std::string& name : names) pending.push_back(join_path(path, name));
     }
+    if (files.size() == 1) return files[0];
     return make_error(Code::FailedPrecondition,
                       "mode \"file\" needs an archive that holds one file, found {}",
-                      names.size() == 1 ? "a directory" : fmt::format("{} entries", names.size()));
+                      files.empty() ? "none" : "several");
 }
 
 Status copy_to_new_file(int from, const Directory& dir, const std::string& path,

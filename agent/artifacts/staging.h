@@ -39,7 +39,7 @@ class Staging {
 // Returns the path of the one entry below `dir` that matches `pattern` ("a/b", "app-*/bin"), or an error if
 // none or several match. An empty pattern gives an empty path. Does not follow symlinks.
 Result<std::string> match_path(const Directory& dir, const std::string& pattern);
-// The name of the directory's only entry, which must be a file.
+// Returns the path of the only file below `dir`, at any depth. Does not follow symlinks.
 Result<std::string> only_file(const Directory& dir);
 
 // Copies the open file `from` to a new file at `path` in `dir`. Uses a reflink if the file system supports

@@ -4,6 +4,8 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include <algorithm>
+
 #include "agent/artifacts/git.h"
 #include "agent/artifacts/place.h"
 #include "agent/common/strand.h"
@@ -45,6 +47,31 @@ http::Request web_request(const std::string& url, const Artifact& artifact) {
     http::Request request{.url = url, .redirects_max = kRedirectsMax};
     request.headers.assign(artifact.headers.begin(), artifact.headers.end());
     return request;
+}
+
+int64_t bucket_timeout(const agentconfig::Artifact& config, const Source& source) {
+    return source.kind == Source::Kind::Gcs ? config.gcs_timeout() : config.s3_timeout();
+}
+
+// Returns whether to undo a gzip Content-Encoding. S3 clients keep an object's stored bytes. Some servers
+// label every .gz file that way, although its checksum covers the compressed bytes.
+bool should_decode(const Artifact& artifact, const Source& source) {
+    if (source.kind == Source::Kind::S3 || source.name.ends_with(".gz") || source.name.ends_with(".tgz"))
+        return false;
+    return std::ranges::none_of(
+        artifact.headers, [](const auto& header) { return to_lower(header.first) == "accept-encoding"; });
+}
+
+// Returns the paths outside the staging directory that the operator lets git write.
+std::vector<std::string> writable_paths(const agentconfig::Artifact& config) {
+    if (config.disable_filesystem_isolation()) return {"/"};
+    std::vector<std::string> paths;
+    for (const std::string& entry : config.filesystem_isolation_extra_paths()) {  // KIND:MODE:PATH
+        const size_t colon = entry.find(":/");
+        if (colon != entry.npos && entry.find_first_of("wc") < colon)
+            paths.push_back(entry.substr(colon + 1));
+    }
+    return paths;
 }
 
 }  // namespace
@@ -114,6 +141,7 @@ void TaskFetch::begin(size_t number) {
             begun = begin_file(number, *source);
             break;
         case Source::Kind::S3:
+        case Source::Kind::Gcs:
             begun = begin_object(number, *source);
             break;
     }
@@ -125,7 +153,7 @@ Status TaskFetch::begin_file(size_t number, const Source& source) {
     const auto& config = agent_.client_.artifact();
     Download what{.identity = source.url};
     for (const auto& [name, value] : artifact.headers) what.identity += fmt::format("\n{}: {}", name, value);
-    what.request = [url = source.url, artifact] { return web_request(url, artifact); };
+    what.request = [url = source.url, artifact](http::Canceller&) { return web_request(url, artifact); };
     what.bytes_max = file_limit(config);
     what.timeout_ns = config.http_read_timeout();
     DROVER_TRY(what.checksum, checksum_of(artifact, source));
@@ -136,24 +164,30 @@ Status TaskFetch::begin_file(size_t number, const Source& source) {
 
 Status TaskFetch::begin_object(size_t number, const Source& source) {
     const Artifact& artifact = wanted_.artifacts[number];
-    DROVER_TRY(const S3Location place, parse_s3(source, agent_.environment_));
-    const auto as_folder = [self = shared_from_this(), number, source, place] {
-        self->end(number, self->install_objects(self->wanted_.artifacts[number], source, place));
+    DROVER_TRY(const BucketAccess access,
+               agent_.buckets_->open(artifact, source, wanted_.job_namespace, canceller_));
+    const auto as_folder = [self = shared_from_this(), number, source, access] {
+        self->end(number, self->install_objects(self->wanted_.artifacts[number], source, access));
     };
-    if (place.key.empty() || ends_with(place.key, "/")) return as_folder(), Status();
+    const Bucket& bucket = *access.bucket;
+    if (bucket.key() == bucket.prefix()) return as_folder(), Status();
     const auto& config = agent_.client_.artifact();
-    Download what{.identity = fmt::format("s3 {} {} {} {}", source.url, place.version, place.keys.id,
-                                          place.keys.secret)};
-    what.request = [place] { return s3_get(place, place.key, unix_now()); };
+    Download what{.identity = fmt::format("object {} {}", bucket.get(bucket.key(), {}).url,
+                                          access.credentials.principal)};
+    what.request = [access](http::Canceller& canceller) -> Result<http::Request> {
+        DROVER_TRY(const auto credentials, access.credentials.current(canceller));
+        return access.bucket->get(access.bucket->key(), credentials);
+    };
     what.bytes_max = file_limit(config);
-    what.timeout_ns = config.s3_timeout();
+    what.timeout_ns = bucket_timeout(config, source);
     DROVER_TRY(what.checksum, checksum_of(artifact, source));
     download(number, source, std::move(what),
-             [self = shared_from_this(), number, as_folder, mode = artifact.mode](Error error) {
+             [self = shared_from_this(), number, as_folder, access, mode = artifact.mode](Error error) {
                  // If the object is missing, retry the key as a folder. A 403 counts as missing too, because
                  // S3 returns it instead of 404 to callers who may not list the bucket.
                  const bool maybe = error.code() == Code::NotFound || error.code() == Code::PermissionDenied;
-                 if (!maybe || mode == "file") return self->end(number, std::move(error));
+                 if (!maybe || mode == "file")
+                     return self->end(number, access.credentials.explain(std::move(error)));
                  run_on(*self->agent_.pool_, as_folder);
              });
     return {};
@@ -162,6 +196,7 @@ Status TaskFetch::begin_object(size_t number, const Source& source) {
 void TaskFetch::download(size_t number, const Source& source, Download what,
                          std::function<void(Error)> failed) {
     what.insecure = wanted_.artifacts[number].insecure;
+    what.decode = should_decode(wanted_.artifacts[number], source);
     const auto self = shared_from_this();
     const auto report_progress = [self, name = source.name](uint64_t received, uint64_t total) {
         self->wanted_.on_progress(progress_text(name, received, total));
@@ -216,12 +251,14 @@ Sandbox TaskFetch::confined(const Staging& staging, int64_t timeout_ns) {
 
 Status TaskFetch::install_file(const Artifact& artifact, const Source& source, const UniqueFd& file) {
     DROVER_TRY(const Staging staging, make_staging());
-    if (source.name.empty() && artifact.mode != "file")
-        return make_error(Code::InvalidArgument, "the URL has no file name: set filename in options");
     const std::string name = source.name.empty() ? "file" : source.name;
     if (source.format.empty()) {
         DROVER_CHECK(copy_to_new_file(file.get(), staging.directory(), name, {.mode = 0644}));
-        return put(artifact, staging.directory(), "");
+        if (!source.name.empty()) return put(artifact, staging.directory(), "");
+        Artifact as_file = artifact;
+        as_file.mode = "file";
+        return put(as_file, staging.directory(), "")
+            .context("the URL has no file name, so destination must name the file");
     }
     // trusted path: reopens an open descriptor, to get an independent file offset
     const UniqueFd archive(::open(fmt::format("/proc/self/fd/{}", file.get()).c_str(), O_RDONLY | O_CLOEXEC));
@@ -237,46 +274,53 @@ Status TaskFetch::install_file(const Artifact& artifact, const Source& source, c
     return put(artifact, staging.directory(), source.folder);
 }
 
-Status TaskFetch::install_objects(const Artifact& artifact, const Source& source, const S3Location& place) {
+Status TaskFetch::stage_object(const Artifact& artifact, const BucketAccess& access, const std::string& key,
+                               const Directory& staged, const http::DownloadOptions& options) {
+    const std::string inside = "/" + key.substr(access.bucket->prefix().size());
+    if (inside.find("/../") != std::string::npos || ends_with(inside, "/..") ||
+        inside.find('\0') != std::string::npos)
+        return make_error(Code::PermissionDenied, "object \"{}\" leads out of the folder", visible(key));
+    DROVER_CHECK(staged.ensure_dir(inside.substr(0, inside.rfind('/')), {.mode = 0755}));
+    DROVER_TRY(const auto file, staged.create(inside, {.mode = 0644}));
+    DROVER_TRY(const auto credentials, access.credentials.current(canceller_));
+    http::Request request = access.bucket->get(key, credentials);
+    request.canceller = &canceller_;
+    std::string version;
+    return http::download(agent_.downloads_->client(artifact.insecure), std::move(request), file.get(),
+                          version, options)
+        .context(visible(key));
+}
+
+Status TaskFetch::install_objects(const Artifact& artifact, const Source& source,
+                                  const BucketAccess& access) {
     DROVER_TRY(const Staging staging, make_staging());
     const auto& client = agent_.downloads_->client(artifact.insecure);
     const auto& config = agent_.client_.artifact();
-    const int64_t deadline = mono_now() + config.s3_timeout();
-    const size_t prefix =
-        place.key.empty() || ends_with(place.key, "/") ? place.key.size() : place.key.size() + 1;
-    std::string token;
+    const Bucket& bucket = *access.bucket;
+    const http::DownloadOptions options{.bytes_max = file_limit(config),
+                                        .deadline = mono_now() + bucket_timeout(config, source),
+                                        .decode = should_decode(artifact, source)};
     size_t count = 0;
-    do {
-        http::Request request = s3_list(place, token, unix_now());
+    const auto stage_page = [&](const std::string& token) -> Result<std::string> {
+        DROVER_TRY(const auto credentials, access.credentials.current(canceller_));
+        http::Request request = bucket.list(token, credentials);
         request.canceller = &canceller_;
-        DROVER_TRY(const auto response, client.call(std::move(request), kCallNs, kListBytesMax));
-        if (response.status != 200)
-            return Error(Code::Unavailable, fmt::format("bad response code: {}", response.status),
-                         Retry::Yes);
-        DROVER_TRY(const S3Page page, parse_s3_page(response.body));
+        const int64_t timeout = std::min(kCallNs, options.deadline - mono_now());
+        DROVER_TRY(const auto response, client.call(std::move(request), timeout, kListBytesMax));
+        if (response.status != 200) return access.credentials.explain(cloud::response_error(response));
+        DROVER_TRY(const ObjectPage page, bucket.parse_page(response.body).context("list objects"));
         for (const std::string& key : page.keys) {
-            if (ends_with(key, "/") || key.size() <= prefix) continue;
+            if (ends_with(key, "/") || key.size() <= bucket.prefix().size()) continue;
             if (++count > kObjectsMax)
                 return make_error(Code::ResourceExhausted, "the folder has more than {} objects",
                                   kObjectsMax);
-            const std::string inside = "/" + key.substr(prefix);
-            if (inside.find("/../") != std::string::npos || ends_with(inside, "/..") ||
-                inside.find('\0') != std::string::npos)
-                return make_error(Code::PermissionDenied, "object \"{}\" leads out of the folder",
-                                  visible(key));
-            DROVER_CHECK(staging.directory().ensure_dir(inside.substr(0, inside.rfind('/')), {.mode = 0755}));
-            DROVER_TRY(const auto file, staging.directory().create(inside, {.mode = 0644}));
-            http::Request get = s3_get(place, key, unix_now());
-            get.canceller = &canceller_;
-            std::string version;
-            DROVER_CHECK(http::download(client, std::move(get), file.get(), version,
-                                        {.bytes_max = file_limit(config), .deadline = deadline})
-                             .context(key));
+            DROVER_CHECK(stage_object(artifact, access, key, staging.directory(), options));
         }
-        token = page.next;
-    } while (!token.empty());
+        return page.next;
+    };
+    DROVER_CHECK(cloud::for_each_page(stage_page));
     if (count == 0)
-        return make_error(Code::NotFound, "there is no object \"{}\", and none below it", place.key);
+        return make_error(Code::NotFound, "there is no object \"{}\", and none below it", bucket.key());
     return put(artifact, staging.directory(), source.folder);
 }
 
@@ -292,8 +336,9 @@ Status TaskFetch::install_repository(const Artifact& artifact, const Source& sou
         repository.folder = source.name;
         repository.url = source.url.substr(0, slash);
     }
-    DROVER_TRY(const Directory cloned,
-               clone_repository(repository, staging, confined(staging, timeout), artifact.insecure));
+    Sandbox sandbox = confined(staging, timeout);
+    sandbox.writable = writable_paths(agent_.client_.artifact());
+    DROVER_TRY(const Directory cloned, clone_repository(repository, staging, sandbox, artifact.insecure));
     return put(artifact, cloned, repository.folder);
 }
 

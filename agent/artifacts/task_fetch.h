@@ -6,11 +6,12 @@
 #include <set>
 
 #include "agent/artifacts/artifacts.h"
+#include "agent/artifacts/bucket_auth.h"
 #include "agent/artifacts/downloads.h"
 #include "agent/artifacts/run_confined.h"
-#include "agent/artifacts/s3.h"
 #include "agent/artifacts/source.h"
 #include "agent/artifacts/staging.h"
+#include "http/download.h"
 
 namespace drover::agent {
 
@@ -30,7 +31,9 @@ class TaskFetch final : public ArtifactFetch, public std::enable_shared_from_thi
     Status begin_object(size_t number, const Source& source);
     void download(size_t number, const Source& source, Download what, std::function<void(Error)> failed);
     Status install_file(const Artifact& artifact, const Source& source, const UniqueFd& file);
-    Status install_objects(const Artifact& artifact, const Source& source, const S3Location& place);
+    Status install_objects(const Artifact& artifact, const Source& source, const BucketAccess& access);
+    Status stage_object(const Artifact& artifact, const BucketAccess& access, const std::string& key,
+                        const Directory& staged, const http::DownloadOptions& options);
     Status install_repository(const Artifact& artifact, const Source& source);
     void end(size_t number, Status status);
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# OpenSSL is linked through drover_grpc.
+# OpenSSL and zlib are linked through drover_grpc.
 drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
   SRCS
     async.cpp
@@ -10,6 +10,7 @@ drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
     dialer.cpp
     download.cpp
     exchange_machine.cpp
+    gzip_decoder.cpp
     lookup.cpp
     proxy.cpp
     response_reader.cpp

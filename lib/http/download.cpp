@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"
+#include "http/gzip_decoder.h"
 
 namespace drover::http {
 namespace {
@@ -51,16 +52,21 @@ Status too_long(uint64_t bytes_max) {
 }
 
 Status receive(Exchange& response, int file, uint64_t received, uint64_t total,
-               const DownloadOptions& options) {
+               const DownloadOptions& options, GzipDecoder* decoder = nullptr) {
     if (total > options.bytes_max) return too_long(options.bytes_max);
+    const auto store = [&](std::string_view bytes) {
+        received += bytes.size();
+        return received > options.bytes_max ? too_long(options.bytes_max) : write_all(file, bytes);
+    };
     for (;;) {
         DROVER_TRY(const std::string piece,
                    response.read(std::min(options.deadline, mono_now() + options.idle_timeout_ns)));
-        if (piece.empty()) return {};
-        received += piece.size();
-        if (received > options.bytes_max) return too_long(options.bytes_max);
-        DROVER_CHECK(write_all(file, piece));
+        if (piece.empty()) return decoder ? decoder->finish() : Status();
+        DROVER_CHECK(decoder ? decoder->write(piece, store) : store(piece));
         if (options.progress) options.progress(received, total);
+        // read() checks the deadline only when it waits, and an endless gzip body may have no output.
+        if (mono_now() > options.deadline)
+            return Error(Code::DeadlineExceeded, "read: i/o timeout", Retry::Yes);
     }
 }
 
@@ -90,6 +96,14 @@ Status download(const Client& client, Request request, int file, std::string& ve
     if (response->status() != 200) return refused(response->status());
     version = version_of(*response);
     DROVER_CHECK(rewind(file));
+    const std::string encoding = to_lower(response->header("content-encoding"));
+    if (options.decode && (encoding == "gzip" || encoding == "x-gzip")) {
+        version.clear();  // a partial file cannot resume, because ranges refer to the encoded bytes
+        GzipDecoder decoder;
+        DROVER_CHECK(receive(*response, file, 0, 0, options, &decoder));
+        version = version_of(*response);
+        return {};
+    }
     return receive(*response, file, 0, parse_uint(response->header("content-length")).value_or(0), options);
 }
 

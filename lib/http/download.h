@@ -13,6 +13,9 @@ struct DownloadOptions {
     uint64_t bytes_max = UINT64_MAX;    // size limit for the whole file
     int64_t idle_timeout_ns = kMinute;  // fail if no data arrives for this long
     int64_t deadline = kForever;        // on the monotonic clock
+    // Undoes a gzip Content-Encoding. `bytes_max` then limits the decoded size, and the download cannot
+    // resume.
+    bool decode = false;
     // Called after each chunk. `total` is 0 if the server does not report the size.
     std::function<void(uint64_t received, uint64_t total)> progress;
 };

@@ -69,6 +69,15 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
         if (!size.empty() && !parse_bytes(size))
             findings +=
                 fmt::format("client: artifact: {} is \"{}\", expected a size like \"100GB\"\n", name, size);
+    for (const std::string& entry : artifact.filesystem_isolation_extra_paths()) {
+        const size_t path = entry.find(":/");
+        const bool has_kind = entry.starts_with("d:") || entry.starts_with("f:");
+        if (!has_kind || path == entry.npos || entry.find_first_not_of("rwcx", 2) != path)
+            findings += fmt::format(
+                "client: artifact: filesystem_isolation_extra_paths has \"{}\", expected an entry "
+                "like \"d:rwc:/var/cache/git\"\n",
+                entry);
+    }
     const auto& algorithm = server.default_scheduler_config().scheduler_algorithm();
     if (!algorithm.empty() && algorithm != "binpack" && algorithm != "spread")
         findings += fmt::format("server: scheduler_algorithm is \"{}\", expected \"binpack\" or \"spread\"\n",

@@ -105,12 +105,17 @@ class Scenario(unittest.TestCase):
         file = Path(self.agent.config)
         file.write_text(f'data_dir = "{self.agent.data_dir}"' + file.read_text().replace(QUIET[1], CLIENT_OPTIONS))
         self.agent.env.update(TMPDIR=self.agent.dir, CHECKPOINT_DISABLE="1", NOMAD_CLI_SHOW_HINTS="false")
+        file.write_text(self.configure(file.read_text()))
         self.agent.start(ready=False)
         self.wait_equal(lambda: self.agent.get("/v1/status/leader"), f"{self.agent.ip}:{self.agent.rpc}")
         if self.acl:
             self.agent.token = fields(self.cli("acl", "bootstrap"))["Secret ID"]
         self.wait_equal(lambda: [(node["Status"], self.agent.driver_healthy(node, "raw_exec"))
                                  for node in self.agent.get("/v1/nodes")], [("ready", True)])
+
+    def configure(self, config: str) -> str:
+        """Returns the agent's configuration. An override may also set the agent's flags and environment."""
+        return config
 
     def cli(self, *args: str, code: int = 0, stdin: str = "", token: Optional[str] = None, error: str = "") -> str:
         """Runs a command, checks its exit code and that its stderr contains `error`, and returns its stdout."""

@@ -40,7 +40,7 @@ bool allow(int rules, int place, uint64_t access) {
     return place >= 0 && ::syscall(SYS_landlock_add_rule, rules, LANDLOCK_RULE_PATH_BENEATH, &rule, 0) == 0;
 }
 
-bool write_only_below(int dir, Reads reads) {
+bool write_only_below(int dir, Reads reads, const std::vector<const char*>& writable) {
     const long version = ::syscall(SYS_landlock_create_ruleset, nullptr, 0, LANDLOCK_CREATE_RULESET_VERSION);
     // Skip Landlock if it is missing or at ABI 1, which would forbid all renames across directories.
     if (version < 2) return true;
@@ -56,6 +56,15 @@ bool write_only_below(int dir, Reads reads) {
         if (!allow(rules.get(), null.get(), LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_WRITE_FILE))
             return false;
     }
+    for (const char* path : writable) {
+        const UniqueFd place(
+            ::open(path, O_PATH | O_CLOEXEC));  // trusted path: from the agent's configuration
+        // Landlock rejects directory rights on a file. A path that this user cannot reach needs no rule.
+        const uint64_t file_rights = writing & (LANDLOCK_ACCESS_FS_WRITE_FILE | kTruncate);
+        if (place && !allow(rules.get(), place.get(), writing) &&
+            !allow(rules.get(), place.get(), file_rights))
+            return false;
+    }
     return ::syscall(SYS_landlock_restrict_self, rules.get(), 0) == 0;
 }
 
@@ -67,11 +76,11 @@ bool write_line(const char* file, uid_t inside, uid_t outside) {
 
 }  // namespace
 
-bool confine(int dir, Reads reads) {
+bool confine(int dir, Reads reads, const std::vector<const char*>& writable) {
     const rlimit no_core{0, 0};
     ::setrlimit(RLIMIT_CORE, &no_core);
     return ::prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && ::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
-           write_only_below(dir, reads);
+           write_only_below(dir, reads, writable);
 }
 
 void appear_as_nobody() {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // drover-confined processes untrusted artifacts. It may write only to its working directory, which is passed
-// as descriptor 3.
+// as descriptor 3, and to the paths in leading `--write PATH` arguments.
 //
 //   drover-confined unpack FORMAT NAME BYTES_MAX FILES_MAX   unpacks stdin; see unpack.h
 //   drover-confined run PROGRAM [ARG...]                     executes the program
@@ -52,6 +52,9 @@ int unpack_archive(char** words) {
 
 int main(int argc, char** argv) {
     using namespace drover::confined;
+    std::vector<const char*> writable;
+    for (; argc > 2 && std::strcmp(argv[1], "--write") == 0; argc -= 2, argv += 2)
+        writable.push_back(argv[2]);
     const bool unpacks = argc == 6 && std::strcmp(argv[1], "unpack") == 0;
     const bool runs = argc >= 3 && std::strcmp(argv[1], "run") == 0;
     if (!unpacks && !runs)
@@ -59,7 +62,7 @@ int main(int argc, char** argv) {
     std::setlocale(LC_CTYPE, "C.UTF-8");  // for non-ASCII file names in archives
     if (runs) appear_as_nobody();
     if (::fchdir(kDirectory) != 0 ||
-        !confine(kDirectory, unpacks ? Reads::OnlyItsDirectory : Reads::Everything))
+        !confine(kDirectory, unpacks ? Reads::OnlyItsDirectory : Reads::Everything, writable))
         return fail(std::string("cannot enter the sandbox: ") + std::strerror(errno));
     ::fcntl(kDirectory, F_SETFD, FD_CLOEXEC);
     if (unpacks) return unpack_archive(argv + 2);

@@ -93,7 +93,8 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
                              .owner = context.owner,
                              .artifacts = std::move(*artifacts),
                              .placed = placed_,
-                             .since_ns = ready_since_ns(control_.record())};
+                             .since_ns = ready_since_ns(control_.record()),
+                             .job_namespace = context.alloc->namespace_()};
         wanted.on_placed =
             callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::record_placed));
         wanted.on_progress =

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tests the requests for S3 and GCS sources, and which credentials they carry. No bucket request is sent.
+#include <gtest/gtest.h>
+
+#include "agent/artifacts/bucket_auth.h"
+#include "base/strings.h"
+#include "cloud/testing/fake_api.h"
+
+namespace drover::agent {
+namespace {
+
+Result<std::shared_ptr<const Bucket>> bucket_at(const std::string& text,
+                                                const cloud::Environment& environment = {}) {
+    DROVER_TRY(const Source source, parse_source(text, {}));
+    return (source.kind == Source::Kind::S3 ? s3_bucket : gcs_bucket)(source, environment);
+}
+
+// Returns the object's URL, followed by the signature's region if it has one.
+std::string object_url(const std::string& text, const cloud::Environment& environment = {}) {
+    const auto bucket = bucket_at(text, environment);
+    if (!bucket) return bucket.error().message();
+    const auto request = (*bucket)->get((*bucket)->key(), {.key_id = "id"});
+    const auto scope = split(http::find_header(request.headers, "authorization"), '/');
+    return scope.size() > 2 ? request.url + " " + scope[2] : request.url;
+}
+
+TEST(ArtifactS3, AddressesNameRegionBucketAndKey) {
+    EXPECT_EQ(object_url("s3::https://s3-eu-west-1.amazonaws.com/b/d/k"),
+              "https://s3-eu-west-1.amazonaws.com/b/d/k eu-west-1");
+    EXPECT_EQ(object_url("s3://s3.amazonaws.com/b/k"), "https://s3.amazonaws.com/b/k us-east-1");
+    EXPECT_EQ(object_url("my.s3.bucket.s3.eu-west-1.amazonaws.com/a%20b+c?version=7"),
+              "https://my.s3.bucket.s3.eu-west-1.amazonaws.com/a%20b%2Bc?versionId=7 eu-west-1");
+    EXPECT_EQ(object_url("s3::http://127.0.0.1:9000/b/k?region=here"), "http://127.0.0.1:9000/b/k here");
+    EXPECT_EQ(object_url("s3::https://s3.amazonaws.com/"), "the address names no bucket");
+    const cloud::Environment local{.variables = {{"AWS_ENDPOINT_URL_S3", "http://127.0.0.1:9000/"}}};
+    EXPECT_EQ(object_url("s3://a.s3.b.s3.eu-west-1.amazonaws.com/k", local),
+              "http://127.0.0.1:9000/a.s3.b/k eu-west-1");
+    EXPECT_EQ(object_url("s3://other.test/b/k", local), "https://other.test/b/k us-east-1");
+}
+
+TEST(ArtifactS3, OnlyAmazonsOwnHostsAreTrusted) {
+    const auto trusted = [](const std::string& origin) {
+        return (*bucket_at(origin + "/b/k"))->has_trusted_endpoint();
+    };
+    for (const char* origin : {"s3://s3.amazonaws.com", "b.s3-us-gov-west-1.amazonaws.com",
+                               "b.s3.dualstack.cn-north-1.amazonaws.com.cn"})
+        EXPECT_TRUE(trusted(origin)) << origin;
+    for (const char* origin :
+         {"s3::http://s3.amazonaws.com", "s3://s3.amazonaws.com:8443", "s3://s3.amazonaws.com.test",
+          "s3://s3.amazonaws.com@other.test", "s3-1.eu-west-1.elb.amazonaws.com",
+          "ec2-192-0-2-1.compute-1.amazonaws.com", "b.s3-object-lambda.eu-west-1.amazonaws.com",
+          "b.s3-website-eu-west-1.amazonaws.com"})
+        EXPECT_FALSE(trusted(origin)) << origin;
+}
+
+TEST(ArtifactS3, FoldersAreListedPageByPage) {
+    const auto bucket = *bucket_at("s3::http://h/b/dir");
+    EXPECT_EQ(bucket->list("a/b", {}).url, "http://h/b?continuation-token=a%2Fb&list-type=2&prefix=dir%2F");
+    EXPECT_TRUE(bucket->list("", {}).headers.empty());  // requests without credentials are unsigned
+    const auto page = bucket->parse_page(
+        "<?xml version=\"1.0\"?><ListBucketResult xmlns=\"x\"><IsTruncated>true</IsTruncated>"
+        "<NextContinuationToken>t</NextContinuationToken><Contents><Key>dir/a&amp;b</Key></Contents>"
+        "<Contents><Key>dir/c</Key></Contents></ListBucketResult>");
+    ASSERT_TRUE(page) << page.error().message();
+    EXPECT_EQ(page->keys, (std::vector<std::string>{"dir/a&b", "dir/c"}));
+    EXPECT_EQ(page->next, "t");
+    EXPECT_FALSE(bucket->parse_page("<html>no</html>"));
+    EXPECT_FALSE(bucket->parse_page("<ListBucketResult>"));
+    EXPECT_FALSE(bucket->parse_page("<ListBucketResult><Contents/></ListBucketResult>"));
+    EXPECT_FALSE(
+        bucket->parse_page("<!DOCTYPE x [<!ENTITY a 'b'>]><ListBucketResult>&a;</ListBucketResult>"));
+    for (const char* opening : {"<a>", "<a b='/>'>", "<a><!-- </a> -->"}) {
+        std::string deep;
+        for (int i = 0; i < 1'000'000; ++i) deep += opening;
+        EXPECT_FALSE(bucket->parse_page(deep)) << opening;
+    }
+}
+
+TEST(ArtifactGcs, AddressesNameBucketObjectAndGeneration) {
+    EXPECT_EQ(object_url("gcs::https://www.googleapis.com/storage/v1/b/d/a%20b.zip#12"),
+              "https://storage.googleapis.com/storage/v1/b/b/o/d%2Fa%20b.zip?alt=media&generation=12");
+    EXPECT_EQ(
+        object_url("www.googleapis.com/storage/v1/b/k", {.variables = {{"STORAGE_EMULATOR_HOST", "h:1"}}}),
+        "http://h:1/storage/v1/b/b/o/k?alt=media");
+    for (const char* bad : {"gcs::https://other.test/storage/v1/b/k", "www.googleapis.com/b/k",
+                            "www.googleapis.com/storage/v1/%2e%2e/k"})
+        EXPECT_TRUE(object_url(bad).starts_with("expected gcs::")) << bad;
+}
+
+TEST(ArtifactCredentials, NodeCredentialsNeedPermissionAndATrustedEndpoint) {
+    cloud::testing::FakeApi api, other;
+    cloud::Credentials shared;
+    const auto chosen = [&](const Artifact& artifact, const std::string& job_namespace) -> std::string {
+        BucketAuth auth(api.environment, {"prod-*"}, shared);
+        const auto access = auth.open(artifact, *parse_source(artifact.source, artifact.options),
+                                      job_namespace, api.canceller);
+        if (!access) return access.error().message();
+        const auto keys = access->credentials.current(api.canceller);
+        return keys ? keys->key_id + keys->token : keys.error().message();
+    };
+    const std::string s3 = "s3::" + api.url() + "/b/k", foreign = "s3::" + other.url() + "/b/k";
+    const std::string gcs = "www.googleapis.com/storage/v1/b/k";
+    for (const auto& source : {s3, gcs}) EXPECT_EQ(chosen({.source = source}, "prod-a"), "");
+    api.environment.variables["AWS_ACCESS_KEY_ID"] = "node";
+    api.on({"/default/token "}, R"({"access_token": "node"})");
+    for (const auto& source : {s3, gcs}) {
+        EXPECT_EQ(chosen({.source = source}, "prod-a"), "node");
+        EXPECT_EQ(chosen({.source = source}, "dev"), "");
+        EXPECT_EQ(chosen({.source = source, .insecure = true}, "prod-a"), "");
+    }
+    EXPECT_EQ(chosen({.source = foreign}, "prod-a"), "");
+    EXPECT_EQ(chosen({.source = s3 + "?aws_access_key_id=job"}, "prod-a"), "job");
+    EXPECT_EQ(chosen({.source = gcs, .headers = {{"Authorization", "Bearer job"}}}, "prod-a"), "job");
+    api.on({"POST "}, R"({"access_token": "key"})");
+    EXPECT_EQ(
+        chosen({.source = gcs, .options = {{"google_credentials", R"({"type": "authorized_user"})"}}}, "dev"),
+        "key");
+
+    shared.key_id = "shared";
+    EXPECT_EQ(chosen({.source = s3}, "dev"), "shared");
+    EXPECT_EQ(chosen({.source = foreign}, "dev"), "");
+    EXPECT_EQ(chosen({.source = s3 + "?aws_profile=p"}, "dev"),
+              "aws_profile: namespace \"dev\" is not in the client's artifact.node_credentials_namespaces");
+}
+
+}  // namespace
+}  // namespace drover::agent
