@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "jobspec/agent_config.h"
+#include "jobspec/telemetry_config.h"
 #include "model/worker_config.h"
 #include "proto/agent/config.pb.h"
 
@@ -72,6 +73,15 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
         if (!size.empty() && !parse_bytes(size))
             findings +=
                 fmt::format("client: artifact: {} is \"{}\", expected a size like \"100GB\"\n", name, size);
+    for (const std::string& entry : artifact.filesystem_isolation_extra_paths()) {
+        const size_t path = entry.find(":/");
+        const bool has_kind = entry.starts_with("d:") || entry.starts_with("f:");
+        if (!has_kind || path == entry.npos || entry.find_first_not_of("rwcx", 2) != path)
+            findings += fmt::format(
+                "client: artifact: filesystem_isolation_extra_paths has \"{}\", expected an entry "
+                "like \"d:rwc:/var/cache/git\"\n",
+                entry);
+    }
     const auto& algorithm = server.default_scheduler_config().scheduler_algorithm();
     if (!algorithm.empty() && algorithm != "binpack" && algorithm != "spread")
         findings += fmt::format("server: scheduler_algorithm is \"{}\", expected \"binpack\" or \"spread\"\n",
@@ -161,9 +171,7 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
             findings += fmt::format("{} must be an absolute path, found \"{}\"\n", name, dir);
     check_ranges(findings, c);
     if (c.server().has_backup()) check_backup(findings, c);
-    if (const auto& url = c.telemetry().otlp_endpoint();
-        !url.empty() && !url.starts_with("http://") && !url.starts_with("https://"))
-        findings += "telemetry: otlp_endpoint must begin with http:// or https://\n";
+    findings += telemetry_findings(c);
     if (c.server().enabled() && c.server().bootstrap_expect() < 0 && !dev)
         findings += "server: bootstrap_expect must not be negative\n";
     const auto& log = c.server().log();
