@@ -75,6 +75,8 @@ class Responses(unittest.TestCase):
         """Starts an agent, and checks at the end that all operations with the tag were called successfully."""
         self.agent = TokenAgent(CONFIG)
         self.addCleanup(self.agent.destroy)
+        with open(self.agent.config, "a") as config:
+            config.write(f'log_file = "{self.agent.log_path}"\n')
         os.makedirs(plugins := os.path.join(self.agent.data_dir, "plugins"))
         shutil.copy(os.path.join(BUILD, "lib/drover/test-plugins/drover-device-mock"), plugins)
         self.agent.start(ready=False)
@@ -160,7 +162,7 @@ class Responses(unittest.TestCase):
             self.run_web()
             self.wait("/v1/client/fs/cat" + log)
             self.wait(local + "/checks")
-            self.get("/v1/allocation", "s?resources=true", "/{alloc_id}")
+            self.get("/v1/allocation", "s?resources=true", "/{alloc_id}", "/{alloc_id}/checks")
             self.get(local, "/stats", "/stats/stream", "/checks", "/pause?task=t")
             self.get("/v1/client/fs/", "ls/{alloc_id}", "stat" + log, "cat" + log, f"readat{log}&offset=0",
                      "stream" + log)
@@ -338,6 +340,7 @@ class Responses(unittest.TestCase):
             # A reload writes to the agent's log, which gives the otherwise idle /v1/agent/monitor stream data to send.
             client.on_heartbeat = lambda: self.agent.put("/v1/agent/reload")
             self.get("/v1/agent/", "self", "health", "members", "servers", "keyring/list", "monitor")
+            self.get("/v1/agent/", "host", "monitor/export?on_disk=true")
             self.get("/v1/metrics", "", "?format=prometheus")
             self.ids["action"] = "install"
             self.call("PUT /v1/agent/keyring/{action}", {"Key": base64.b64encode(bytes(range(32))).decode()})
@@ -365,7 +368,7 @@ class Responses(unittest.TestCase):
             self.call("PUT /v1/operator/autopilot/configuration", self.call("GET /v1/operator/autopilot/configuration"))
             server, = self.call("GET /v1/operator/raft/configuration")["Servers"]
             self.call(f"PUT /v1/operator/raft/transfer-leadership?id={server['ID']}")
-            self.agent.put("/v1/var/first", {"Items": {"a": "b"}})  # creates the first root key
+            self.call("GET /v1/operator/license", status=204)
             self.ids["key_id"] = self.call("GET /v1/operator/keyring/keys")[0]["KeyID"]
             self.call("PUT /v1/operator/keyring/rotate")
             self.call("DELETE /v1/operator/keyring/key/{key_id}?force=true")
