@@ -11,6 +11,7 @@
 #include "agent/artifacts/artifacts.h"
 #include "agent/common/client_config.h"
 #include "agent/common/strand.h"
+#include "agent/common/host_id.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
@@ -148,6 +149,7 @@ Status ClientAgent::Impl::start() {
         options_.lock = std::make_shared<UniqueFd>(std::move(lock));
     }
     DROVER_TRY(boot_id_, current_boot_id());
+    if (!client_.no_host_uuid()) DROVER_CHECK(store_host_node_id(client_.state_dir(), boot_id_));
     DROVER_TRY(identity_, load_identity(client_.state_dir(), boot_id_));
     DROVER_CHECK(open_state());
     give_up_refused_cgroups();

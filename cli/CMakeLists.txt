@@ -41,6 +41,7 @@ drover_room(NAME cli PCH FULL
     namespace/quota_commands.cpp
     namespace/quota_text.cpp
     node/node_access_commands.cpp
+    node/node_config.cpp
     node/node_shutdown.cpp
     node/node_status.cpp
     node/node_verbs.cpp

@@ -41,6 +41,7 @@ std::vector<Command> misc_commands();
 std::vector<Command> namespace_commands();
 std::vector<Command> node_access_commands();
 std::vector<Command> node_commands();
+std::vector<Command> node_config_commands();
 std::vector<Command> node_shutdown_commands();
 std::vector<Command> node_status_commands();
 std::vector<Command> plugin_check_commands();
@@ -96,6 +97,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     namespace_commands,
     node_access_commands,
     node_commands,
+    node_config_commands,
     node_shutdown_commands,
     node_status_commands,
     plugin_check_commands,
@@ -180,6 +182,8 @@ constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
     {"node-status", "node status"},
     {"plan", "job plan"},
     {"run", "job run"},
+    {"server-force-leave", "server force-leave"},
+    {"server-join", "server join"},
     {"server-members", "server members"},
     {"start", "job start"},
     {"stop", "job stop"},

@@ -6,10 +6,12 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
     agent_address.cpp
     agent_flags.cpp
     agent_protection.cpp
+    config_findings.cpp
     config_validate.cpp
     enrollment.cpp
-  DEPS base proto template model jobspec api fingerprint server-lite tls
-  LIBS drover_cli)
+    join/plan.cpp
+  DEPS base cloud proto template model jobspec api fingerprint server-lite tls
+  LIBS drover_agent_consul drover_agent_vault drover_cli)
 
 drover_room(NAME daemon PCH FULL
   SRCS
@@ -18,10 +20,14 @@ drover_room(NAME daemon PCH FULL
     agent_main.cpp
     agent_nomad_state.cpp
     agent_process.cpp
+    agent_process_join.cpp
     agent_self.cpp
     certificate_renewer.cpp
     expiry_monitor.cpp
-  DEPS base proto model jobspec ports api fingerprint)
+    join/auto_joiner.cpp
+    join/lookup.cpp
+    join/probe.cpp
+  DEPS base cloud proto model jobspec ports api fingerprint)
 
 drover_room(NAME doctor ROOM daemon PCH FULL
   SRCS

@@ -110,4 +110,13 @@ Status complete_addresses(agentconfig::AgentConfig& config, bool dev) {
     return {};
 }
 
+Status expand_interface_templates(agentconfig::AgentConfig& config) {
+    auto& client = *config.mutable_client();
+    if (client.has_network_interface())
+        DROVER_CHECK(expand_templates({{"client.network_interface", client.mutable_network_interface()}}));
+    for (auto& network : *client.mutable_host_network())
+        DROVER_CHECK(expand_templates({{"client.host_network.interface", network.mutable_interface()}}));
+    return {};
+}
+
 }  // namespace drover::cli

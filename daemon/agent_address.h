@@ -17,6 +17,10 @@ namespace drover::cli {
 // (never with dev).
 Status complete_addresses(agentconfig::AgentConfig& config, bool dev);
 
+// Expands the templates in client.network_interface and in the interfaces of host networks. Returns NotFound
+// if one matches nothing on this machine.
+Status expand_interface_templates(agentconfig::AgentConfig& config);
+
 // The IPv4 address of the interface of the default route, else of the first interface that is up and no
 // loopback; NotFound when there is none.
 Result<std::string> private_address();

@@ -3,10 +3,10 @@
 
 #include <unistd.h>
 
-#include "base/host_port.h"
 #include "base/strings.h"
 #include "daemon/agent_address.h"
 #include "daemon/agent_protection.h"
+#include "daemon/join/plan.h"
 #include "jobspec/agent_config.h"
 #include "jobspec/client_options.h"
 
@@ -39,10 +39,16 @@ Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& laye
         DROVER_CHECK(jobspec::load_agent_config(path, from_files, files, track));
         jobspec::merge_agent_config(config, from_files);
     }
+    if (flags.dev) {  // generated files often spell out `enabled = false`
+        config.mutable_server()->set_enabled(true);
+        config.mutable_client()->set_enabled(true);
+    }
     switches.add("a command-line flag", layer);
     jobspec::merge_agent_config(config, layer);
     complete_bootstrap_expect(*config.mutable_server(), flags.dev);
     DROVER_CHECK(jobspec::validate_agent_config(config, flags.dev));
+    // A client that finds its servers in Consul also registers its services there.
+    if (!config.server().enabled() && join_plan(config).implicit_consul) config.add_consul();
     unenforced = protection_problems(config, switches);
     jobspec::normalize_list_options(*config.mutable_client());
     jobspec::complete_plugin_blocks(config);
@@ -53,23 +59,8 @@ Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& laye
     }
     if (ends_with(config.log_file(), "/")) config.set_log_file(config.log_file() + "drover.log");
     DROVER_CHECK(complete_addresses(config, flags.dev));
+    if (config.client().enabled()) DROVER_CHECK(expand_interface_templates(config));
     return config;
-}
-
-std::vector<std::string> server_addresses(const agentconfig::AgentConfig& c) {
-    std::vector<std::string> servers;
-    auto add = [&](const auto& list) {
-        for (const std::string& text : list) {
-            auto address = parse_host_port(text);
-            // What cannot be parsed is kept as it is: the link's error will name it.
-            servers.push_back(address ? join_host_port(address->host, address->port ? address->port : 4647)
-                                      : text);
-        }
-    };
-    add(c.client().servers());
-    add(c.client().server_join().start_join());
-    add(c.client().server_join().retry_join());
-    return servers;
 }
 
 std::vector<agent::PluginBlock> plugin_blocks(const agentconfig::AgentConfig& config,

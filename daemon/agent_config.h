@@ -13,9 +13,6 @@ Result<agentconfig::AgentConfig> read_config(const AgentFlags& flags, const agen
                                              std::vector<std::string>& files,
                                              std::vector<std::string>& unenforced);
 
-// Returns the RPC addresses of the servers in the `client` block.
-std::vector<std::string> server_addresses(const agentconfig::AgentConfig& config);
-
 std::vector<agent::PluginBlock> plugin_blocks(const agentconfig::AgentConfig& config,
                                               const std::vector<std::string>& files);
 

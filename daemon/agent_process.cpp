@@ -25,6 +25,7 @@
 #include "daemon/agent_self.h"
 #include "daemon/certificate_renewer.h"
 #include "daemon/expiry_monitor.h"
+#include "daemon/join/auto_joiner.h"
 #include "fingerprint/fingerprint.h"
 #include "http/client.h"
 #include "jobspec/agent_config.h"
@@ -114,8 +115,7 @@ Result<std::unique_ptr<AgentProcess>> AgentProcess::start(AgentSettings settings
     process->serve_http();
     if (uses_enrolled_certificate(process->settings_.config)) process->start_renewal();
     if (process->discovery_) process->serve_discovery();
-    process->advert_ = agent::ConsulAdvertiser::start(process->settings_.config,
-                                                      agent::find_consul(process->consuls_, "default"));
+    DROVER_CHECK(process->advertise_and_join());
     return process;
 }
 
@@ -152,7 +152,12 @@ bool AgentProcess::is_open() const {
 
 Status AgentProcess::start_server() {
     server::ServerOptions o;
-    o.config = std::make_shared<const agentconfig::AgentConfig>(settings_.config);
+    auto config = std::make_shared<agentconfig::AgentConfig>(settings_.config);
+    if (!join_plan(*config).queries.empty()) {  // AutoJoiner then handles the whole list
+        config->mutable_server()->clear_retry_join();
+        config->mutable_server()->mutable_server_join()->clear_retry_join();
+    }
+    o.config = std::move(config);
     const std::string& own_dir = settings_.config.server().data_dir();
     if (!settings_.dev) o.data_dir = own_dir.empty() ? settings_.data_dir : own_dir;
     DROVER_TRY(o.keystore_cipher, open_keystore_cipher(settings_.config, settings_.dev));
@@ -174,7 +179,7 @@ Result<std::shared_ptr<const model::Node>> AgentProcess::make_node() const {
 Status AgentProcess::start_client() {
     const auto& c = settings_.config;
     if (!cluster_) {
-        DROVER_TRY(remote_, agent::RemoteCluster::create(server_addresses(c), tls_, c.region()));
+        DROVER_TRY(remote_, agent::RemoteCluster::create(join_plan(c).addresses, tls_, c.region()));
         cluster_ = remote_.get();
     }
     const std::string prefix = install_prefix();
@@ -249,6 +254,7 @@ void AgentProcess::serve_http() {
         if (server_) report(server_->health(), *health.mutable_server());
         if (client_) report(client_->health(), *health.mutable_client());
     };
+    o.agent.set_servers = [this](const std::vector<std::string>& addresses) { return set_servers(addresses); };
     o.agent.servers = [this]() -> std::vector<std::string> {
         if (remote_) return remote_->servers();
         return server_ ? std::vector<std::string>{settings_.config.advertise().rpc()}
@@ -291,10 +297,12 @@ void AgentProcess::leave(const std::function<bool(int64_t)>& interrupted_within)
             !done)
             log::error("agent", "leaving a node that is not drained", {{"error", done.error().message()}});
     }
+    joiner_.reset();
     if (server_) server_->leave();
 }
 
 void AgentProcess::stop(agent::StopKind kind) {
+    joiner_.reset();
     if (client_ && kind == agent::StopKind::Node)
         client_->stop(kind);  // whoever asked for it sees the API until then
     advert_.reset();

@@ -47,6 +47,7 @@ class TaskSockets;
 
 namespace drover::cli {
 
+class AutoJoiner;
 class CertificateRenewer;
 
 struct AgentSettings {
@@ -87,6 +88,8 @@ class AgentProcess {
     bool is_open() const;  // to everybody who reaches it
     Status start_server();
     Status start_client();
+    Status advertise_and_join();
+    Status set_servers(std::vector<std::string> addresses);
     void start_renewal();
     void serve_http();
     void serve_discovery();
@@ -109,6 +112,7 @@ class AgentProcess {
     std::unique_ptr<discovery::Discovery> discovery_;  // null when the configuration has none
     std::map<std::string, std::shared_ptr<const agent::ConsulClient>> consuls_;  // the same
     std::map<std::string, std::shared_ptr<const agent::VaultClient>> vaults_;    // by name
+    std::unique_ptr<AutoJoiner> joiner_;
     std::unique_ptr<agent::ConsulAdvertiser> advert_;
 };
 

@@ -2,9 +2,8 @@
 // config validate: what `drover agent -config` would say about the same files. Asks no agent.
 #include "base/strings.h"
 #include "cli/framework/support.h"
-#include "daemon/agent_address.h"
 #include "daemon/agent_protection.h"
-#include "fingerprint/fingerprint.h"
+#include "daemon/config_findings.h"
 #include "jobspec/agent_config.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
@@ -28,13 +27,11 @@ int config_validate(Invocation& in) {
         jobspec::merge_agent_config(config, from_files);
     }
     if (!errors.empty()) return fail_text(in, model::format_errors(errors));
-    auto valid = jobspec::validate_agent_config(config, false);
-    if (valid) valid = complete_addresses(config, false);
-    if (valid && config.client().enabled()) valid = fingerprint::check_config(config);
-    if (!valid) return fail(in, "{}\nConfiguration is invalid", valid.error().message());
+    auto findings = find_config_problems(config);
+    for (auto& problem : protection_problems(config, switches)) findings.errors.push_back(std::move(problem));
+    for (const auto& warning : findings.warnings) in.io.warn_line(warning);
     if (const auto warning = unused_servers_warning(config); !warning.empty()) in.io.warn_line(warning);
-    if (const auto problems = protection_problems(config, switches); !problems.empty())
-        return fail(in, "{}\nConfiguration is invalid", join(problems, "\n"));
+    if (!findings.errors.empty()) return fail(in, "{}\nConfiguration is invalid", join(findings.errors, "\n"));
     if (auto idle = jobspec::idle_keys(config, false); !idle.empty())
         in.io.warn_line(fmt::format("These keys do nothing in this version: {}", join(idle, ", ")));
     in.io.line("Configuration is valid!");

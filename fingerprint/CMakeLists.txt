@@ -17,6 +17,7 @@ drover_room(NAME fingerprint PCH FULL DEPS base proto cgroup http oneshot LIBS P
     nomad.cpp
     oneshot_plugins.cpp
     registry.cpp
+    retry.cpp
     signals.cpp
     storage.cpp
 )

@@ -31,6 +31,7 @@ Status check_config(const agentconfig::AgentConfig& config) {
     if (!family.empty() && family != "ipv4" && family != "ipv6")
         return make_error(Code::InvalidArgument, "client: preferred_address_family is \"{}\", expected ipv4 or ipv6",
                           family);
+    DROVER_CHECK(check_retry_blocks(client));
     return check_host_networks(client);
 }
 

@@ -58,6 +58,29 @@ TEST_F(Cloud, QueriesOnlyIfEnabledAndTheFirmwareMatches) {
     EXPECT_TRUE(found().starts_with("http://127.0.0.1:1/: ")) << found();
 }
 
+TEST(CloudRetries, FollowTheFingerprintBlock) {
+    const Detector third_time{"env_aws", [](const Input&, model::Node& node) -> Status {
+                                  if (node.mutable_name()->append("x").size() == 3) return {};
+                                  return Error(Code::Unavailable, "no response");
+                              }};
+    const auto outcome = [&](const char* name, int retries, bool exit_on_failure) {
+        agentconfig::AgentConfig config;
+        auto& block = *config.mutable_client()->add_fingerprint();
+        block.set_name(name);
+        block.set_retry_interval(1);
+        block.set_retry_attempts(retries);
+        block.set_exit_on_failure(exit_on_failure);
+        model::Node node;
+        const auto found = run_with_retries(third_time, {config, "", ""}, node);
+        return found ? Code::Ok : found.error().code();
+    };
+    EXPECT_EQ(outcome("env_aws", 2, true), Code::Ok);
+    EXPECT_EQ(outcome("env_aws", -1, true), Code::Ok);
+    EXPECT_EQ(outcome("env_aws", 1, false), Code::Unavailable);
+    EXPECT_EQ(outcome("env_aws", 1, true), Code::InvalidArgument);
+    EXPECT_EQ(outcome("env_gce", 2, true), Code::Unavailable);
+}
+
 TEST_F(Cloud, Aws) {
     firmware("sys_vendor", "Amazon EC2\n");
     header_ = "X-aws-ec2-metadata-token: t1";

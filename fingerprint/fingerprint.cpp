@@ -34,7 +34,7 @@ Status run_detectors(const Input& input, model::Node& node) {
     for (const auto& detector : detectors()) {
         const std::string name(detector.name);
         if (!is_wanted(input, name)) continue;
-        auto found = detector.run(input, node);
+        auto found = run_with_retries(detector, input, node);
         if (found) continue;
         if (found.error().code() == Code::InvalidArgument) return std::move(found).error();
         log::warn("client.fingerprint_mgr", "a fingerprint failed",

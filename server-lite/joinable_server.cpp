@@ -66,6 +66,13 @@ Status JoinableServer::health() {
     return server ? server->health() : Status(server_restarting());
 }
 
+Result<int> JoinableServer::join_discovered(const std::vector<std::string>& addresses) {
+    const auto server = borrow();
+    if (!server) return server_restarting();
+    if (!server->members()) return Error(Code::Unavailable, "gossip is not running on this server");
+    return server->members()->join(addresses);
+}
+
 ports::MembersPort* JoinableServer::members() {
     const std::lock_guard lock(admin_mutex_);
     return gossip() ? this : nullptr;

@@ -22,6 +22,8 @@ class JoinableServer final : private ports::ClusterPort, private ports::MembersP
     ports::ClusterPort& port() { return *this; }
     ports::MembersPort* members();
     Status health();
+    // Joins like members()->join(), but never discards this server's cluster. Must return before stop().
+    Result<int> join_discovered(const std::vector<std::string>& addresses);
     void leave();
     void stop();
 

@@ -43,10 +43,32 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
 
     // The caller holds the mutex.
     void choose() {
-        // Configured ones only where servers have said nothing yet.
-        const size_t count = told.empty() ? list.size() : told.size();
+        // Choose from the first part of the list that has entries.
+        const size_t preferred = told.empty() ? configured.size() : told.size();
+        const size_t count = preferred == 0 ? list.size() : std::min(preferred, list.size());
+        if (count == 0) return;
         current = std::uniform_int_distribution<size_t>(0, count - 1)(random);
         chosen_until = mono_now() + kChoiceNs + std::uniform_int_distribution<int64_t>(0, kChoiceNs)(random);
+    }
+
+    // Replaces one part of the list, and keeps the chosen server if it is still listed. Requires the mutex.
+    void replace(std::vector<std::string>& part, std::vector<std::string> servers) {
+        std::erase_if(servers, [](const std::string& address) { return !check_address(address); });
+        if (servers.empty() || servers == part) return;
+        const std::string chosen = list.empty() ? "" : list[current];
+        part = std::move(servers);
+        list.clear();
+        for (const auto* addresses : {&told, &configured, &discovered})
+            for (const auto& address : *addresses)
+                if (!contains(list, address)) list.push_back(address);
+        switch_to(chosen);
+        std::erase_if(channels, [this](const auto& entry) { return !contains(list, entry.first); });
+    }
+
+    void switch_to(const std::string& address) {
+        const auto found = std::find(list.begin(), list.end(), address);
+        if (found == list.end()) return choose();
+        current = static_cast<size_t>(found - list.begin());
     }
 
     // The next server this call has not tried, beginning with the chosen one.
@@ -80,6 +102,8 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         if (stopping) return call->done(make_error(Code::Cancelled, "call was cancelled"));
         if (!server && (last.message() == ports::kNoLeader || last.code() == Code::FailedPrecondition))
             return call->done(last);
+        if (!server && call->tried.empty())
+            return call->done(Error(Code::Unavailable, "no servers are known yet; see client.servers and server_join"));
         if (!server) {
             std::sort(call->tried.begin(), call->tried.end());
             return call->done(make_error(Code::Unavailable, "no server reachable (tried {}): {}",
@@ -148,7 +172,8 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
     mutable std::mutex mutex;
     std::vector<std::string> configured;
     std::vector<std::string> told;  // by servers
-    std::vector<std::string> list;  // those, then the configured ones that are not among them
+    std::vector<std::string> discovered;
+    std::vector<std::string> list;  // told, configured and discovered, without duplicates
     size_t current = 0;
     int64_t chosen_until = 0;
     std::minstd_rand random{std::random_device{}()};
@@ -160,7 +185,6 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
 Result<std::unique_ptr<RemoteCluster>> RemoteCluster::create(std::vector<std::string> servers,
                                                              std::shared_ptr<const ports::ClusterTls> tls,
                                                              std::string region) {
-    if (servers.empty()) return make_error(Code::InvalidArgument, "no server address given");
     for (const auto& address : servers) DROVER_CHECK(check_address(address));
     auto impl = std::make_shared<Impl>(std::move(tls), std::move(region));
     impl->list = servers;
@@ -191,21 +215,19 @@ void RemoteCluster::call(const google::protobuf::MethodDescriptor& method,
 }
 
 void RemoteCluster::set_servers(std::vector<std::string> servers) {
-    std::erase_if(servers, [](const std::string& address) { return !check_address(address); });
-    if (servers.empty()) return;
-    std::lock_guard lock(impl_->mutex);
-    if (servers == impl_->told) return;
-    const std::string now = impl_->list[impl_->current];
-    impl_->told = servers;
-    for (const auto& address : impl_->configured)
-        if (!contains(servers, address)) servers.push_back(address);
-    impl_->list = std::move(servers);
-    const auto found = std::find(impl_->list.begin(), impl_->list.end(), now);
-    if (found == impl_->list.end())
-        impl_->choose();
-    else
-        impl_->current = static_cast<size_t>(found - impl_->list.begin());
-    std::erase_if(impl_->channels, [this](const auto& entry) { return !contains(impl_->list, entry.first); });
+    const std::lock_guard lock(impl_->mutex);
+    impl_->replace(impl_->told, std::move(servers));
+}
+
+void RemoteCluster::set_discovered(std::vector<std::string> servers) {
+    const std::lock_guard lock(impl_->mutex);
+    impl_->replace(impl_->discovered, std::move(servers));
+}
+
+void RemoteCluster::set_configured(std::vector<std::string> servers) {
+    const std::lock_guard lock(impl_->mutex);
+    impl_->replace(impl_->configured, std::move(servers));
+    if (!impl_->configured.empty()) impl_->switch_to(impl_->configured.front());
 }
 
 std::vector<std::string> RemoteCluster::servers() const {

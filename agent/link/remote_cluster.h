@@ -20,7 +20,7 @@ namespace drover::agent {
 // Destroying it ends open calls with Cancelled.
 class RemoteCluster : public ports::ClusterPort {
  public:
-    // From the configuration, host:port each; at least one.
+    // `servers` are the configured addresses, as host:port. Calls fail while no server is known.
     static Result<std::unique_ptr<RemoteCluster>> create(
         std::vector<std::string> servers,
         std::shared_ptr<const ports::ClusterTls> tls = std::make_shared<ports::ClusterTls>(),
@@ -34,6 +34,10 @@ class RemoteCluster : public ports::ClusterPort {
     // configured ones are still asked when none of these answers: what servers advertise may not be
     // reachable from everywhere.
     void set_servers(std::vector<std::string> servers);
+    // Replaces the addresses from auto-join, which are tried after all others.
+    void set_discovered(std::vector<std::string> servers);
+    // Replaces the configured addresses, and switches to the first new one.
+    void set_configured(std::vector<std::string> servers);
     std::vector<std::string> servers() const;  // all that may be asked
 
  private:

@@ -215,7 +215,6 @@ TEST(RemoteCluster, RefusesAddressesThatAreNone) {
     for (const char* address : {"", "host", ":4647", "host:", "host:x", "host:0", "host:70000"}) {
         EXPECT_FALSE(RemoteCluster::create({address})) << address;
     }
-    EXPECT_FALSE(RemoteCluster::create({}));
 }
 
 }  // namespace

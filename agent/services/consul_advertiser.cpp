@@ -13,12 +13,15 @@ namespace drover::agent {
 namespace {
 
 constexpr int64_t kDeregisterTimeoutNs = 2 * kSecond;
+// Without a `consul` block there may be no Consul, which must not delay every shutdown.
+constexpr int64_t kImplicitDeregisterTimeoutNs = 250 * kMillisecond;
 
 struct Advertised {
     std::string role;  // "server", "client"
     std::string service;
-    std::string tag;      // protocol: "http" or "rpc"
+    std::string tag;      // protocol: "http", "rpc" or "serf"
     std::string address;  // host:port
+    HostPort bound;
     std::string check;
     bool tls = false;
     bool mutual_tls = false;  // the endpoint requires a client certificate, which Consul does not have
@@ -40,17 +43,21 @@ std::shared_ptr<const ResolvedService> agent_service(const Advertised& what,
     row.add_tags(what.tag);
     for (const auto& tag : consul.tags()) row.add_tags(tag);
     row.add_checks()->set_status(std::string(check_status_text(CheckStatus::Critical)));
+    const auto target = consul.checks_use_advertise() && place ? *place : what.bound;
     ResolvedCheck check{
         .run = {.id = row.id(),
                 .type = what.tag == "http" && !what.mutual_tls ? Check::Type::Http : Check::Type::Tcp,
-                .host = row.address(),
-                .port = static_cast<uint16_t>(row.port()),
+                .host = target.host,
+                .port = static_cast<uint16_t>(target.port),
                 .path = "/v1/agent/health?type=" + what.role,
                 .tls = what.tls && !what.mutual_tls,
                 // Skip verification, because the agent's certificate names its role and not this address.
                 .tls_skip_verify = what.tls && !what.mutual_tls,
                 .interval_ns = 10 * kSecond,
                 .timeout_ns = 2 * kSecond}};
+    const bool server = what.role == "server";
+    check.run.failures_before_warning = server ? consul.server_failures_before_warning() : consul.client_failures_before_warning();
+    check.run.failures_before_critical = server ? consul.server_failures_before_critical() : consul.client_failures_before_critical();
     check.spec.set_name(what.check);
     resolved->checks.push_back(std::move(check));
     return resolved;
@@ -60,16 +67,22 @@ std::vector<Advertised> advertised(const agentconfig::AgentConfig& config,
                                    const agentconfig::Consul& consul) {
     std::vector<Advertised> all;
     const auto& addresses = config.advertise();
+    const auto bound = [](const std::string& hosts, int64_t port) {
+        return HostPort{hosts.substr(0, hosts.find(' ')), static_cast<int>(port)};
+    };
+    const auto http = bound(config.addresses().http(), config.ports().http());
     if (config.server().enabled()) {
         const auto name = or_default(consul.server_service_name(), "nomad");
-        all.push_back({"server", name, "http", addresses.http(),
+        all.push_back({"server", name, "http", addresses.http(), http,
                        or_default(consul.server_http_check_name(), "Nomad Server HTTP Check")});
-        all.push_back({"server", name, "rpc", addresses.rpc(),
+        all.push_back({"server", name, "rpc", addresses.rpc(), bound(config.addresses().rpc(), config.ports().rpc()),
                        or_default(consul.server_rpc_check_name(), "Nomad Server RPC Check")});
+        all.push_back({"server", name, "serf", addresses.serf(), bound(config.addresses().serf(), config.ports().serf()),
+                       or_default(consul.server_serf_check_name(), "Nomad Server Serf Check")});
     }
     if (config.client().enabled())
         all.push_back({"client", or_default(consul.client_service_name(), "nomad-client"), "http",
-                       addresses.http(),
+                       addresses.http(), http,
                        or_default(consul.client_http_check_name(), "Nomad Client HTTP Check")});
     for (auto& one : all)
         if (one.tag == "http") {
@@ -88,7 +101,8 @@ class ConsulAdvertiser::Impl {
         // Register under a different owner ID than the tasks' services, so that neither ConsulCatalog removes
         // the other's services as stale.
         : catalogue_(
-              std::make_shared<ConsulCatalog>(io_, std::move(consul), "agent " + config.advertise().http())) {
+              std::make_shared<ConsulCatalog>(io_, std::move(consul), "agent " + config.advertise().http())),
+          deregister_timeout_ns_(config.consul().empty() ? kImplicitDeregisterTimeoutNs : kDeregisterTimeoutNs) {
         const auto hold = catalogue_->hold();
         for (const auto& what : advertised(config, block)) {
             auto resolved = agent_service(what, block);
@@ -99,7 +113,7 @@ class ConsulAdvertiser::Impl {
     }
     ~Impl() {
         for (const auto& id : ids_) catalogue_->remove(id);
-        catalogue_->settle(kDeregisterTimeoutNs);
+        catalogue_->settle(deregister_timeout_ns_);
         io_.stop();
         thread_.join();
     }
@@ -109,6 +123,7 @@ class ConsulAdvertiser::Impl {
     const boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_ =
         boost::asio::make_work_guard(io_);
     const std::shared_ptr<ConsulCatalog> catalogue_;
+    const int64_t deregister_timeout_ns_;
     std::vector<std::string> ids_;
     std::thread thread_;
 };

@@ -111,6 +111,19 @@ void servers(const ExchangePtr& exchange) {
     exchange->reply_json(json + "]");
 }
 
+void set_servers(const ExchangePtr& exchange) {
+    const auto& options = exchange->services.options;
+    if (!options.node || !options.agent.set_servers)
+        return exchange->fail(501, "client mode is not enabled on this agent");
+    const auto addresses = exchange->request.params("address");
+    if (addresses.empty()) return exchange->fail(400, "missing server address");
+    exchange->run_blocking([exchange, &options, addresses] {
+        const auto set = options.agent.set_servers(addresses);
+        if (set) return exchange->reply_empty();
+        exchange->fail(set.error().code() == Code::InvalidArgument ? 400 : 500, set.error().message());
+    });
+}
+
 void run_hook(const ExchangePtr& exchange, const std::function<Status()>& hook) {
     if (!hook) return exchange->fail(501, "not possible with this agent");
     exchange->run_blocking([exchange, &hook] {
@@ -284,6 +297,7 @@ constexpr Route kAgentRoutes[] = {
     {"*", "/v1/agent/keyring/*", gossip_keys, "agent:write"},
     {"GET", "/v1/agent/health", health},
     {"GET", "/v1/agent/servers", servers, "agent:read"},
+    {"PUT", "/v1/agent/servers", set_servers, "agent:write"},
     {"PUT", "/v1/agent/shutdown", shut_down_node, "agent:write"},
     {"PUT", "/v1/agent/reload", reload, "agent:write"},
     {"GET", "/v1/agent/monitor", monitor, "agent:read"},

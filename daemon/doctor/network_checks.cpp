@@ -10,8 +10,8 @@
 #include "agent/link/remote_cluster.h"
 #include "base/fd.h"
 #include "base/host_port.h"
-#include "daemon/agent_config.h"
 #include "daemon/doctor/checks.h"
+#include "daemon/join/plan.h"
 #include "http/client.h"
 #include "proto/cluster/cluster.pb.h"
 #include "tls/expiry.h"
@@ -21,7 +21,6 @@ namespace {
 
 constexpr int64_t kResponseTimeoutNs = 10 * kSecond;
 constexpr size_t kServersMax = 32;
-constexpr int kDefaultGossipPort = 4648;
 
 struct Listener {
     std::string key;  // the setting that chooses the port
@@ -95,18 +94,6 @@ ServerResult probe_gossip(const std::string& address) {
     if (connected) return {"its gossip port accepts TCP connections", ""};
     return {connected.error().message(),
             "Check the address, that the server runs, and that firewalls allow this port for TCP and UDP."};
-}
-
-std::vector<std::string> gossip_addresses(const agentconfig::Server& server) {
-    std::vector<std::string> addresses;
-    for (const auto* list : {&server.start_join(), &server.retry_join(), &server.server_join().start_join(),
-                             &server.server_join().retry_join()})
-        for (const auto& text : *list) {
-            const auto parsed = parse_host_port(text);
-            addresses.push_back(parsed && parsed->port == 0 ? join_host_port(parsed->host, kDefaultGossipPort)
-                                                            : text);
-        }
-    return addresses;
 }
 
 // Extracts the messages from a response of /v1/agent/health.
@@ -212,7 +199,10 @@ void check_servers(const Host& host, AgentState agent, const std::shared_ptr<por
     const bool server = host.config.server().enabled();
     if (!server && !tls)
         return report.note("servers", "not contacted, since that needs a usable certificate");
-    const auto addresses = server ? gossip_addresses(host.config.server()) : server_addresses(host.config);
+    const auto plan = join_plan(host.config);
+    const auto& addresses = plan.addresses;
+    if (addresses.empty() && plan.discovers())
+        return report.note("servers", "not contacted, since the agent discovers them when it runs");
     if (addresses.empty() && server) return report.note("servers", "no other server is configured");
     if (addresses.empty())
         return report.problem(Severity::Error, "servers", "no server is configured", "Set client.servers.");
@@ -227,7 +217,7 @@ void check_servers(const Host& host, AgentState agent, const std::shared_ptr<por
         });
     }
     // Some server has to start first, and a healthy client may have learned of other servers.
-    bool tolerable = server || agent == AgentState::Healthy;
+    bool tolerable = server || !plan.queries.empty() || agent == AgentState::Healthy;
     for (const auto& [address, result] : results) tolerable |= result.get().fix.empty();
     for (const auto& [address, result] : results) {
         const auto& [text, fix] = result.get();

@@ -43,6 +43,28 @@ bool labels_fit(const Block& block, const BlockSchema& schema, Diagnostics& diag
     return true;
 }
 
+// Appends `block` to `out`. If it lacks a label and contains only blocks, appends those instead, with their
+// names as labels.
+void add_with_nested_labels(const Block& block, const BlockSchema& schema, std::vector<Block>& out,
+                            Diagnostics& diagnostics) {
+    Body::Everything inside;
+    if (block.labels.size() < schema.label_names.size()) inside = block.body->everything(diagnostics);
+    if (inside.blocks.empty() || !inside.attributes.empty()) {
+        if (labels_fit(block, schema, diagnostics)) out.push_back(block);
+        return;
+    }
+    for (const Block& inner : inside.blocks) {
+        Block labelled = block;
+        labelled.body = inner.body;
+        labelled.def_range = inner.def_range;
+        labelled.labels.push_back(inner.type);
+        labelled.label_ranges.push_back(inner.type_range);
+        std::ranges::copy(inner.labels, std::back_inserter(labelled.labels));
+        std::ranges::copy(inner.label_ranges, std::back_inserter(labelled.label_ranges));
+        add_with_nested_labels(labelled, schema, out, diagnostics);
+    }
+}
+
 }  // namespace
 
 BodyContent NativeBody::partial_content(const BodySchema& schema, BodyPtr* remain,
@@ -67,7 +89,9 @@ BodyContent NativeBody::partial_content(const BodySchema& schema, BodyPtr* remai
         auto wanted = std::find_if(schema.blocks.begin(), schema.blocks.end(),
                                    [&](const BlockSchema& s) { return s.type == block.type; });
         if (wanted == schema.blocks.end() || taken_blocks_.count(block.type)) continue;
-        if (labels_fit(block, *wanted, diagnostics)) out.blocks.push_back(block);
+        if (nested_labels)
+            add_with_nested_labels(block, *wanted, out.blocks, diagnostics);
+        else if (labels_fit(block, *wanted, diagnostics)) out.blocks.push_back(block);
     }
     if (remain) *remain = std::move(rest);
     return out;

@@ -17,6 +17,7 @@ class NativeBody : public Body {
     std::map<std::string, size_t> attribute_index;  // name -> place in attributes
     std::vector<Block> blocks;
     Range end_range;  // the closing brace, or the end of the file
+    bool nested_labels = false;  // HCL 1: `a { "b" { } }` may stand for `a "b" { }`
 
     BodyContent content(const BodySchema& schema, Diagnostics& diagnostics) const override;
     BodyContent partial_content(const BodySchema& schema, BodyPtr* remain,

@@ -19,6 +19,7 @@ std::shared_ptr<NativeBody> NativeParser::parse_file() {
 // The scanner stands behind the opening brace; the closing one is read too.
 std::shared_ptr<NativeBody> NativeParser::parse_body(Tok end, const Range& opened_at) {
     auto body = std::make_shared<NativeBody>();
+    body->nested_labels = hcl1_;
     NewlineMode mode(*this, true);
     while (true) {
         Token token = peek();

@@ -275,6 +275,7 @@ void set_template_defaults(agentconfig::Template& render) {
 
 void set_client_defaults(agentconfig::Client& client) {
     client.set_node_pool("default");
+    client.mutable_server_join()->set_retry_interval(30 * kSecond);
     client.set_bind_wildcard_default_host_network(true);
     client.set_min_dynamic_port(20000);
     client.set_max_dynamic_port(32000);

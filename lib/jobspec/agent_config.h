@@ -48,8 +48,8 @@ agentconfig::AgentConfig dev_agent_config();
 // enabled). The error is one line per finding.
 Status validate_agent_config(const agentconfig::AgentConfig& config, bool dev);
 
-// Puts what other keys say of drivers (`client.chroot_env`, the options `driver.raw_exec.enable` and
-// `docker.volumes.enabled`) into the drivers' plugin blocks, where these do not say something themselves.
+// Copies `client.chroot_env` and the options of driver_options.h into the drivers' plugin blocks, unless
+// these set the same keys.
 void complete_plugin_blocks(agentconfig::AgentConfig& config);
 
 // Returns the unsupported keys of a merged configuration that differ from their defaults, for a warning.

@@ -30,6 +30,7 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
     number("server: job_max_priority", server.job_max_priority(), 1, 32766);
     number("server: job_default_priority", server.job_default_priority(), 1,
            std::max<int64_t>(1, server.job_max_priority()));
+    number("server: raft_multiplier", server.raft_multiplier(), 0, 10);
     number("server: job_max_count", server.job_max_count(), 0, INT32_MAX);
     number("server: job_tracked_versions", server.job_tracked_versions(), 1, INT32_MAX);
     number("server: event_buffer_size", server.event_buffer_size(), 0, INT32_MAX);
@@ -73,6 +74,16 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
     if (!algorithm.empty() && algorithm != "binpack" && algorithm != "spread")
         findings += fmt::format("server: scheduler_algorithm is \"{}\", expected \"binpack\" or \"spread\"\n",
                                 algorithm);
+}
+
+// A server's name and tags must fit into a gossip datagram.
+void check_member_sizes(std::string& findings, const AgentConfig& c) {
+    constexpr size_t kBytesMax = 254;
+    const size_t tags = c.datacenter().size() + c.server().redundancy_zone().size() + c.server().upgrade_version().size();
+    for (const auto& [keys, bytes] : {std::pair("region and name", c.name().size()),
+                                      std::pair("region, datacenter, redundancy_zone and upgrade_version", tags)})
+        if (const size_t total = c.region().size() + bytes; total > kBytesMax)
+            findings += fmt::format("server: {} have {} bytes together, expected at most {}\n", keys, total, kBytesMax);
 }
 
 void check_backup(std::string& findings, const AgentConfig& config) {
@@ -157,6 +168,7 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
         if (!dir.empty() && dir[0] != '/')
             findings += fmt::format("{} must be an absolute path, found \"{}\"\n", name, dir);
     check_ranges(findings, c);
+    if (c.server().enabled()) check_member_sizes(findings, c);
     if (c.server().has_backup()) check_backup(findings, c);
     if (const auto& url = c.telemetry().otlp_endpoint();
         !url.empty() && !url.starts_with("http://") && !url.starts_with("https://"))
@@ -183,9 +195,6 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
                                 : c.tls().rpc_upgrade_mode() ? "rpc_upgrade_mode"
                                                              : "http",
                                 name);
-    if (c.client().enabled() && !c.server().enabled() && c.client().servers().empty() &&
-        c.client().server_join().retry_join().empty() && c.client().server_join().start_join().empty())
-        findings += "client: no servers given: set client.servers = [\"host:4647\"] or client.server_join\n";
     if (c.client().min_dynamic_port() < 1 || c.client().max_dynamic_port() > 65535 ||
         c.client().min_dynamic_port() > c.client().max_dynamic_port())
         findings += fmt::format("client: dynamic ports {} to {} are no range within 1 to 65535\n",

@@ -4,6 +4,7 @@
 
 #include "base/strings.h"
 #include "jobspec/agent_config.h"
+#include "jobspec/driver_options.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::jobspec {
@@ -31,6 +32,17 @@ Fields* block_in(Fields& fields, const std::string& name) {
     return value->mutable_map_value()->mutable_fields();
 }
 
+model::Value driver_option_value(DriverOption::Type type, const std::string& text) {
+    model::Value value;
+    if (type == DriverOption::Bool)
+        value.set_bool_value(text == "1" || to_lower(text) == "t" || to_lower(text) == "true");
+    else if (type == DriverOption::String)
+        value.set_string_value(text);
+    else
+        for (const auto& item : split(text, ',')) value.mutable_list_value()->add_values()->set_string_value(item);
+    return value;
+}
+
 }  // namespace
 
 void complete_plugin_blocks(AgentConfig& config) {
@@ -41,24 +53,12 @@ void complete_plugin_blocks(AgentConfig& config) {
             (*paths.mutable_map_value()->mutable_fields())[source].set_string_value(destination);
         for (const char* driver : {"exec", "java"}) config_of(driver, config).insert({"chroot_env", paths});
     }
-    const auto bool_option = [&client](const char* option) -> std::optional<model::Value> {
-        const auto found = client.options().find(option);
-        if (found == client.options().end()) return std::nullopt;
-        model::Value on;
-        on.set_bool_value(found->second == "1" || to_upper(found->second) == "TRUE");
-        return on;
-    };
-    if (const auto enabled = bool_option("driver.raw_exec.enable"))
-        config_of("raw_exec", config).insert({"enabled", *enabled});
-    if (const auto enabled = bool_option("docker.volumes.enabled"))
-        if (Fields* volumes = block_in(config_of("docker", config), "volumes"))
-            volumes->insert({"enabled", *enabled});
-    if (const auto caps = client.options().find("docker.caps.allowlist");
-        caps != client.options().end() && !caps->second.empty()) {
-        model::Value names;
-        for (const auto& name : split(caps->second, ','))
-            names.mutable_list_value()->add_values()->set_string_value(name);
-        config_of("docker", config).insert({"allow_caps", names});
+    for (const auto& option : kDriverOptions) {
+        const auto found = client.options().find(std::string(option.name));
+        if (found == client.options().end() || found->second.empty()) continue;
+        Fields* fields = &config_of(option.driver, config);
+        if (option.block) fields = block_in(*fields, option.block);
+        if (fields) fields->insert({option.key, driver_option_value(option.type, found->second)});
     }
 }
 

@@ -168,8 +168,8 @@ TEST(AgentConfig, KeysThatDoNothingAreNamed) {
         "enable_syslog = true\nlog_include_location = false\n"
         "telemetry {\n  collection_interval = \"1s\"\n  prometheus_metrics = true\n"
         "  statsd_address = \"10.0.0.1:8125\"\n}\n"
-        "consul {\n  address = \"127.0.0.1:8500\"\n  server_auto_join = true\n}\n"
-        "server {\n  enabled = true\n  upgrade_version = \"abc\"\n  raft_multiplier = 1\n}\n"
+        "consul {\n  address = \"127.0.0.1:8500\"\n  enabled = true\n}\n"
+        "server {\n  enabled = true\n  license_path = \"abc\"\n  raft_protocol = 3\n}\n"
         "client {\n  server_join {\n    retry_join = [\"a\"]\n    retry_max = 3\n  }\n}\n",
         "agent.hcl", config));
     for (bool dev : {false, true}) {
@@ -177,8 +177,8 @@ TEST(AgentConfig, KeysThatDoNothingAreNamed) {
         EXPECT_EQ(idle_keys(whole, dev), std::vector<std::string>());
         merge_agent_config(whole, config);
         EXPECT_EQ(join(idle_keys(whole, dev), " "),
-                  "enable_syslog server.upgrade_version client.server_join.retry_max "
-                  "telemetry.statsd_address consul.server_auto_join");
+                  "enable_syslog server.license_path "
+                  "telemetry.statsd_address consul.enabled");
     }
 }
 
@@ -207,15 +207,21 @@ TEST(AgentConfig, OptionsOfDriversAreInTheirPluginBlocks) {
                   " fields { key: \"selinuxlabel\" value { string_value: \"z\" } } } } } } }");
     EXPECT_EQ(block(on + docker("volumes {\n enabled = false\n}"), "docker").find("true"), std::string::npos);
     EXPECT_EQ(block(on + docker("volumes = 7"), "docker"), volumes + "int_value: 7 } }");
+    const auto option = [&](const std::string& line) { return block("client { options { " + line + " } }", "docker"); };
+    EXPECT_EQ(option(R"(docker.privileged.enabled = "true")"), R"(fields { key: "allow_privileged" value { bool_value: true } })");
+    EXPECT_EQ(option(R"(docker.auth.config = "/a")"), R"(fields { key: "auth" value { map_value { )"
+              R"(fields { key: "config" value { string_value: "/a" } } } } })");
+    EXPECT_EQ(option(R"(docker.cleanup.image = "false")"), R"(fields { key: "gc" value { map_value { )"
+              R"(fields { key: "image" value { bool_value: false } } } } })");
 
     AgentConfig config;
     ASSERT_TRUE(
-        parse_agent_config("client { options = { docker.privileged.enabled = \"true\", env.blacklist = \"A\","
+        parse_agent_config("client { options = { docker.unknown.enabled = \"true\", env.blacklist = \"A\","
                            " env.denylist = \"A\" } }",
                            "agent.hcl", config));
     AgentConfig whole = default_agent_config();
     merge_agent_config(whole, config);
-    EXPECT_EQ(join(idle_keys(whole, false), " "), "client.options.docker.privileged.enabled");
+    EXPECT_EQ(join(idle_keys(whole, false), " "), "client.options.docker.unknown.enabled");
 }
 
 std::string unsupported_keys_in(const std::string& text) {
@@ -228,6 +234,7 @@ std::string unsupported_keys_in(const std::string& text) {
 TEST(AgentConfig, SupportedKeysCauseNoWarning) {
     for (const char* text : {
              "server { raft_snapshot_threshold = 100 }",
+             R"(client { options { docker.privileged.enabled = "true" } })",
              "server { raft_trailing_logs = 100 }",
              "server { default_scheduler_config { preemption_config { service_scheduler_enabled = true } } }",
              R"(client { template { function_blacklist = ["env"] } })",
@@ -236,9 +243,6 @@ TEST(AgentConfig, SupportedKeysCauseNoWarning) {
 }
 
 TEST(AgentConfig, SupportOfAKeyCanDependOnItsBlock) {
-    EXPECT_EQ(unsupported_keys_in("server { server_join { retry_max = 3 } }"), "");
-    EXPECT_EQ(unsupported_keys_in("client { server_join { retry_max = 3 } }"),
-              "client.server_join.retry_max");
     EXPECT_EQ(unsupported_keys_in(R"(vault { default_identity { extra_claims { a = "b" } } })"), "");
     EXPECT_EQ(unsupported_keys_in(R"(consul { task_identity { extra_claims { a = "b" } } })"),
               "consul.task_identity.extra_claims");

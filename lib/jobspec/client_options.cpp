@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/strings.h"
+#include "jobspec/driver_options.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::jobspec {
@@ -51,7 +52,7 @@ std::string option_problem(const agentconfig::Client& client, const std::string&
 }  // namespace
 
 bool is_supported_option(const std::string& name) {
-    return is_list_option(name) || name == "docker.volumes.enabled" || name == "driver.raw_exec.enable";
+    return is_list_option(name) || std::ranges::count(kDriverOptions, std::string_view(name), &DriverOption::name) > 0;
 }
 
 void normalize_list_options(agentconfig::Client& client) {

@@ -53,6 +53,9 @@ void find_idle(const Message& config, const Message& usual, const FieldDescripto
 std::vector<std::string> idle_keys(const agentconfig::AgentConfig& config, bool dev) {
     std::vector<std::string> idle;
     find_idle(config, dev ? dev_agent_config() : default_agent_config(), nullptr, "", idle);
+    // Here `false` is not the default: Consul is used anyway.
+    for (const auto& consul : config.consul())
+        if (consul.has_enabled() && !consul.enabled()) idle.emplace_back("consul.enabled");
     const size_t blocks = idle.size();
     for (const auto& [option, value] : config.client().options())
         if (!is_supported_option(option)) idle.push_back("client.options." + option);

@@ -77,7 +77,7 @@ PeerManager::Servers PeerManager::servers_in(const model::ServerMembers& members
         const auto port = static_cast<int64_t>(parse_uint(tag("port")).value_or(0));
         out[tag("id")] = {{tag("id"), join_host_port(tag("rpc_addr"), port), true},
                           member.name(),
-                          tag("expect"),
+                          tag("nonvoter").empty() ? tag("expect") : "0",
                           member.status() == "failed",
                           announced_level(member)};
     }
@@ -103,6 +103,7 @@ void PeerManager::try_bootstrap(Servers known) {
     const auto expect = static_cast<size_t>(replica_.config.bootstrap_expect());
     if (expect == 0)
         return log_waiting("a leader to add this server; to create a new cluster, set bootstrap_expect");
+    if (replica_.config.non_voting_server()) return log_waiting("a leader to add this non_voting_server");
     const auto only_joins = [](const auto& entry) { return entry.second.expect == "0"; };
     for (const auto& entry : known) {
         if (!only_joins(entry)) continue;

@@ -38,6 +38,9 @@ Tags own_tags(const Replica& replica) {
                  {"port", rpc ? fmt::format("{}", rpc->port) : ""},
                  {"expect", fmt::format("{}", expect)}};
     if (expect == 1) tags["bootstrap"] = "1";
+    if (config.server().non_voting_server()) tags["nonvoter"] = "1";
+    if (const auto& zone = config.server().redundancy_zone(); !zone.empty()) tags["ap_zone"] = zone;
+    if (const auto& version = config.server().upgrade_version(); !version.empty()) tags["ap_version"] = version;
     if (!build_revision.empty()) tags["drover_revision"] = build_revision;
     if (replica.options.open_http) tags["http"] = "open";
     // Enrolled machines renew their certificates at this address.
@@ -154,7 +157,8 @@ model::ServerMembers Membership::members() const {
     }
     for (const auto& member : gossip->members())
         (member.name() == own ? first : *out.add_members()) = agent_member(
-            member.name(), {member.host(), static_cast<int>(member.port())}, serf_status(member),
+            member.name(), {member.host(), static_cast<int>(member.port())},
+            gossip->is_leaving(member.name()) ? "leaving" : serf_status(member),
             member.name() == own ? own_tags(replica_) : Tags(member.tags().begin(), member.tags().end()));
     return out;
 }

@@ -38,6 +38,7 @@ drover_python_test(NAME process_drivers LABEL e2e SCRIPT process_drivers_test.py
 drover_python_test(NAME docker LABEL e2e SCRIPT docker_test.py TIMEOUT 600)
 drover_python_test(NAME docker_jobs LABEL e2e SCRIPT docker_jobs_test.py TIMEOUT 600)
 drover_python_test(NAME plugin_new LABEL compiling PROCESSORS 2 SCRIPT plugin_new_test.py TIMEOUT 600)
+drover_python_test(NAME auto_join LABEL e2e SCRIPT auto_join_test.py TIMEOUT 600)
 drover_python_test(NAME members LABEL e2e SCRIPT members_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_page LABEL e2e SCRIPT cluster_page_test.py TIMEOUT 600)
 drover_python_test(NAME security_page LABEL e2e SCRIPT security_page_test.py TIMEOUT 600)

@@ -94,7 +94,7 @@ consul {{
         self.assertEqual((attributes["consul.version"], attributes["unique.consul.name"]),
                          (consul.version, "consul-1"))
         self.assertEqual([(s["Tags"], s["Port"]) for s in consul.named("nomad-client")], [(["http"], agent.http)])
-        self.wait_statuses("nomad", "passing", "passing")
+        self.wait_statuses("nomad", "passing", "passing", "passing")
 
         # After an agent crash, live services are not registered again, and orphaned ones are removed.
         before, calls = self.server(), len(self.proxy.requests)

@@ -18,6 +18,7 @@ class Server(Agent):  # type: ignore[misc]
     def __init__(self, name: str, more: str = "", region: str = "global") -> None:
         super().__init__(client=False, extra=f'name = "{name}"\nregion = "{region}"\nleave_on_interrupt = true\n'
                                              f'server {{\n  bootstrap_expect = 9\n  encrypt = "{KEY}"\n{more}\n}}\n')
+        self.env["CONSUL_HTTP_ADDR"] = f"unix://{self.dir}/no-consul.sock"  # keeps auto-join away from a real one
 
     def __enter__(self) -> "Server":
         self.start(ready=False)
@@ -49,9 +50,11 @@ class Members(unittest.TestCase):
             a.wait_members(a_global="alive", b_global="left", c_eu="alive")
             b.start(ready=False)
             a.wait_members(a_global="alive", b_global="alive", c_eu="alive")
-            self.assertIn("is alive", a.cli("server", "force-leave", "b.global", ok=False).stderr)
+            self.assertIn('No server is named "b"', a.cli("server", "force-leave", "b").stderr)
+            a.cli("server", "force-leave", "b.global")
+            a.wait_members(a_global="alive", b_global="leaving", c_eu="alive")
             b.kill9()
-            a.wait_members(a_global="alive", b_global="failed", c_eu="alive")
+            a.wait_members(a_global="alive", b_global="left", c_eu="alive")
             a.cli("server", "force-leave", "-prune", "b.global")
             a.wait_members(a_global="alive", c_eu="alive")
 

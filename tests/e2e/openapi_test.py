@@ -30,7 +30,6 @@ NOT_CALLED = {
     "DELETE /v1/operator/raft/peer",
     "DELETE /v1/volume/csi/{volume_id}/detach",
     "GET /v1/client/allocation/{alloc_id}/snapshot",
-    "PUT /v1/agent/force-leave",
     "PUT /v1/deployment/unblock/{deployment_id}",
 }
 SECOND = 10**9
@@ -333,6 +332,8 @@ class Responses(unittest.TestCase):
             self.ids["action"] = "install"
             self.call("PUT /v1/agent/keyring/{action}", {"Key": base64.b64encode(bytes(range(32))).decode()})
             self.call(f"PUT /v1/agent/join?address=127.0.0.1:{self.agent.serf}")
+            self.call(f"PUT /v1/agent/servers?address=127.0.0.1:{self.agent.rpc}")
+            self.call("PUT /v1/agent/force-leave?node=gone.global")
             self.call("PUT /v1/agent/reload")
             self.call("PUT /v1/agent/shutdown")
 

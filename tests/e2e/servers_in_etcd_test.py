@@ -164,6 +164,32 @@ class InEtcd(unittest.TestCase):
             self.assertNotEqual(old.process.wait(60), 0)
             self.assertIn("is in etcd", old.log())
 
+    def test_password_authentication(self) -> None:
+        with cluster() as (etcd, servers, _):
+            for command in ("user add root:top", "user grant-role root root", "user add drover:s3cret", "role add log",
+                            "role grant-permission log --prefix=true readwrite /drover/", "user grant-role drover log"):
+                etcd.control(*command.split())
+            for server, password in zip(servers, ("s3cret", "s3cret", "wrong")):
+                use_etcd(etcd, server)
+                with open(server.config, "a") as file:
+                    file.write(f'server {{ log {{ username = "drover", password = "{password}" }} }}\n')
+            first, second, refused = servers
+
+            def replicates(name: str) -> None:
+                wait_for("a write", lambda: first.run_job(job(name, [task()])))
+                wait_for("both servers have it", lambda: first.knows(name) and second.knows(name))
+
+            agree([first.start(ready=False)])
+            etcd.control("auth", "enable")  # while a server runs
+            agree([first, second.start(ready=False)])
+            replicates("enabled")
+            etcd.control("--user=root:top", "user", "passwd", "drover", "--interactive=false", stdin="s3cret\n")
+            replicates("tokens-revoked")
+
+            self.assertEqual(wait_for("the agent exits", refused.start(ready=False).process.poll), 1)
+            self.assertRegex(refused.log(), 'log in as "drover".*authentication failed')
+            self.assertNotIn("s3cret", first.log() + str(first.get("/v1/agent/self")))
+
 
 if __name__ == "__main__":
     if os.geteuid() != 0:

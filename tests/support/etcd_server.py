@@ -40,10 +40,10 @@ class Etcd:
         """Returns a `log` block that selects this etcd, for use inside an agent's `server` block."""
         return f'  log {{\n    engine = "etcd"\n    endpoints = {json.dumps(self.endpoints)}\n  }}\n'
 
-    def control(self, *args: str) -> str:
+    def control(self, *args: str, stdin: str = "") -> str:
         """Runs etcdctl and returns its output."""
         done = subprocess.run(["etcdctl", f"--endpoints={self.endpoints[0]}", "--command-timeout=120s", *args],
-                              env=dict(os.environ, ETCDCTL_API="3"), capture_output=True, errors="replace")
+                              env=dict(os.environ, ETCDCTL_API="3"), capture_output=True, errors="replace", input=stdin)
         assert done.returncode == 0, done.stderr
         return done.stdout
 

@@ -9,6 +9,7 @@ from drover import Agent, ApiError, wait_for
 class Server(Agent):  # type: ignore[misc]
     def __init__(self, name: str, host: Any = None, more: str = "") -> None:
         super().__init__(client=False, extra=f'name = "{name}"\nserver {{\n{more}\n}}\n', host=host)
+        self.env["CONSUL_HTTP_ADDR"] = f"unix://{self.dir}/no-consul.sock"  # keeps auto-join away from a real one
         self.name = name
         self.rpc_address = f"{self.ip}:{self.rpc}"
 

@@ -185,6 +185,8 @@ Result<uint64_t> list_events(const Replica& replica, TokenResolver& resolver,
     DROVER_TRY(auto caller, resolver.resolve(*replica.store.snapshot(), r.query().auth_token()));
     DROVER_TRY(const auto subscription, Subscription::parse(r, std::move(caller)));
     DROVER_CHECK(subscription.permitted());
+    if (!replica.config.enable_event_broker())
+        return Error(Code::Unknown, "the event stream is disabled by server.enable_event_broker");
     const auto& history = replica.store.history();
     uint64_t from = r.query().min_index();
     if (from == 0) from = history.before_newest(static_cast<size_t>(replica.config.event_buffer_size()));

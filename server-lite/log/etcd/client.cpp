@@ -30,6 +30,12 @@ gpr_timespec deadline_in(int64_t ns) {
     return gpr_time_from_nanos(ns, GPR_TIMESPAN);
 }
 
+// Returns true if the token has expired, users or roles have changed, or authentication was just enabled.
+bool needs_new_token(const Error& error) {
+    return error.code() == Code::Unauthenticated || error.message().ends_with("auth store is old") ||
+           error.message().ends_with("user name is empty");
+}
+
 }  // namespace
 
 struct Client::Connection {
@@ -37,6 +43,8 @@ struct Client::Connection {
     std::unique_ptr<rpc::KV::Stub> kv;
     std::unique_ptr<rpc::Watch::Stub> watch;
     std::unique_ptr<rpc::Lease::Stub> lease;
+    std::unique_ptr<rpc::Auth::Stub> auth;
+    std::optional<std::string> token;  // guarded by Client::mutex_; empty if etcd needs none
 };
 
 // Registers a call in flight, so that it can be cancelled.
@@ -70,6 +78,8 @@ Result<std::unique_ptr<Client>> Client::open(ConnectionOptions options) {
                      "etcd has no endpoints: expected http://host:port or https://host:port");
     if (o.cert_file.empty() != o.key_file.empty())
         return Error(Code::InvalidArgument, "etcd: cert_file and key_file must be set together");
+    if (o.username.empty() != o.password.empty())
+        return Error(Code::InvalidArgument, "etcd: username and password must be set together");
     bool secure = false;
     for (const auto& endpoint : o.endpoints) {
         DROVER_TRY(const auto parsed, parse_endpoint(endpoint));
@@ -115,6 +125,7 @@ Result<std::shared_ptr<Client::Connection>> Client::connect(const std::string& e
     connection->kv = rpc::KV::NewStub(channel);
     connection->watch = rpc::Watch::NewStub(channel);
     connection->lease = rpc::Lease::NewStub(channel);
+    connection->auth = rpc::Auth::NewStub(channel);
     return connection;
 }
 
@@ -169,9 +180,10 @@ Error Client::error(const Connection& connection, const grpc::Status& status) co
 }
 
 template <class Response, class Request, class Method>
-Result<Response> Client::unary(const Request& request, Method method, bool after_stop) {
-    DROVER_TRY(auto connection, this->connection());
+Result<Response> Client::send(const std::shared_ptr<Connection>& connection, const std::string& token,
+                              const Request& request, Method method, bool after_stop) {
     Call call(*this, connection);
+    if (!token.empty()) call.context.AddMetadata("token", token);
     const auto stopped = [&] {
         const std::lock_guard lock(mutex_);
         return stopped_ && !after_stop;
@@ -185,6 +197,40 @@ Result<Response> Client::unary(const Request& request, Method method, bool after
     auto failed = error(*connection, status);
     if (failed.code() == Code::Unavailable) fail_over(connection);
     return failed;
+}
+
+// Returns the connection's token, logging in first if necessary.
+Result<std::string> Client::token(const std::shared_ptr<Connection>& connection, bool after_stop) {
+    if (options_.username.empty()) return std::string();
+    if (const std::lock_guard lock(mutex_); connection->token) return *connection->token;
+    rpc::AuthenticateRequest request;
+    request.set_name(options_.username);
+    request.set_password(options_.password);
+    const auto authenticate = [](auto& to, auto* context, auto& message, auto* response) {
+        return to.auth->Authenticate(context, message, response);
+    };
+    auto login = send<rpc::AuthenticateResponse>(connection, "", request, authenticate, after_stop);
+    if (!login && !login.error().message().ends_with("authentication is not enabled"))
+        return std::move(login).error().context(fmt::format("log in as {:?}", options_.username));
+    const std::lock_guard lock(mutex_);
+    connection->token = login ? login->token() : "";
+    return *connection->token;
+}
+
+void Client::forget_token(Connection& connection) {
+    const std::lock_guard lock(mutex_);
+    connection.token.reset();
+}
+
+template <class Response, class Request, class Method>
+Result<Response> Client::unary(const Request& request, Method method, bool after_stop) {
+    DROVER_TRY(const auto connection, this->connection());
+    for (bool last = options_.username.empty();; last = true) {
+        DROVER_TRY(const auto current, token(connection, after_stop));
+        auto response = send<Response>(connection, current, request, method, after_stop);
+        if (response || last || !needs_new_token(response.error())) return response;
+        forget_token(*connection);  // the rejected request had no effect, so it can be repeated
+    }
 }
 
 Result<rpc::RangeResponse> Client::call(const rpc::RangeRequest& request) {
@@ -238,7 +284,10 @@ Error Client::watch(const rpc::WatchCreateRequest& request,
                     const std::function<bool(rpc::WatchResponse)>& sink) {
     auto connected = connection();
     if (!connected) return std::move(connected).error();
+    auto current = token(*connected, false);
+    if (!current) return std::move(current).error();
     Call call(*this, *connected, true);
+    if (!current->empty()) call.context.AddMetadata("token", *current);
     {
         const std::lock_guard lock(mutex_);
         if (stopped_) return Error(Code::Cancelled, "the server is shutting down");
@@ -261,6 +310,7 @@ Error Client::watch(const rpc::WatchCreateRequest& request,
     }
     call.context.TryCancel();
     const auto status = stream->Finish();
+    if (!why.empty()) forget_token(**connected);  // etcd reports an expired token by cancelling the watch
     const std::lock_guard lock(mutex_);
     if (stopped_) return Error(Code::Cancelled, "the server is shutting down");
     return why.empty() ? error(**connected, status) : Error(Code::Unavailable, why);

@@ -30,6 +30,7 @@ namespace rpc = ::etcdserverpb;
 struct ConnectionOptions {
     std::vector<std::string> endpoints;        // http://host:port or https://host:port
     std::string ca_file, cert_file, key_file;  // PEM; without `ca_file`, the system's CAs are trusted
+    std::string username = {}, password = {};  // empty: no password authentication
 };
 
 class Client {
@@ -65,6 +66,11 @@ class Client {
     void fail_over(const std::shared_ptr<Connection>& connection);
     template <class Response, class Request, class Method>
     Result<Response> unary(const Request& request, Method method, bool after_stop = false);
+    template <class Response, class Request, class Method>
+    Result<Response> send(const std::shared_ptr<Connection>& connection, const std::string& token,
+                          const Request& request, Method method, bool after_stop);
+    Result<std::string> token(const std::shared_ptr<Connection>& connection, bool after_stop);
+    void forget_token(Connection& connection);
     Error error(const Connection& connection, const grpc::Status& status) const;
 
     const ConnectionOptions options_;

@@ -40,17 +40,28 @@ Status migrate_from_raft(Runtime& runtime, raft::StateMachine& fsm, const std::s
     return {};
 }
 
+ConnectionOptions connection_options(const agentconfig::ServerLog& config) {
+    return {.endpoints = {config.endpoints().begin(), config.endpoints().end()},
+            .ca_file = config.ca_file(),
+            .cert_file = config.cert_file(),
+            .key_file = config.key_file(),
+            .username = config.username(),
+            .password = config.password()};
+}
+
 }  // namespace
+
+Status check_config(const agentconfig::Server& config) {
+    DROVER_CHECK(Client::open(connection_options(config.log())));
+    return {};
+}
 
 Result<std::unique_ptr<raft::Consensus>> open(const ServerOptions& server, Runtime& runtime,
                                               raft::StateMachine& fsm, const std::string& dir,
                                               uint64_t snapshot_threshold) {
     const auto& config = server.config->server().log();
     EtcdLogOptions options;
-    options.client = {{config.endpoints().begin(), config.endpoints().end()},
-                      config.ca_file(),
-                      config.cert_file(),
-                      config.key_file()};
+    options.client = connection_options(config);
     options.prefix = config.prefix().empty() ? "/drover" : config.prefix();
     while (options.prefix.ends_with('/')) options.prefix.pop_back();
     options.prefix += "/" + server.config->region();

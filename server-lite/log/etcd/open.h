@@ -8,6 +8,9 @@
 
 namespace drover::server::etcd {
 
+// Validates the connection settings, without contacting etcd.
+Status check_config(const agentconfig::Server& config);
+
 // `dir` is the server's local log directory, or empty if it stores nothing on disk.
 Result<std::unique_ptr<raft::Consensus>> open(const ServerOptions& server, Runtime& runtime,
                                               raft::StateMachine& fsm, const std::string& dir,

@@ -14,6 +14,7 @@ namespace {
 
 constexpr size_t kStreamsMax = 128;
 constexpr int64_t kLeaveTimeoutNs = 5 * kSecond;
+constexpr int64_t kForcedLeaveNs = 3 * kMinute;  // covers failure detection
 
 Member member_of(const Options& o, const HostPort& address) {
     Member member;
@@ -150,7 +151,8 @@ std::string Gossip::Impl::answer(const std::string& from, Result<std::string> fr
     auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
     auto to = packet ? pool(*packet) : Result<Pool*>(packet.error());
     if (!to) {
-        warnings_.warn(to.error().message(), from);
+        // TCP health checks, such as Consul's, close the connection without a request.
+        if (frame || frame.error().code() != Code::Unavailable) warnings_.warn(to.error().message(), from);
         return refusal(to.error());
     }
     Packet out;
@@ -190,6 +192,7 @@ void Gossip::Impl::pump() {
     for (Pool* pool : {lan.get(), wan.get()}) {
         const int64_t now = mono_now();
         if (now >= pool->due()) pool->tick(now);
+        apply_forced_leaves();
         Ready ready = pool->ready();
         for (auto& out : ready.out) send(*pool, std::move(out));
         for (const auto& event : ready.events) handle_event(*pool, event);
@@ -311,16 +314,20 @@ Result<int> Gossip::join(const std::vector<std::string>& addresses) {
 }
 
 Status Gossip::force_leave(const std::string& name, bool prune) {
-    return impl_->on_thread([&]() -> Status {
-        const int64_t now = mono_now();
-        const bool here = impl_->lan->find(name) != nullptr;
-        auto done = (here ? impl_->lan : impl_->wan)->force_leave(now, name, prune);
-        // Remove the member from the WAN pool too. If that pool still sees it as alive, this call fails, and
-        // handle_event() repeats it once the pool detects the failure.
-        if (done && here) static_cast<void>(impl_->wan->force_leave(now, name, prune).has_value());
+    impl_->on_thread([&] {
+        if (name == impl_->lan->self().name()) return;  // a server never sees itself fail
+        {
+            const std::lock_guard lock(impl_->mutex);
+            impl_->forced_leaves[name] = {prune, mono_now() + kForcedLeaveNs};
+        }
         impl_->pump();
-        return done;
     });
+    return {};
+}
+
+bool Gossip::is_leaving(const std::string& name) const {
+    const std::lock_guard lock(impl_->mutex);
+    return impl_->forced_leaves.contains(name);
 }
 
 Result<ports::GossipKeys> Gossip::keyring(const std::string& action, const std::string& key) {

@@ -49,7 +49,9 @@ class Gossip final : public ports::MembersPort {
     // `AlreadyExists` when a server of this region belongs to a different cluster, and otherwise
     // `Unavailable`.
     Result<int> join(const std::vector<std::string>& addresses) override;
+    // Ignores an unknown name. A live member is_leaving() until it fails, or for a few minutes.
     Status force_leave(const std::string& name, bool prune) override;
+    bool is_leaving(const std::string& name) const;
     Result<ports::GossipKeys> keyring(const std::string& action, const std::string& key) override;
 
  private:

@@ -66,6 +66,11 @@ class Gossip::Impl {
     asio::io_context io;
     mutable std::mutex mutex;
     std::vector<Member> view;  // guarded by the mutex
+    struct ForcedLeave {
+        bool prune = false;
+        int64_t until = 0;  // monotonic ns
+    };
+    std::map<std::string, ForcedLeave> forced_leaves;  // by member name; guarded by the mutex
     uint16_t port = 0;
     int joins_in_flight = 0;
     std::unique_ptr<Pool> lan, wan;
@@ -79,6 +84,7 @@ class Gossip::Impl {
     void send(Pool& pool, Outgoing out);
     void join_peer(Pool& pool, const Address& peer, std::function<void(Result<std::string> sender)> done);
     void handle_event(const Pool& pool, const Event& event);
+    void apply_forced_leaves();
     void publish();
     void store_peers();
     void join_lan();

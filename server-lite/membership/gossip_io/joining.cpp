@@ -69,10 +69,8 @@ void Gossip::Impl::join(const std::vector<std::string>& addresses, std::function
     };
     for (const std::string& text : addresses) {
         const auto address = parse_host_port(text);
-        if (!address || text.starts_with("provider=")) {
-            const Error what = address ? make_error(Code::Unimplemented, "cloud auto-join is not supported")
-                                       : address.error();
-            asio::post(io, [=] { finish(text, what); });
+        if (!address) {
+            asio::post(io, [=] { finish(text, address.error()); });
             continue;
         }
         auto resolver = std::make_shared<tcp::resolver>(io);
@@ -184,6 +182,23 @@ KeyringAnswer Gossip::Impl::change_keys(const KeyringRequest& request) {
     if (!done) answer.set_error(done.error().message());
     for (auto& key : keys_.list()) answer.add_keys(std::move(key));
     return answer;
+}
+
+// Removes the servers that an operator forced to leave, once they have failed. Removing a live one would
+// only make it rejoin, and would cost the cluster a voter in between.
+void Gossip::Impl::apply_forced_leaves() {
+    const int64_t now = mono_now();
+    const std::lock_guard lock(mutex);
+    std::erase_if(forced_leaves, [&](const auto& entry) {
+        const auto& [name, forced] = entry;
+        if (now > forced.until) return true;
+        const bool here = lan->find(name) != nullptr;
+        const auto done = (here ? lan : wan)->force_leave(now, name, forced.prune);
+        // Remove the member from the WAN pool too. If that pool still sees it as alive, this call fails, and
+        // handle_event() repeats it once the pool detects the failure.
+        if (done && here) static_cast<void>(wan->force_leave(now, name, forced.prune).has_value());
+        return done.has_value() || done.error().code() == Code::NotFound;
+    });
 }
 
 void Gossip::Impl::leave() {

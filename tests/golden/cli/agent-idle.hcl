@@ -1,6 +1,6 @@
 # What this version does not act on yet.
 server {
-  redundancy_zone = "rack-1"
+  raft_protocol = 2
 }
 vault {
   token = "of-older-versions"

@@ -53,7 +53,8 @@ async function follow(abort) {
   for (let delay = 250; !abort.aborted; delay = Math.min(2 * delay, 4000)) {
     const error = await listen(abort).catch((thrown) => thrown);
     if (abort.aborted) return;
-    if (error?.status === 403) return link.set({ state: 'refused' });
+    const disabled = error?.message?.includes('enable_event_broker');
+    if (error?.status === 403 || disabled) return link.set({ state: 'refused' });
     if (link.get().state === 'live') delay = 250;
     const next = error?.status ? { state: 'failing', reason: error.message } : { state: 'unreachable' };
     if (link.get().state !== next.state) link.set(next);

@@ -1,0 +1,185 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Forming clusters through Consul and exec=, and the agent configurations that go with it."""
+import hashlib
+import json
+import os
+import uuid
+from pathlib import Path
+from typing import Any
+
+from consul_server import Consul
+from drover import wait_for
+from require import require, require_program
+from scenario import CLIENT_OPTIONS, NO_CONSUL, TARGET, Scenario, differs, nomad_cgroups, remove_nomad_cgroups
+from token_agent import TokenAgent
+
+
+def retry_join(entry: str, more: str = "") -> str:
+    return f'server_join {{\n retry_join = [{json.dumps(entry)}]\n retry_interval = "1s"\n {more}\n}}\n'
+
+
+def members(agent: TokenAgent) -> dict[str, Any]:
+    return {member["Name"].removesuffix(".global"): member for member in agent.get("/v1/agent/members")["Members"]}
+
+
+class Clustering(Scenario):  # type: ignore[misc]
+    """Each agent has its own loopback address and the default ports, since discovered addresses have no port."""
+
+    def setUp(self) -> None:
+        require(os.geteuid() == 0, "needs root")
+        if TARGET == "nomad":
+            self.addCleanup(remove_nomad_cgroups, nomad_cgroups())
+        self.count = 0
+
+    def make(self, name: str, *, server: str | None = None, client: str | None = None,
+             top: str = NO_CONSUL) -> TokenAgent:
+        """Configures an agent with the roles whose block is given, and directs `self.cli` to it."""
+        self.agent = agent = TokenAgent()
+        self.addCleanup(agent.destroy)
+        if TARGET == "nomad":
+            agent.program = require_program("nomad")
+        self.count += 1
+        agent.ip, agent.http = f"127.0.46.{self.count}", 4646
+        agent.env.update(TMPDIR=agent.dir, CHECKPOINT_DISABLE="1", NOMAD_CLI_SHOW_HINTS="false",
+                         CONSUL_HTTP_ADDR=f"unix://{agent.dir}/no-consul.sock")
+        Path(agent.config).write_text(f"""
+name      = "{name}"
+data_dir  = "{agent.data_dir}"
+bind_addr = "{agent.ip}"
+disable_update_check = true
+advertise {{ http = "{agent.ip}", rpc = "{agent.ip}", serf = "{agent.ip}" }}
+server {{
+  enabled           = {json.dumps(server is not None)}
+  min_heartbeat_ttl = "1s"
+  {server or ""}
+}}
+client {{
+  enabled           = {json.dumps(client is not None)}
+  cgroup_parent     = "{agent.cgroup}"
+  cpu_total_compute = 1000
+  {CLIENT_OPTIONS}
+  {client or ""}
+}}
+{top}
+""")
+        return agent
+
+    def start(self, name: str, env: dict[str, str] | None = None, **blocks: str) -> TokenAgent:
+        return self.make(name, **blocks).start(ready=False, env=env)
+
+    def wait_nodes(self, server: TokenAgent, *names: str) -> None:
+        self.wait_equal(lambda: sorted(node["Name"] for node in server.get("/v1/nodes") if node["Status"] == "ready"),
+                        list(names))
+
+    def test_agents_find_each_other_in_consul(self) -> None:
+        consul = Consul(self)
+        environment = {"CONSUL_HTTP_ADDR": f"127.0.0.1:{consul.port}", "CONSUL_HTTP_TOKEN": consul.token}
+        block = f"""consul {{
+  address                = "127.0.0.1:{consul.port}"
+  token                  = "{consul.token}"
+  server_serf_check_name = "gossip"
+  server_failures_before_critical = 3
+}}"""
+        first, _ = (self.start(name, server="bootstrap_expect = 3", top=block) for name in "ab")
+        self.start("c", environment, server="bootstrap_expect = 3", top="")
+        self.wait_equal(lambda: len(first.get("/v1/status/peers")), 3)
+        self.start("worker", environment, client="", top="")
+        self.wait_nodes(first, "worker")
+        self.wait_equal(lambda: {s["Tags"][0]: s["Port"] for s in consul.named("nomad") if s["Address"] == first.ip},
+                        {"http": 4646, "rpc": 4647, "serf": 4648})
+        self.assertLessEqual({"gossip", "Nomad Server Serf Check"}, {check["Name"] for check in consul.checks("nomad")})
+        # Consul's API does not show a check's thresholds, but its data directory does.
+        stored = [json.loads(path.read_text()) for path in (consul.dir / "data/checks").iterdir()
+                  if path.is_file() and path.suffix != ".tmp"]
+        self.assertEqual({(check["ChkType"]["TCP"], check["ChkType"]["FailuresBeforeCritical"]) for check in stored
+                          if check["Check"]["Name"] == "gossip"}, {("127.0.46.1:4648", 3), ("127.0.46.2:4648", 3)})
+
+    def test_a_client_finds_replaced_servers_in_consul(self) -> None:
+        consul = Consul(self)
+        block = f'consul {{ address = "127.0.0.1:{consul.port}", token = "{consul.token}", server_service_name = "s" }}'
+        old = self.start("old", server="bootstrap_expect = 1", top=block)
+        self.start("worker", client="", top=block)
+        self.wait_nodes(old, "worker")
+        old.kill9()
+        self.wait_nodes(self.start("new", server="bootstrap_expect = 1", top=block), "worker")
+
+    def test_exec_join_tags_and_force_leave(self) -> None:
+        join = retry_join("exec=echo 127.0.46.1 127.0.46.2")
+        first = self.start("a", server="bootstrap_expect = 2\n" + join)
+        self.start("b", server="bootstrap_expect = 2\n" + join)
+        self.start("worker", client=join)
+        self.wait_nodes(first, "worker")
+
+        extra = self.start("c", server='bootstrap_expect = 2, non_voting_server = true, redundancy_zone = "z1", '
+                                       'upgrade_version = "2.0.0"')
+        self.wait_equal(lambda: list(members(extra)), ["c"])
+        self.cli("server-join", first.ip)
+        self.wait_equal(lambda: sorted(members(first)), ["a", "b", "c"])
+        self.assert_has(members(first)["c"]["Tags"], nonvoter="1", ap_zone="z1", ap_version="2.0.0")
+        extra.kill9()
+        self.agent = first
+        self.cli("server-force-leave", "-prune", "c.global")
+        self.wait_equal(lambda: sorted(members(first)), ["a", "b"])
+        self.assertEqual(first.status("PUT", "/v1/agent/force-leave?node=c.global"), 200)
+
+    def test_retry_max_stops_the_agent(self) -> None:
+        join = retry_join("exec=false", "retry_max = 1")
+        for agent in (self.start("a", server="bootstrap_expect = 3\n" + join), self.start("worker", client=join)):
+            self.assertEqual(wait_for("the agent exits", agent.process.poll), 1)
+            self.assertIn(differs(nomad="max join retry exhausted", drover="retry_max is reached"), agent.log())
+
+    def test_node_config_sets_the_servers(self) -> None:
+        server = self.start("a", server="bootstrap_expect = 1")
+        self.wait_nodes(server)
+        client = self.start("worker", client="")
+        self.wait_equal(lambda: client.get("/v1/agent/servers"), [])
+        self.assertEqual(client.status("PUT", "/v1/agent/servers"), 400)
+        self.assertEqual(server.status("PUT", f"/v1/agent/servers?address={server.ip}"), 501)
+        self.cli("node", "config", code=1)
+        self.cli("node", "config", "-update-servers", client.ip, code=1, error="500")
+        self.cli("node", "config", "-update-servers", server.ip)
+        self.assertEqual(self.cli("node", "config", "-servers").split(), [f"{server.ip}:4647"])
+        self.wait_nodes(server, "worker")
+
+    def test_older_syntax_and_tuning_keys(self) -> None:
+        loopback = json.dumps('{{ GetAllInterfaces | include "network" "127.0.0.0/8" | attr "name" }}')
+        agent = self.make("a", server="bootstrap_expect = 1, enable_event_broker = false, raft_multiplier = 2", client=f"""
+network_interface = {loopback}
+no_host_uuid      = false
+host_network "local" {{ interface = {loopback} }}
+host_volume {{ "data" = {{ path = "/usr" }} }}
+""", top=NO_CONSUL.replace("{", "{ enabled = true") + """
+plugin = { "raw_exec" = { config = { enabled = true } } }
+autopilot { enable_redundancy_zones = true }
+""")
+        self.cli("config", "validate", agent.config)
+        self.wait_nodes(agent.start(ready=False), "a")
+        self.wait_equal(lambda: agent.driver_healthy(agent.get("/v1/nodes")[0], "raw_exec"), True)
+        node = agent.get("/v1/node/" + agent.get("/v1/nodes")[0]["ID"])
+        self.assertEqual(node["Attributes"]["unique.network.ip-address"], "127.0.0.1")
+        self.assertEqual(node["HostNetworks"]["local"]["Interface"], "lo")
+        self.assertEqual(node["HostVolumes"]["data"]["Path"], "/usr")
+        sources = map(Path, ("/sys/class/dmi/id/product_uuid", "/etc/machine-id", "/proc/sys/kernel/random/boot_id"))
+        host = next(uuid.UUID(text) for path in sources if path.exists() and len(text := path.read_text().strip()) >= 32)
+        self.assertEqual(node["ID"], str(uuid.UUID(bytes=hashlib.sha512(str(host).encode()).digest()[:16])))
+        self.assertTrue(agent.get("/v1/operator/autopilot/configuration")["EnableRedundancyZones"])
+        self.assertEqual(agent.status("GET", "/v1/event/stream"), 500)
+
+    def test_dev_mode_overrides_enabled_false(self) -> None:
+        agent = self.make("a")
+        agent.dev = True
+        self.wait_nodes(agent.start(ready=False), "a")
+
+    def test_volumes_are_removed_with_their_node(self) -> None:
+        server = self.start("a", server='bootstrap_expect = 1, heartbeat_grace = "1s"')
+        self.wait_nodes(server)
+        clients = [self.start(name, client=f'servers = ["{server.ip}"], gc_volumes_on_node_gc = {name}')
+                   for name in ("false", "true")]
+        self.wait_nodes(server, "false", "true")
+        for node in server.get("/v1/nodes"):
+            volume = {"Name": node["Name"], "NodeID": node["ID"], "HostPath": "/usr", "Namespace": "default"}
+            wait_for("the volume", lambda: server.put("/v1/volume/host/register", {"Volume": volume}))
+        for client in clients:
+            client.kill9()
+        self.wait_equal(lambda: server.put("/v1/system/gc") or server.get("/v1/nodes"), [])
+        self.assertEqual([volume["Name"] for volume in server.get("/v1/volumes?type=host")], ["false"])
