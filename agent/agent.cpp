@@ -45,7 +45,7 @@ namespace {
 constexpr const char* kComponent = "client";
 constexpr int kIoThreads = 2;
 constexpr int kBlockingThreads = 4;
-constexpr int kRemovalThreads = 2;
+constexpr int64_t kRemovalThreadsMax = 64;
 constexpr int64_t kSettleNs = 5 * kSecond;  // registration waits so long for the first fingerprints
 constexpr int64_t kDevStopNs = 60 * kSecond;
 constexpr int64_t kEndSlackNs = 10 * kSecond;  // for what comes after the tasks' kill timeouts
@@ -261,7 +261,7 @@ void ClientAgent::Impl::give_up_refused_cgroups() {
 void ClientAgent::Impl::start_threads() {
     pool_ = std::make_unique<boost::asio::thread_pool>(kBlockingThreads);
     end_pool_ = std::make_unique<boost::asio::thread_pool>(kBlockingThreads);
-    removal_pool_ = std::make_unique<boost::asio::thread_pool>(kRemovalThreads);
+    removal_pool_ = std::make_unique<boost::asio::thread_pool>(static_cast<size_t>(std::clamp<int64_t>(client_.gc_parallel_destroys(), 1, kRemovalThreadsMax)));
     for (int i = 0; i < kIoThreads; ++i) {
         threads_.emplace_back([this] { io_.run(); });
     }

@@ -7,7 +7,7 @@ import uuid
 from pathlib import Path
 from typing import Any
 
-from consul_server import Consul
+from consul import Consul
 from drover import wait_for
 from require import require, require_program
 from scenario import CLIENT_OPTIONS, NO_CONSUL, TARGET, Scenario, differs, nomad_cgroups, remove_nomad_cgroups
