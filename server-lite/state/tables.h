@@ -20,6 +20,7 @@
 #include <tuple>
 #include <vector>
 
+#include "proto/model/admission.pb.h"
 #include "proto/model/autopilot.pb.h"
 #include "proto/model/csi.pb.h"
 #include "proto/model/host_volume.pb.h"
@@ -40,6 +41,8 @@ namespace drover::server {
 std::string pair_key(std::string_view a, std::string_view b);  // joins a and b with a NUL byte
 std::string job_key(std::string_view ns, std::string_view id);
 std::string version_key(std::string_view ns, std::string_view id, uint64_t version);
+// A secondary index value that sorts by `partition`, usually a namespace, and then by log index.
+std::string ordered_key(std::string_view partition, uint64_t index);
 
 enum class TableId {
     Jobs,
@@ -73,7 +76,8 @@ enum class TableId {
     NodePools,
     ClusterCa,
     JoinTokens,
-    Machines
+    Machines,
+    AdmissionPolicies
 };
 
 // Defaults for a table: no secondary indexes and no events.
@@ -90,6 +94,11 @@ using EventKeys = std::vector<std::string>;
 
 struct Jobs : TableOf<model::Job, TableId::Jobs> {
     static std::string key(const Row& job) { return job_key(job.namespace_(), job.id()); }
+    enum Group : size_t { ByChange, ByIdempotencyToken, ByStatus };
+    static std::array<std::string, 3> groups(const Row& job);
+    // In ByChange, child jobs have their own partition: the namespace followed by this suffix.
+    static constexpr char kChildren = '/';
+    static std::string token_key(std::string_view ns, std::string_view parent, std::string_view token);
     static constexpr std::string_view kTopic = "Job";
     static constexpr bool kEmitsRemoval = true;
     static EventKeys event_keys(const Row& job) { return {job.id()}; }
@@ -113,9 +122,10 @@ struct Summaries : TableOf<model::JobSummary, TableId::Summaries> {
 
 struct Evals : TableOf<model::Evaluation, TableId::Evals> {
     static std::string key(const Row& eval) { return eval.id(); }
-    enum Group : size_t { ByJob };
-    static std::array<std::string, 1> groups(const Row& eval) {
-        return {job_key(eval.namespace_(), eval.job_id())};
+    enum Group : size_t { ByJob, ByCreation };
+    static std::array<std::string, 2> groups(const Row& eval) {
+        return {job_key(eval.namespace_(), eval.job_id()),
+                ordered_key(eval.namespace_(), eval.create_index())};
     }
     static constexpr std::string_view kTopic = "Evaluation";
     static EventKeys event_keys(const Row& eval) { return {eval.id(), eval.job_id(), eval.deployment_id()}; }
@@ -132,10 +142,11 @@ struct Nodes : TableOf<model::Node, TableId::Nodes> {
 
 struct Allocs : TableOf<AllocRecord, TableId::Allocs> {
     static std::string key(const Row& record) { return std::string(record.brief.id); }
-    enum Group : size_t { ByJob, ByNode, ByEval };
-    static std::array<std::string, 3> groups(const Row& record) {
+    enum Group : size_t { ByJob, ByNode, ByEval, ByCreation };
+    static std::array<std::string, 4> groups(const Row& record) {
         const auto& alloc = record.brief;
-        return {job_key(alloc.ns, alloc.job_id), std::string(alloc.node_id), std::string(alloc.eval_id)};
+        return {job_key(alloc.ns, alloc.job_id), std::string(alloc.node_id), std::string(alloc.eval_id),
+                ordered_key(alloc.ns, alloc.create_index)};
     }
     static constexpr std::string_view kTopic = "Allocation";
     static EventKeys event_keys(const Row& record) {
@@ -145,9 +156,10 @@ struct Allocs : TableOf<AllocRecord, TableId::Allocs> {
 
 struct Deployments : TableOf<model::Deployment, TableId::Deployments> {
     static std::string key(const Row& deployment) { return deployment.id(); }
-    enum Group : size_t { ByJob };
-    static std::array<std::string, 1> groups(const Row& deployment) {
-        return {job_key(deployment.namespace_(), deployment.job_id())};
+    enum Group : size_t { ByJob, ByCreation };
+    static std::array<std::string, 2> groups(const Row& deployment) {
+        return {job_key(deployment.namespace_(), deployment.job_id()),
+                ordered_key(deployment.namespace_(), deployment.create_index())};
     }
     static constexpr std::string_view kTopic = "Deployment";
     static EventKeys event_keys(const Row& deployment) { return {deployment.id(), deployment.job_id()}; }
@@ -204,8 +216,10 @@ struct AccessPolicies : TableOf<model::ACLPolicy, TableId::AccessPolicies> {
 
 struct AccessTokens : TableOf<model::ACLToken, TableId::AccessTokens> {
     static std::string key(const Row& token) { return token.accessor_id(); }
-    enum Group : size_t { BySecret };
-    static std::array<std::string, 1> groups(const Row& token) { return {token.secret_id()}; }
+    enum Group : size_t { BySecret, ByCreation };
+    static std::array<std::string, 2> groups(const Row& token) {
+        return {token.secret_id(), ordered_key("", token.create_index())};
+    }
 };
 
 struct AccessRoles : TableOf<model::ACLRole, TableId::AccessRoles> {
@@ -265,9 +279,9 @@ struct Scaling : TableOf<model::ScalingHistory, TableId::Scaling, 28> {
 // Host volumes that were created or registered through the API.
 struct Volumes : TableOf<model::HostVolume, TableId::Volumes, 29> {
     static std::string key(const Row& volume) { return volume.id(); }
-    enum Group : size_t { ByNode, ByName };
-    static std::array<std::string, 2> groups(const Row& volume) {
-        return {volume.node_id(), pair_key(volume.namespace_(), volume.name())};
+    enum Group : size_t { ByNode, ByName, ByNamespace };
+    static std::array<std::string, 3> groups(const Row& volume) {
+        return {volume.node_id(), pair_key(volume.namespace_(), volume.name()), volume.namespace_()};
     }
 };
 
@@ -281,10 +295,12 @@ struct CsiVolumes : TableOf<model::CSIVolume, TableId::CsiVolumes, 30> {
     }
 };
 
-// The node pools that an operator has defined. Other pools are not stored: they exist while a node is in
-// them.
+// Node pools, except the built-in ones; see node_pools.h.
 struct NodePools : TableOf<model::NodePool, TableId::NodePools, 31> {
     static std::string key(const Row& pool) { return pool.name(); }
+    static constexpr std::string_view kTopic = "NodePool";
+    static constexpr bool kEmitsRemoval = true;
+    static EventKeys event_keys(const Row& pool) { return {pool.name()}; }
 };
 
 // At most one row, with an empty key.
@@ -301,12 +317,16 @@ struct Machines : TableOf<cluster::Machine, TableId::Machines, 34> {
     static std::string key(const Row& machine) { return machine.id(); }
 };
 
+struct AdmissionPolicies : TableOf<model::AdmissionPolicy, TableId::AdmissionPolicies, 35> {
+    static std::string key(const Row& policy) { return policy.name(); }
+};
+
 // All tables of the state, in the order of their TableId values.
 using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
                           ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies,
                           AccessTokens, AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas,
                           AuthMethods, BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes,
-                          CsiVolumes, NodePools, ClusterCa, JoinTokens, Machines>;
+                          CsiVolumes, NodePools, ClusterCa, JoinTokens, Machines, AdmissionPolicies>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for each table declaration T.
