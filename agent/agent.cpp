@@ -10,8 +10,8 @@
 #include "agent/allocdir/user_pool.h"
 #include "agent/artifacts/artifacts.h"
 #include "agent/common/client_config.h"
-#include "agent/common/strand.h"
 #include "agent/common/host_id.h"
+#include "agent/common/strand.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
@@ -261,7 +261,8 @@ void ClientAgent::Impl::give_up_refused_cgroups() {
 void ClientAgent::Impl::start_threads() {
     pool_ = std::make_unique<boost::asio::thread_pool>(kBlockingThreads);
     end_pool_ = std::make_unique<boost::asio::thread_pool>(kBlockingThreads);
-    removal_pool_ = std::make_unique<boost::asio::thread_pool>(static_cast<size_t>(std::clamp<int64_t>(client_.gc_parallel_destroys(), 1, kRemovalThreadsMax)));
+    removal_pool_ = std::make_unique<boost::asio::thread_pool>(
+        static_cast<size_t>(std::clamp<int64_t>(client_.gc_parallel_destroys(), 1, kRemovalThreadsMax)));
     for (int i = 0; i < kIoThreads; ++i) {
         threads_.emplace_back([this] { io_.run(); });
     }

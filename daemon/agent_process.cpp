@@ -254,7 +254,9 @@ void AgentProcess::serve_http() {
         if (server_) report(server_->health(), *health.mutable_server());
         if (client_) report(client_->health(), *health.mutable_client());
     };
-    o.agent.set_servers = [this](const std::vector<std::string>& addresses) { return set_servers(addresses); };
+    o.agent.set_servers = [this](const std::vector<std::string>& addresses) {
+        return set_servers(addresses);
+    };
     o.agent.servers = [this]() -> std::vector<std::string> {
         if (remote_) return remote_->servers();
         return server_ ? std::vector<std::string>{settings_.config.advertise().rpc()}

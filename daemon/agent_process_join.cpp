@@ -51,7 +51,8 @@ Status AgentProcess::set_servers(std::vector<std::string> addresses) {
     if (!remote_) {
         const auto& own = settings_.config.advertise().rpc();
         if (std::ranges::count(addresses, own) > 0) return {};
-        return make_error(Code::InvalidArgument, "this client always uses the server in its own agent, {}", own);
+        return make_error(Code::InvalidArgument, "this client always uses the server in its own agent, {}",
+                          own);
     }
     DROVER_TRY(auto servers, probe_servers(addresses, tls_, settings_.config.region(), http::Canceller()));
     remote_->set_configured(std::move(servers));

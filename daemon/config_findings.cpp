@@ -63,15 +63,16 @@ void check_agent_tls(ConfigFindings& findings, const AgentConfig& config) {
 void check_server_role(ConfigFindings& findings, const AgentConfig& config) {
     add_error(findings, server::gossip::Keys::open("", config.server().encrypt()).context("server.encrypt"));
     if (config.server().log().engine() == "etcd")
-        check_connection(findings, config, [](const auto& c) { return server::etcd::check_config(c.server()); });
+        check_connection(findings, config,
+                         [](const auto& c) { return server::etcd::check_config(c.server()); });
     const auto& hosts = config.addresses();
     std::map<std::pair<std::string, int64_t>, const char*> listeners;
     for (const auto& [name, host, port] : {std::tuple("http", hosts.http(), config.ports().http()),
                                            std::tuple("rpc", hosts.rpc(), config.ports().rpc()),
                                            std::tuple("serf", hosts.serf(), config.ports().serf())})
         if (const auto [other, added] = listeners.emplace(std::pair(host, port), name); !added && port != 0)
-            findings.errors.push_back(
-                fmt::format("ports: {} and {} are both {}, expected different ports", other->second, name, port));
+            findings.errors.push_back(fmt::format("ports: {} and {} are both {}, expected different ports",
+                                                  other->second, name, port));
 }
 
 void check_client_role(ConfigFindings& findings, AgentConfig& config) {
@@ -97,17 +98,19 @@ void check_joining(ConfigFindings& findings, const AgentConfig& config) {
         if (!is_exec_query(query)) continue;
         const auto argv = parse_exec_query(query);
         if (argv && !find_program(argv->front()) && ::access(argv->front().c_str(), X_OK) != 0)
-            add_host_warning(findings, fmt::format("retry_join's program {:?} is missing or not executable", argv->front()));
+            add_host_warning(findings, fmt::format("retry_join's program {:?} is missing or not executable",
+                                                   argv->front()));
     }
     if (plan.implicit_consul)
         findings.warnings.emplace_back(
             "No server address and no consul block is set, so the agent looks for servers in the Consul at "
             "CONSUL_HTTP_ADDR or 127.0.0.1:8500. Without Consul, set server_join.retry_join.");
     else if (plan.needs_servers && plan.addresses.empty() && !plan.discovers())
-        findings.warnings.push_back(fmt::format(
-            "No server address is set and Consul auto-join is off, so a new agent waits for `drover {}`. To join "
-            "automatically, set server_join.retry_join.",
-            config.server().enabled() ? "server join" : "node config -update-servers"));
+        findings.warnings.push_back(
+            fmt::format("No server address is set and Consul auto-join is off, so a new agent waits for "
+                        "`drover {}`. To join "
+                        "automatically, set server_join.retry_join.",
+                        config.server().enabled() ? "server join" : "node config -update-servers"));
 }
 
 }  // namespace

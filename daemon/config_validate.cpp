@@ -31,7 +31,8 @@ int config_validate(Invocation& in) {
     for (auto& problem : protection_problems(config, switches)) findings.errors.push_back(std::move(problem));
     for (const auto& warning : findings.warnings) in.io.warn_line(warning);
     if (const auto warning = unused_servers_warning(config); !warning.empty()) in.io.warn_line(warning);
-    if (!findings.errors.empty()) return fail(in, "{}\nConfiguration is invalid", join(findings.errors, "\n"));
+    if (!findings.errors.empty())
+        return fail(in, "{}\nConfiguration is invalid", join(findings.errors, "\n"));
     if (auto idle = jobspec::idle_keys(config, false); !idle.empty())
         in.io.warn_line(fmt::format("These keys do nothing in this version: {}", join(idle, ", ")));
     in.io.line("Configuration is valid!");

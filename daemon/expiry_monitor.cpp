@@ -41,10 +41,11 @@ void ExpiryMonitor::check() {
         const bool expired = expiry.expired(now);
         quiet_until = now + kExpiryWarningIntervalNs;
         if (!expired) quiet_until = std::min(quiet_until, expiry.expires);
-        log::write(expired ? log::Level::Error : log::Level::Warn, "agent.tls",
-              fmt::format("the {} {}", expiry.is_ca ? "CA" : "certificate",
-                          expired ? "has expired" : "expires soon"),
-              {{"name", expiry.name}, {"expires", format_rfc3339(expiry.expires)}, {"fix", expiry.fix()}});
+        log::write(
+            expired ? log::Level::Error : log::Level::Warn, "agent.tls",
+            fmt::format("the {} {}", expiry.is_ca ? "CA" : "certificate",
+                        expired ? "has expired" : "expires soon"),
+            {{"name", expiry.name}, {"expires", format_rfc3339(expiry.expires)}, {"fix", expiry.fix()}});
     }
 }
 

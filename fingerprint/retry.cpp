@@ -30,7 +30,8 @@ Status run_with_retries(const Detector& detector, const Input& input, model::Nod
     auto found = detector.run(input, node);
     for (const auto& block : input.config.client().fingerprint()) {
         if (block.name() != detector.name) continue;
-        const int64_t interval = block.retry_interval() > 0 ? block.retry_interval() : kDefaultRetryIntervalNs;
+        const int64_t interval =
+            block.retry_interval() > 0 ? block.retry_interval() : kDefaultRetryIntervalNs;
         for (int64_t retries = 0; !found && retries != block.retry_attempts(); ++retries) {
             log::warn("client.fingerprint_mgr", "a fingerprint failed; retrying",
                       {{"fingerprint", block.name()}, {"error", found.error().message()}});
@@ -48,12 +49,14 @@ Status check_retry_blocks(const agentconfig::Client& client) {
     for (const auto& block : client.fingerprint()) {
         const std::string_view name = block.name();
         if (!name.starts_with("env_") || std::ranges::count(detectors(), name, &Detector::name) == 0)
-            return make_error(Code::InvalidArgument,
-                              "client: fingerprint {:?}: expected env_aws, env_azure, env_digitalocean or env_gce", name);
+            return make_error(
+                Code::InvalidArgument,
+                "client: fingerprint {:?}: expected env_aws, env_azure, env_digitalocean or env_gce", name);
         if (block.retry_attempts() < -1)
-            return make_error(Code::InvalidArgument,
-                              "client: fingerprint {:?}: retry_attempts is {}, expected -1 (no limit) or more", name,
-                              block.retry_attempts());
+            return make_error(
+                Code::InvalidArgument,
+                "client: fingerprint {:?}: retry_attempts is {}, expected -1 (no limit) or more", name,
+                block.retry_attempts());
     }
     return {};
 }

@@ -103,7 +103,8 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
         if (!server && (last.message() == ports::kNoLeader || last.code() == Code::FailedPrecondition))
             return call->done(last);
         if (!server && call->tried.empty())
-            return call->done(Error(Code::Unavailable, "no servers are known yet; see client.servers and server_join"));
+            return call->done(
+                Error(Code::Unavailable, "no servers are known yet; see client.servers and server_join"));
         if (!server) {
             std::sort(call->tried.begin(), call->tried.end());
             return call->done(make_error(Code::Unavailable, "no server reachable (tried {}): {}",

@@ -55,9 +55,13 @@ std::shared_ptr<const ResolvedService> agent_service(const Advertised& what,
                 .tls_skip_verify = what.tls && !what.mutual_tls,
                 .interval_ns = 10 * kSecond,
                 .timeout_ns = 2 * kSecond}};
-    const bool server = what.role == "server";
-    check.run.failures_before_warning = server ? consul.server_failures_before_warning() : consul.client_failures_before_warning();
-    check.run.failures_before_critical = server ? consul.server_failures_before_critical() : consul.client_failures_before_critical();
+    if (what.tag == "http") {
+        const bool server = what.role == "server";
+        check.run.failures_before_warning =
+            server ? consul.server_failures_before_warning() : consul.client_failures_before_warning();
+        check.run.failures_before_critical =
+            server ? consul.server_failures_before_critical() : consul.client_failures_before_critical();
+    }
     check.spec.set_name(what.check);
     resolved->checks.push_back(std::move(check));
     return resolved;
@@ -75,9 +79,11 @@ std::vector<Advertised> advertised(const agentconfig::AgentConfig& config,
         const auto name = or_default(consul.server_service_name(), "nomad");
         all.push_back({"server", name, "http", addresses.http(), http,
                        or_default(consul.server_http_check_name(), "Nomad Server HTTP Check")});
-        all.push_back({"server", name, "rpc", addresses.rpc(), bound(config.addresses().rpc(), config.ports().rpc()),
+        all.push_back({"server", name, "rpc", addresses.rpc(),
+                       bound(config.addresses().rpc(), config.ports().rpc()),
                        or_default(consul.server_rpc_check_name(), "Nomad Server RPC Check")});
-        all.push_back({"server", name, "serf", addresses.serf(), bound(config.addresses().serf(), config.ports().serf()),
+        all.push_back({"server", name, "serf", addresses.serf(),
+                       bound(config.addresses().serf(), config.ports().serf()),
                        or_default(consul.server_serf_check_name(), "Nomad Server Serf Check")});
     }
     if (config.client().enabled())
@@ -102,7 +108,8 @@ class ConsulAdvertiser::Impl {
         // the other's services as stale.
         : catalogue_(
               std::make_shared<ConsulCatalog>(io_, std::move(consul), "agent " + config.advertise().http())),
-          deregister_timeout_ns_(config.consul().empty() ? kImplicitDeregisterTimeoutNs : kDeregisterTimeoutNs) {
+          deregister_timeout_ns_(config.consul().empty() ? kImplicitDeregisterTimeoutNs
+                                                         : kDeregisterTimeoutNs) {
         const auto hold = catalogue_->hold();
         for (const auto& what : advertised(config, block)) {
             auto resolved = agent_service(what, block);

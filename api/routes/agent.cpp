@@ -120,7 +120,7 @@ void set_servers(const ExchangePtr& exchange) {
     exchange->run_blocking([exchange, &options, addresses] {
         const auto set = options.agent.set_servers(addresses);
         if (set) return exchange->reply_empty();
-        exchange->fail(set.error().code() == Code::InvalidArgument ? 400 : 500, set.error().message());
+        exchange->fail(400, set.error().message());
     });
 }
 

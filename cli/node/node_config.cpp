@@ -10,7 +10,8 @@ int node_config(Invocation& in) {
     const bool update = in.on("update-servers");
     if (update == in.on("servers")) return usage_error(in, "Specify either -servers or -update-servers");
     if (update == in.args.empty())
-        return usage_error(in, update ? "-update-servers needs at least one address" : "-servers takes no arguments");
+        return usage_error(
+            in, update ? "-update-servers needs at least one address" : "-servers takes no arguments");
     auto client = make_client(in);
     if (!client) return kExitError;
     if (update) {
@@ -35,8 +36,9 @@ std::vector<Command> node_config_commands() {
         {.name = "node config",
          .synopsis = "Shows or changes the servers that a client uses",
          .usage = "[options] [<addr>...]",
-         .description = "Acts on the client in the addressed agent. New addresses replace the configured ones "
-                        "until the agent restarts, and at least one of them must respond.",
+         .description =
+             "Acts on the client in the addressed agent. New addresses replace the configured ones "
+             "until the agent restarts, and at least one of them must respond.",
          .flags = {{"servers", kBool, "List the servers that the client knows."},
                    {"update-servers", kBool, "Use the given RPC addresses (port 4647 by default)."}},
          .args = {0, kUnlimitedArgs, ""},

@@ -47,7 +47,8 @@ int server_force_leave(Invocation& in) {
     if (!client) return kExitError;
     // The API ignores an unknown name, which would hide a typo. The token may be unable to list members.
     model::ServerMembers known;
-    if (const auto listed = client->get("/v1/agent/members"); listed && model::json::decode(listed->body, known) &&
+    if (const auto listed = client->get("/v1/agent/members");
+        listed && model::json::decode(listed->body, known) &&
         std::ranges::count(known.members(), in.args[0], &model::AgentMember::name) == 0)
         in.io.warn_line(fmt::format("No server is named {:?}; see 'drover server members'", in.args[0]));
     api::QueryParams query = {{"node", in.args[0]}};
@@ -95,7 +96,8 @@ std::vector<Command> gossip_commands() {
         {.name = "server force-leave",
          .synopsis = "Marks a failed server as having left the cluster",
          .usage = "[options] <node>",
-         .description = "A server that still counts as alive is shown as leaving, and is removed if it fails within three minutes.",
+         .description = "A server that still counts as alive is shown as leaving, and is removed if it fails "
+                        "within three minutes.",
          .flags = {{"prune", kBool, "Also remove the server from the member list."}},
          .args = one_argument("<node>"),
          .run = server_force_leave},

@@ -27,7 +27,8 @@ class JoinLog {
         const auto outcome = joined ? std::to_string(*joined) : joined.error().message();
         if (std::exchange(last_, outcome) == outcome) return;
         if (!joined)
-            log::warn(kJoinComponent, "cannot find servers; retrying", {{"source", source_}, {"error", outcome}});
+            log::warn(kJoinComponent, "cannot find servers; retrying",
+                      {{"source", source_}, {"error", outcome}});
         else
             log::info(kJoinComponent, *joined > 0 ? "discovered servers" : "found no other server yet",
                       {{"source", source_}, {"servers", *joined}});
@@ -78,8 +79,10 @@ void AutoJoiner::run_retry_join() {
         outcomes.record(joined);
         ever_joined = ever_joined || joined.value_or(0) > 0;
         // retry_max applies only to startup. A later outage must not stop the agent.
-        if (!joined && ++failures == plan.retry_max && !ever_joined && !ever_connected && !options_.connected()) {
-            log::error(kJoinComponent, "no server could be joined: retry_max is reached", {{"attempts", failures}});
+        if (!joined && ++failures == plan.retry_max && !ever_joined && !ever_connected &&
+            !options_.connected()) {
+            log::error(kJoinComponent, "no server could be joined: retry_max is reached",
+                       {{"attempts", failures}});
             return options_.give_up();
         }
         delay = std::max(plan.retry_interval_ns, kConnectionCheckNs);
@@ -128,7 +131,8 @@ Result<int> AutoJoiner::try_consul() {
     int total = 0;
     Status nearest_failure;
     for (const auto& datacenter : datacenters) {
-        auto found = lookup_consul(*options_.consul, datacenter, options_.server ? "serf" : "rpc", canceller_);
+        auto found =
+            lookup_consul(*options_.consul, datacenter, options_.server ? "serf" : "rpc", canceller_);
         const auto joined = found ? join_some(std::move(*found)) : Result<int>(found.error());
         if (!joined && nearest_failure) nearest_failure = joined.error();
         total += joined.value_or(0);

@@ -83,18 +83,19 @@ Result<std::vector<std::string>> consul_datacenters(const agent::ConsulClient& c
     DROVER_TRY(const auto list, get_consul_list(consul, "/v1/catalog/datacenters", canceller));
     std::vector<std::string> names;
     for (const auto& name : list)  // sorted by round-trip time
-        if (name.is_string() && names.size() < kConsulDatacentersMax) names.push_back(name.get<std::string>());
+        if (name.is_string() && names.size() < kConsulDatacentersMax)
+            names.push_back(name.get<std::string>());
     if (names.empty()) names.emplace_back();  // selects the local datacenter
     return names;
 }
 
-Result<std::vector<std::string>> lookup_consul(const agent::ConsulClient& consul, const std::string& datacenter,
-                                               std::string_view tag,
+Result<std::vector<std::string>> lookup_consul(const agent::ConsulClient& consul,
+                                               const std::string& datacenter, std::string_view tag,
                                                const std::shared_ptr<http::Canceller>& canceller) {
     const auto& configured = consul.block().server_service_name();
     const std::string service = configured.empty() ? "nomad" : configured;
-    const auto path = fmt::format("/v1/catalog/service/{}?stale&tag={}&dc={}", http::escape_segment(service), tag,
-                                  http::escape_segment(datacenter));
+    const auto path = fmt::format("/v1/catalog/service/{}?stale&tag={}&dc={}", http::escape_segment(service),
+                                  tag, http::escape_segment(datacenter));
     DROVER_TRY(const auto list, get_consul_list(consul, path, canceller));
     std::vector<std::string> addresses;
     try {
@@ -107,10 +108,11 @@ Result<std::vector<std::string>> lookup_consul(const agent::ConsulClient& consul
         return make_error(Code::Unavailable, "invalid response to {}: {}", path, error.what());
     }
     if (addresses.empty())
-        return make_error(Code::NotFound,
-                          "datacenter {:?} has no service {:?} with the tag {}; the servers need a consul block, "
-                          "and this agent's Consul token must be able to read the service and its nodes",
-                          datacenter, service, tag);
+        return make_error(
+            Code::NotFound,
+            "datacenter {:?} has no service {:?} with the tag {}; the servers need a consul block, "
+            "and this agent's Consul token must be able to read the service and its nodes",
+            datacenter, service, tag);
     return addresses;
 }
 

@@ -23,8 +23,8 @@ Result<std::vector<std::string>> consul_datacenters(const agent::ConsulClient& c
 
 // Returns host:port of the servers that are registered with `tag`, whatever their health: servers are
 // unhealthy until they have found each other. Finding none is an error.
-Result<std::vector<std::string>> lookup_consul(const agent::ConsulClient& consul, const std::string& datacenter,
-                                               std::string_view tag,
+Result<std::vector<std::string>> lookup_consul(const agent::ConsulClient& consul,
+                                               const std::string& datacenter, std::string_view tag,
                                                const std::shared_ptr<http::Canceller>& canceller);
 
 }  // namespace drover::cli

@@ -54,7 +54,8 @@ JoinPlan join_plan(const agentconfig::AgentConfig& config) {
     plan.discovered_port = server ? config.ports().serf() : kDefaultRpcPort;
     plan.retry_interval_ns = block.retry_interval();
     plan.retry_max = block.retry_max();
-    plan.needs_servers = !server || (config.server().bootstrap_expect() != 1 && config.server().log().engine() != "etcd");
+    plan.needs_servers =
+        !server || (config.server().bootstrap_expect() != 1 && config.server().log().engine() != "etcd");
 
     for (const auto& consul : config.consul()) {
         if (!consul.name().empty() && consul.name() != "default") continue;
@@ -70,7 +71,8 @@ std::vector<std::string> join_problems(const JoinPlan& plan) {
     std::vector<std::string> problems;
     for (const auto& address : plan.addresses) {
         if (is_join_query(address))
-            problems.emplace_back("exec= and provider= entries work only in server_join.retry_join; move them there");
+            problems.emplace_back(
+                "exec= and provider= entries work only in server_join.retry_join; move them there");
         else if (const auto parsed = parse_host_port(address); !parsed)
             problems.push_back("server " + parsed.error().message());
     }
@@ -92,7 +94,8 @@ bool is_exec_query(const std::string& entry) {
 
 Result<std::vector<std::string>> parse_exec_query(const std::string& entry) {
     auto words = split_words(entry.substr(kExecPrefix.size()));
-    if (words.empty()) return Error(Code::InvalidArgument, "exec= names no program, expected exec=PROGRAM ARG...");
+    if (words.empty())
+        return Error(Code::InvalidArgument, "exec= names no program, expected exec=PROGRAM ARG...");
     return words;
 }
 

@@ -16,10 +16,11 @@ struct JoinPlan {
     std::vector<std::string> queries;          // the exec= and provider= entries of retry_join
     int64_t discovered_port = 0;               // for discovered addresses that have no port
     int64_t retry_interval_ns = 0;
-    int64_t retry_max = 0;  // 0: unlimited
+    int64_t retry_max = 0;       // 0: unlimited
     bool needs_servers = false;  // the agent cannot work alone
-    bool consul = false;    // looks for servers in the default Consul cluster
-    // There is no default `consul` block, but the agent needs other servers and has no other way to find them.
+    bool consul = false;         // looks for servers in the default Consul cluster
+    // There is no default `consul` block, but the agent needs other servers and has no other way to find
+    // them.
     bool implicit_consul = false;
 
     bool discovers() const { return consul || !queries.empty(); }

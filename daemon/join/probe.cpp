@@ -62,7 +62,8 @@ Result<std::vector<std::string>> probe_servers(const std::vector<std::string>& a
             continue;
         }
         auto& remote = **server;
-        probes.push_back({address, std::move(*server), request_peers(remote, region), request_peers(remote, "")});
+        probes.push_back(
+            {address, std::move(*server), request_peers(remote, region), request_peers(remote, "")});
     }
     const int64_t deadline = mono_now() + kProbeTimeoutNs;
     for (auto& probe : probes) {

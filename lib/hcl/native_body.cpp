@@ -91,7 +91,8 @@ BodyContent NativeBody::partial_content(const BodySchema& schema, BodyPtr* remai
         if (wanted == schema.blocks.end() || taken_blocks_.count(block.type)) continue;
         if (nested_labels)
             add_with_nested_labels(block, *wanted, out.blocks, diagnostics);
-        else if (labels_fit(block, *wanted, diagnostics)) out.blocks.push_back(block);
+        else if (labels_fit(block, *wanted, diagnostics))
+            out.blocks.push_back(block);
     }
     if (remain) *remain = std::move(rest);
     return out;

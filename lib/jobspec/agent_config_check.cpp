@@ -79,11 +79,14 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
 // A server's name and tags must fit into a gossip datagram.
 void check_member_sizes(std::string& findings, const AgentConfig& c) {
     constexpr size_t kBytesMax = 254;
-    const size_t tags = c.datacenter().size() + c.server().redundancy_zone().size() + c.server().upgrade_version().size();
-    for (const auto& [keys, bytes] : {std::pair("region and name", c.name().size()),
-                                      std::pair("region, datacenter, redundancy_zone and upgrade_version", tags)})
+    const size_t tags =
+        c.datacenter().size() + c.server().redundancy_zone().size() + c.server().upgrade_version().size();
+    for (const auto& [keys, bytes] :
+         {std::pair("region and name", c.name().size()),
+          std::pair("region, datacenter, redundancy_zone and upgrade_version", tags)})
         if (const size_t total = c.region().size() + bytes; total > kBytesMax)
-            findings += fmt::format("server: {} have {} bytes together, expected at most {}\n", keys, total, kBytesMax);
+            findings += fmt::format("server: {} have {} bytes together, expected at most {}\n", keys, total,
+                                    kBytesMax);
 }
 
 void check_backup(std::string& findings, const AgentConfig& config) {

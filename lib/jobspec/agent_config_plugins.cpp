@@ -39,7 +39,8 @@ model::Value driver_option_value(DriverOption::Type type, const std::string& tex
     else if (type == DriverOption::String)
         value.set_string_value(text);
     else
-        for (const auto& item : split(text, ',')) value.mutable_list_value()->add_values()->set_string_value(item);
+        for (const auto& item : split(text, ','))
+            value.mutable_list_value()->add_values()->set_string_value(item);
     return value;
 }
 

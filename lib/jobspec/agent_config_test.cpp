@@ -164,14 +164,14 @@ TEST(AgentConfig, DefaultsSurviveMerging) {
 
 TEST(AgentConfig, KeysThatDoNothingAreNamed) {
     AgentConfig config;
-    ASSERT_TRUE(parse_agent_config(
-        "enable_syslog = true\nlog_include_location = false\n"
-        "telemetry {\n  collection_interval = \"1s\"\n  prometheus_metrics = true\n"
-        "  statsd_address = \"10.0.0.1:8125\"\n}\n"
-        "consul {\n  address = \"127.0.0.1:8500\"\n  enabled = true\n}\n"
-        "server {\n  enabled = true\n  license_path = \"abc\"\n  raft_protocol = 3\n}\n"
-        "client {\n  server_join {\n    retry_join = [\"a\"]\n    retry_max = 3\n  }\n}\n",
-        "agent.hcl", config));
+    ASSERT_TRUE(
+        parse_agent_config("enable_syslog = true\nlog_include_location = false\n"
+                           "telemetry {\n  collection_interval = \"1s\"\n  prometheus_metrics = true\n"
+                           "  statsd_address = \"10.0.0.1:8125\"\n}\n"
+                           "consul {\n  address = \"127.0.0.1:8500\"\n  enabled = true\n}\n"
+                           "server {\n  enabled = true\n  license_path = \"abc\"\n  raft_protocol = 3\n}\n"
+                           "client {\n  server_join {\n    retry_join = [\"a\"]\n    retry_max = 3\n  }\n}\n",
+                           "agent.hcl", config));
     for (bool dev : {false, true}) {
         AgentConfig whole = dev ? dev_agent_config() : default_agent_config();
         EXPECT_EQ(idle_keys(whole, dev), std::vector<std::string>());
@@ -207,11 +207,16 @@ TEST(AgentConfig, OptionsOfDriversAreInTheirPluginBlocks) {
                   " fields { key: \"selinuxlabel\" value { string_value: \"z\" } } } } } } }");
     EXPECT_EQ(block(on + docker("volumes {\n enabled = false\n}"), "docker").find("true"), std::string::npos);
     EXPECT_EQ(block(on + docker("volumes = 7"), "docker"), volumes + "int_value: 7 } }");
-    const auto option = [&](const std::string& line) { return block("client { options { " + line + " } }", "docker"); };
-    EXPECT_EQ(option(R"(docker.privileged.enabled = "true")"), R"(fields { key: "allow_privileged" value { bool_value: true } })");
-    EXPECT_EQ(option(R"(docker.auth.config = "/a")"), R"(fields { key: "auth" value { map_value { )"
+    const auto option = [&](const std::string& line) {
+        return block("client { options { " + line + " } }", "docker");
+    };
+    EXPECT_EQ(option(R"(docker.privileged.enabled = "true")"),
+              R"(fields { key: "allow_privileged" value { bool_value: true } })");
+    EXPECT_EQ(option(R"(docker.auth.config = "/a")"),
+              R"(fields { key: "auth" value { map_value { )"
               R"(fields { key: "config" value { string_value: "/a" } } } } })");
-    EXPECT_EQ(option(R"(docker.cleanup.image = "false")"), R"(fields { key: "gc" value { map_value { )"
+    EXPECT_EQ(option(R"(docker.cleanup.image = "false")"),
+              R"(fields { key: "gc" value { map_value { )"
               R"(fields { key: "image" value { bool_value: false } } } } })");
 
     AgentConfig config;

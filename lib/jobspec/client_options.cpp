@@ -52,7 +52,8 @@ std::string option_problem(const agentconfig::Client& client, const std::string&
 }  // namespace
 
 bool is_supported_option(const std::string& name) {
-    return is_list_option(name) || std::ranges::count(kDriverOptions, std::string_view(name), &DriverOption::name) > 0;
+    return is_list_option(name) ||
+           std::ranges::count(kDriverOptions, std::string_view(name), &DriverOption::name) > 0;
 }
 
 void normalize_list_options(agentconfig::Client& client) {

@@ -400,7 +400,8 @@ void StateWriter::put_node(model::Node node) {
 void StateWriter::remove_node(const std::string& id) {
     remove_services(ServiceRegistrations::ByNode, id);
     constexpr uint32_t kVolumeGcLevel = 2;
-    if (const auto node = s_.node(id); node && node->gc_volumes_on_node_gc() && state::feature_level(s_) >= kVolumeGcLevel)
+    if (const auto node = s_.node(id);
+        node && node->gc_volumes_on_node_gc() && state::feature_level(s_) >= kVolumeGcLevel)
         for (const auto& volume : s_.volumes.in(Volumes::ByNode, id)) remove<Volumes>(volume->id());
     remove<Nodes>(id);
 }

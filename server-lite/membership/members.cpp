@@ -40,7 +40,8 @@ Tags own_tags(const Replica& replica) {
     if (expect == 1) tags["bootstrap"] = "1";
     if (config.server().non_voting_server()) tags["nonvoter"] = "1";
     if (const auto& zone = config.server().redundancy_zone(); !zone.empty()) tags["ap_zone"] = zone;
-    if (const auto& version = config.server().upgrade_version(); !version.empty()) tags["ap_version"] = version;
+    if (const auto& version = config.server().upgrade_version(); !version.empty())
+        tags["ap_version"] = version;
     if (!build_revision.empty()) tags["drover_revision"] = build_revision;
     if (replica.options.open_http) tags["http"] = "open";
     // Enrolled machines renew their certificates at this address.

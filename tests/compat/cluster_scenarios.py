@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import signal
 import uuid
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,12 @@ def retry_join(entry: str, more: str = "") -> str:
 
 def members(agent: TokenAgent) -> dict[str, Any]:
     return {member["Name"].removesuffix(".global"): member for member in agent.get("/v1/agent/members")["Members"]}
+
+
+def stored_checks(consul: Consul) -> list[dict[str, Any]]:
+    """Reads the definitions of checks from Consul's data directory, since its API does not show them."""
+    stored = [json.loads(path.read_text()) for path in (consul.dir / "data/checks").iterdir() if path.is_file()]
+    return [{**check["ChkType"], "Name": check["Check"]["Name"]} for check in stored]
 
 
 class Clustering(Scenario):  # type: ignore[misc]
@@ -87,21 +94,38 @@ client {{
         self.wait_nodes(first, "worker")
         self.wait_equal(lambda: {s["Tags"][0]: s["Port"] for s in consul.named("nomad") if s["Address"] == first.ip},
                         {"http": 4646, "rpc": 4647, "serf": 4648})
-        self.assertLessEqual({"gossip", "Nomad Server Serf Check"}, {check["Name"] for check in consul.checks("nomad")})
-        # Consul's API does not show a check's thresholds, but its data directory does.
-        stored = [json.loads(path.read_text()) for path in (consul.dir / "data/checks").iterdir()
-                  if path.is_file() and path.suffix != ".tmp"]
-        self.assertEqual({(check["ChkType"]["TCP"], check["ChkType"]["FailuresBeforeCritical"]) for check in stored
-                          if check["Check"]["Name"] == "gossip"}, {("127.0.46.1:4648", 3), ("127.0.46.2:4648", 3)})
+        self.wait_equal(lambda: {check["Name"]: check["FailuresBeforeCritical"] for check in stored_checks(consul)
+                                 if first.ip in check["TCP"] + check["HTTP"]},
+                        {"gossip": 0, "Nomad Server RPC Check": 0, "Nomad Server HTTP Check": 3})
+
+    def test_checks_use_the_bind_address_by_default(self) -> None:
+        consul = Consul(self)
+        for name in ("false", "true"):
+            agent = self.make(name, server="bootstrap_expect = 1", top=f"""consul {{
+  address = "127.0.0.1:{consul.port}", token = "{consul.token}", server_auto_join = false
+  checks_use_advertise = {name}, server_serf_check_name = "{name}"
+}}""")
+            file = Path(agent.config)
+            file.write_text(file.read_text().replace(f'serf = "{agent.ip}"', f'serf = "{agent.ip}:5648"'))
+            agent.start(ready=False)
+        self.wait_equal(lambda: {check["Name"]: check["TCP"] for check in stored_checks(consul)
+                                 if check["Name"] in ("false", "true")},
+                        {"false": "127.0.46.1:4648", "true": "127.0.46.2:5648"})
 
     def test_a_client_finds_replaced_servers_in_consul(self) -> None:
         consul = Consul(self)
         block = f'consul {{ address = "127.0.0.1:{consul.port}", token = "{consul.token}", server_service_name = "s" }}'
+        block += '\nleave_on_interrupt = true\nautopilot { server_stabilization_time = "100ms" }'
         old = self.start("old", server="bootstrap_expect = 1", top=block)
-        self.start("worker", client="", top=block)
+        client = self.start("worker", client="", top=block)
         self.wait_nodes(old, "worker")
-        old.kill9()
-        self.wait_nodes(self.start("new", server="bootstrap_expect = 1", top=block), "worker")
+        client.process.send_signal(signal.SIGSTOP)  # it must not learn of the new server from the old one
+        new = self.start("new", server="bootstrap_expect = 0", top=block)
+        self.wait_equal(lambda: [peer["Voter"] for peer in new.get("/v1/operator/raft/configuration")["Servers"]],
+                        [True, True])
+        old.stop()
+        client.process.send_signal(signal.SIGCONT)
+        self.wait_equal(lambda: client.get("/v1/status/leader"), f"{new.ip}:4647")
 
     def test_exec_join_tags_and_force_leave(self) -> None:
         join = retry_join("exec=echo 127.0.46.1 127.0.46.2")
@@ -136,7 +160,7 @@ client {{
         self.assertEqual(client.status("PUT", "/v1/agent/servers"), 400)
         self.assertEqual(server.status("PUT", f"/v1/agent/servers?address={server.ip}"), 501)
         self.cli("node", "config", code=1)
-        self.cli("node", "config", "-update-servers", client.ip, code=1, error="500")
+        self.cli("node", "config", "-update-servers", client.ip, code=1, error="400")
         self.cli("node", "config", "-update-servers", server.ip)
         self.assertEqual(self.cli("node", "config", "-servers").split(), [f"{server.ip}:4647"])
         self.wait_nodes(server, "worker")
@@ -157,13 +181,16 @@ autopilot { enable_redundancy_zones = true }
         self.wait_equal(lambda: agent.driver_healthy(agent.get("/v1/nodes")[0], "raw_exec"), True)
         node = agent.get("/v1/node/" + agent.get("/v1/nodes")[0]["ID"])
         self.assertEqual(node["Attributes"]["unique.network.ip-address"], "127.0.0.1")
-        self.assertEqual(node["HostNetworks"]["local"]["Interface"], "lo")
+        self.assertIn(("lo", "local"), [(network["Device"], address["Alias"])
+                                        for network in node["NodeResources"]["NodeNetworks"]
+                                        for address in network["Addresses"] or ()])
         self.assertEqual(node["HostVolumes"]["data"]["Path"], "/usr")
         sources = map(Path, ("/sys/class/dmi/id/product_uuid", "/etc/machine-id", "/proc/sys/kernel/random/boot_id"))
         host = next(uuid.UUID(text) for path in sources if path.exists() and len(text := path.read_text().strip()) >= 32)
         self.assertEqual(node["ID"], str(uuid.UUID(bytes=hashlib.sha512(str(host).encode()).digest()[:16])))
         self.assertTrue(agent.get("/v1/operator/autopilot/configuration")["EnableRedundancyZones"])
-        self.assertEqual(agent.status("GET", "/v1/event/stream"), 500)
+        # Nomad opens the stream and then ends it, which a client cannot tell from a lost connection.
+        self.assertEqual(agent.status("GET", "/v1/event/stream"), differs(nomad=200, drover=500))
 
     def test_dev_mode_overrides_enabled_false(self) -> None:
         agent = self.make("a")
