@@ -165,9 +165,8 @@ TEST(AgentConfig, DefaultsSurviveMerging) {
 TEST(AgentConfig, KeysThatDoNothingAreNamed) {
     AgentConfig config;
     ASSERT_TRUE(
-        parse_agent_config("enable_syslog = true\nlog_include_location = false\n"
-                           "telemetry {\n  collection_interval = \"1s\"\n  prometheus_metrics = true\n"
-                           "  statsd_address = \"10.0.0.1:8125\"\n}\n"
+        parse_agent_config(                   "telemetry {\n  collection_interval = \"1s\"\n  prometheus_metrics = true\n"
+                           "  circonus_api_app = \"a\"\n}\n"
                            "consul {\n  address = \"127.0.0.1:8500\"\n  enabled = true\n}\n"
                            "server {\n  enabled = true\n  license_path = \"abc\"\n  raft_protocol = 3\n}\n"
                            "client {\n  server_join {\n    retry_join = [\"a\"]\n    retry_max = 3\n  }\n}\n",
@@ -177,8 +176,8 @@ TEST(AgentConfig, KeysThatDoNothingAreNamed) {
         EXPECT_EQ(idle_keys(whole, dev), std::vector<std::string>());
         merge_agent_config(whole, config);
         EXPECT_EQ(join(idle_keys(whole, dev), " "),
-                  "enable_syslog server.license_path "
-                  "telemetry.statsd_address consul.enabled");
+                  "server.license_path "
+                  "telemetry.circonus_api_app consul.enabled");
     }
 }
 

@@ -29,7 +29,7 @@ def stored_checks(consul: Consul) -> list[dict[str, Any]]:
     return [{**check["ChkType"], "Name": check["Check"]["Name"]} for check in stored]
 
 
-class Clustering(Scenario):  # type: ignore[misc]
+class Clustering(Scenario):
     """Each agent has its own loopback address and the default ports, since discovered addresses have no port."""
 
     def setUp(self) -> None:
@@ -72,7 +72,9 @@ client {{
         return agent
 
     def start(self, name: str, env: dict[str, str] | None = None, **blocks: str) -> TokenAgent:
-        return self.make(name, **blocks).start(ready=False, env=env)
+        agent = self.make(name, **blocks)
+        agent.start(ready=False, env=env)
+        return agent
 
     def wait_nodes(self, server: TokenAgent, *names: str) -> None:
         self.wait_equal(lambda: sorted(node["Name"] for node in server.get("/v1/nodes") if node["Status"] == "ready"),
@@ -167,7 +169,8 @@ client {{
 
     def test_older_syntax_and_tuning_keys(self) -> None:
         loopback = json.dumps('{{ GetAllInterfaces | include "network" "127.0.0.0/8" | attr "name" }}')
-        agent = self.make("a", server="bootstrap_expect = 1, enable_event_broker = false, raft_multiplier = 2", client=f"""
+        server = "bootstrap_expect = 1, enable_event_broker = false, raft_multiplier = 2"
+        agent = self.make("a", server=server, client=f"""
 network_interface = {loopback}
 no_host_uuid      = false
 host_network "local" {{ interface = {loopback} }}
@@ -186,7 +189,8 @@ autopilot { enable_redundancy_zones = true }
                                         for address in network["Addresses"] or ()])
         self.assertEqual(node["HostVolumes"]["data"]["Path"], "/usr")
         sources = map(Path, ("/sys/class/dmi/id/product_uuid", "/etc/machine-id", "/proc/sys/kernel/random/boot_id"))
-        host = next(uuid.UUID(text) for path in sources if path.exists() and len(text := path.read_text().strip()) >= 32)
+        host = next(uuid.UUID(text) for path in sources
+                    if path.exists() and len(text := path.read_text().strip()) >= 32)
         self.assertEqual(node["ID"], str(uuid.UUID(bytes=hashlib.sha512(str(host).encode()).digest()[:16])))
         self.assertTrue(agent.get("/v1/operator/autopilot/configuration")["EnableRedundancyZones"])
         # Nomad opens the stream and then ends it, which a client cannot tell from a lost connection.

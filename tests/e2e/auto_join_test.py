@@ -21,13 +21,13 @@ class AutoJoin(unittest.TestCase):
         self.addCleanup(self.cloud.close)
 
     def start(self, number: int, role: str, query: str, more: str = "") -> Agent:
+        host = SimpleNamespace(address=f"127.0.46.{number}", enter=[])
         agent = self.stack.push(Agent(f"""
 name = "{role}{number}"
 ports {{ rpc = 4647, serf = 4648 }}
 server {{ bootstrap_expect = 2, min_heartbeat_ttl = "1s" }}
 {role} {{ server_join {{ retry_join = ["{query}"], retry_interval = "1s", {more} }} }}
-""", server=role == "server", client=role == "client", env=self.cloud.environment,
-            host=SimpleNamespace(address=f"127.0.46.{number}", enter=[])))
+""", server=role == "server", client=role == "client", env=self.cloud.environment, host=host))
         return agent.start(ready=False, env={"TMPDIR": agent.dir})  # identifies its child processes
 
     def test_a_client_follows_replaced_servers(self) -> None:
