@@ -9,6 +9,7 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
     config_findings.cpp
     config_validate.cpp
     enrollment.cpp
+    integration_flags.cpp
     join/plan.cpp
   DEPS base cloud proto template model jobspec api fingerprint server-lite tls
   LIBS drover_agent_consul drover_agent_vault drover_cli)

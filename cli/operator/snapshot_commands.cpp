@@ -9,6 +9,7 @@
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "proto/agent/config.pb.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/backup/data_key.h"
 #include "server-lite/backup/offline.h"
@@ -30,18 +31,7 @@ Result<server::KeyProtection> key_protection(const Invocation& in) {
         if (in.given(flag) && protection.empty())
             return make_error(Code::InvalidArgument, "-{} is empty", flag);
     if (protection.transit_key.empty()) return protection;
-    const auto variable = [](const char* name) {
-        const char* const value = std::getenv(name);
-        return std::string(value ? value : "");
-    };
-    protection.vault = {.address = variable("VAULT_ADDR"),
-                        .token = variable("VAULT_TOKEN"),
-                        .namespace_name = variable("VAULT_NAMESPACE"),
-                        .tls = {.ca_file = variable("VAULT_CACERT"),
-                                .ca_dir = variable("VAULT_CAPATH"),
-                                .cert_file = variable("VAULT_CLIENT_CERT"),
-                                .key_file = variable("VAULT_CLIENT_KEY"),
-                                .server_name = variable("VAULT_TLS_SERVER_NAME")}};
+    DROVER_TRY(protection.vault, server::default_vault(agentconfig::AgentConfig()));
     if (protection.vault.address.empty() || protection.vault.token.empty())
         return Error(Code::InvalidArgument, "-vault-transit-key needs VAULT_ADDR and VAULT_TOKEN");
     return protection;
@@ -200,6 +190,25 @@ int snapshot_inspect(Invocation& in) {
     return kExitOk;
 }
 
+int snapshot_redact(Invocation& in) {
+    const auto file = open_snapshot(in);
+    if (!file) return kExitError;
+    const auto& name = in.args[0];
+    auto part = name + ".XXXXXX";
+    const UniqueFd output(::mkostemp(part.data(), O_CLOEXEC));
+    if (!output) return fail(in, "Failed to create file: {}", Error::from_errno("open " + part).message());
+    auto redacted = server::redact_snapshot(file.get(), name, output.get());
+    if (redacted && (::fsync(output.get()) != 0 || ::rename(part.c_str(), name.c_str()) != 0))
+        redacted = Error::from_errno("write " + name);
+    if (!redacted) {
+        ::unlink(part.c_str());
+        return fail(in, "Failed to redact snapshot: {}", redacted.error().message());
+    }
+    in.io.line("Snapshot redacted");
+    in.io.warn_line("It still contains ACL tokens and node secrets.");
+    return kExitOk;
+}
+
 int snapshot_state(Invocation& in) {
     const auto file = open_snapshot(in);
     if (!file) return kExitError;
@@ -246,6 +255,13 @@ std::vector<Command> snapshot_commands() {
          .flags = {kJson},
          .args = one_argument("<file>"),
          .run = snapshot_inspect},
+        {.name = "operator snapshot redact",
+         .synopsis = "Removes the root keys from a snapshot",
+         .usage = "<file>",
+         .description = "Replaces the file. ACL tokens and node secrets remain in it.",
+         .general = General::None,
+         .args = one_argument("<file>"),
+         .run = snapshot_redact},
         {.name = "operator snapshot state",
          .synopsis = "Prints a snapshot's content as JSON",
          .usage = "[options] <file>",

@@ -2,6 +2,7 @@
 drover_server_module(
   SRCS
     acl/acl_endpoint.cpp
+    acl/default_identities.cpp
     acl/identity_endpoint.cpp
     acl/login_endpoint.cpp
     common.cpp
@@ -34,6 +35,7 @@ drover_server_module(
     operator/replication_endpoint.cpp
     operator/search_endpoint.cpp
     operator/snapshot_endpoint.cpp
+    operator/worker_endpoint.cpp
     registry.cpp
     variable/variable_admission.cpp
     variable/variable_endpoint.cpp

@@ -35,6 +35,14 @@ class Servers final : public ports::ClusterPort {
     enum class Disk { Healthy, Hanging, Full };
     void set_disk(size_t which, Disk disk);
 
+    // Replaces a server's scheduler workers, unless it is down.
+    void set_workers(size_t which, int count,
+                     const std::vector<std::string>& types = {"service", "batch", "system", "sysbatch"});
+    // Sees each RPC that a follower's worker sends to the leader, and returns an extra delay for it. The RPC
+    // is lost if the follower is killed or partitioned before it arrives.
+    std::function<int64_t(size_t follower, const Message& request)> on_worker_rpc;
+
+    bool leads(size_t which) const;
     std::vector<raft::Standing> standings() const;  // running servers only
     StatePtr state() const;                         // the newest leader's state; null if there is no leader
 
@@ -53,6 +61,7 @@ class Servers final : public ports::ClusterPort {
 
  private:
     class Transport;
+    class WorkerChannel;
     struct Instance;
     Servers(SimulatedRuntime& world, ServerOptions options);
     int64_t latency();

@@ -3,5 +3,5 @@ server {
   raft_protocol = 2
 }
 vault {
-  token = "of-older-versions"
+  connection_retry_interval = "30s"
 }
