@@ -40,6 +40,7 @@ std::vector<Command> keyring_commands();
 std::vector<Command> login_commands();
 std::vector<Command> man_page_commands();
 std::vector<Command> misc_commands();
+std::vector<Command> monitor_commands();
 std::vector<Command> namespace_commands();
 std::vector<Command> node_access_commands();
 std::vector<Command> node_commands();
@@ -101,6 +102,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     login_commands,
     man_page_commands,
     misc_commands,
+    monitor_commands,
     namespace_commands,
     node_access_commands,
     node_commands,
@@ -184,6 +186,7 @@ constexpr CommandGroup kCommandGroups[] = {
 constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
     {"action", "job action"},
     {"alloc-status", "alloc status"},
+    {"debug", "operator debug"},
     {"eval-status", "eval status"},
     {"exec", "alloc exec"},
     {"fs", "alloc fs"},

@@ -24,10 +24,12 @@ drover_room(NAME daemon PCH FULL
     agent_process_join.cpp
     agent_self.cpp
     certificate_renewer.cpp
+    config_json.cpp
     expiry_monitor.cpp
     join/auto_joiner.cpp
     join/lookup.cpp
     join/probe.cpp
+    syslog_writer.cpp
   DEPS base cloud proto model jobspec ports api fingerprint)
 
 drover_room(NAME doctor ROOM daemon PCH FULL
