@@ -10,6 +10,7 @@
 #include "agent/allocdir/user_pool.h"
 #include "agent/artifacts/artifacts.h"
 #include "agent/common/client_config.h"
+#include "agent/common/host_id.h"
 #include "agent/common/strand.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"
@@ -44,7 +45,7 @@ namespace {
 constexpr const char* kComponent = "client";
 constexpr int kIoThreads = 2;
 constexpr int kBlockingThreads = 4;
-constexpr int kRemovalThreads = 2;
+constexpr int64_t kRemovalThreadsMax = 64;
 constexpr int64_t kSettleNs = 5 * kSecond;  // registration waits so long for the first fingerprints
 constexpr int64_t kDevStopNs = 60 * kSecond;
 constexpr int64_t kEndSlackNs = 10 * kSecond;  // for what comes after the tasks' kill timeouts
@@ -148,6 +149,7 @@ Status ClientAgent::Impl::start() {
         options_.lock = std::make_shared<UniqueFd>(std::move(lock));
     }
     DROVER_TRY(boot_id_, current_boot_id());
+    if (!client_.no_host_uuid()) DROVER_CHECK(store_host_node_id(client_.state_dir(), boot_id_));
     DROVER_TRY(identity_, load_identity(client_.state_dir(), boot_id_));
     DROVER_CHECK(open_state());
     give_up_refused_cgroups();
@@ -259,7 +261,8 @@ void ClientAgent::Impl::give_up_refused_cgroups() {
 void ClientAgent::Impl::start_threads() {
     pool_ = std::make_unique<boost::asio::thread_pool>(kBlockingThreads);
     end_pool_ = std::make_unique<boost::asio::thread_pool>(kBlockingThreads);
-    removal_pool_ = std::make_unique<boost::asio::thread_pool>(kRemovalThreads);
+    removal_pool_ = std::make_unique<boost::asio::thread_pool>(
+        static_cast<size_t>(std::clamp<int64_t>(client_.gc_parallel_destroys(), 1, kRemovalThreadsMax)));
     for (int i = 0; i < kIoThreads; ++i) {
         threads_.emplace_back([this] { io_.run(); });
     }

@@ -45,6 +45,7 @@ std::vector<Command> monitor_commands();
 std::vector<Command> namespace_commands();
 std::vector<Command> node_access_commands();
 std::vector<Command> node_commands();
+std::vector<Command> node_config_commands();
 std::vector<Command> node_shutdown_commands();
 std::vector<Command> node_status_commands();
 std::vector<Command> plugin_check_commands();
@@ -107,6 +108,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     namespace_commands,
     node_access_commands,
     node_commands,
+    node_config_commands,
     node_shutdown_commands,
     node_status_commands,
     plugin_check_commands,
@@ -198,6 +200,8 @@ constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
     {"node-status", "node status"},
     {"plan", "job plan"},
     {"run", "job run"},
+    {"server-force-leave", "server force-leave"},
+    {"server-join", "server join"},
     {"server-members", "server members"},
     {"start", "job start"},
     {"stop", "job stop"},

@@ -48,6 +48,7 @@ class TaskSockets;
 
 namespace drover::cli {
 
+class AutoJoiner;
 class CertificateRenewer;
 
 struct AgentSettings {
@@ -88,6 +89,8 @@ class AgentProcess {
     bool is_open() const;  // to everybody who reaches it
     Status start_server();
     Status start_client();
+    Status advertise_and_join();
+    Status set_servers(std::vector<std::string> addresses);
     void start_renewal();
     void serve_http();
     void serve_discovery();
@@ -111,6 +114,7 @@ class AgentProcess {
     std::unique_ptr<discovery::Discovery> discovery_;  // null when the configuration has none
     std::map<std::string, std::shared_ptr<const agent::ConsulClient>> consuls_;  // the same
     std::map<std::string, std::shared_ptr<const agent::VaultClient>> vaults_;    // by name
+    std::unique_ptr<AutoJoiner> joiner_;
     std::unique_ptr<agent::ConsulAdvertiser> advert_;
 };
 
