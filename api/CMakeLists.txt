@@ -14,8 +14,16 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     exec/exec_handshake.cpp
     exec/exec_socket.cpp
     exec/tunnel.cpp
+    metrics/collect.cpp
+    metrics/exporter.cpp
+    metrics/format.cpp
+    metrics/sink.cpp
+    metrics/statsd.cpp
     routes/acl.cpp
+    routes/admission.cpp
     routes/agent.cpp
+    routes/agent_host.cpp
+    routes/agent_log.cpp
     routes/allocs.cpp
     routes/client.cpp
     routes/cluster.cpp
@@ -28,13 +36,13 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     routes/jobs.cpp
     routes/login.cpp
     routes/metrics.cpp
-    routes/metrics_format.cpp
     routes/multiregion.cpp
     routes/namespaces.cpp
     routes/nodes.cpp
     routes/operator.cpp
     routes/parse.cpp
     routes/proxy.cpp
+    routes/schedulers.cpp
     routes/services.cpp
     routes/usage.cpp
     routes/variables.cpp

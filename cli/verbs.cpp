@@ -7,6 +7,7 @@
 namespace drover::cli {
 
 std::vector<Command> acl_commands();
+std::vector<Command> admission_commands();
 std::vector<Command> alloc_commands();
 std::vector<Command> alloc_copy_commands();
 std::vector<Command> alloc_exec_commands();
@@ -15,6 +16,8 @@ std::vector<Command> alloc_port_forward_commands();
 std::vector<Command> alloc_status_commands();
 std::vector<Command> auth_method_commands();
 std::vector<Command> autopilot_commands();
+std::vector<Command> check_commands();
+std::vector<Command> client_state_commands();
 std::vector<Command> cluster_setup_commands();
 std::vector<Command> complete_commands();
 std::vector<Command> completion_commands();
@@ -38,9 +41,11 @@ std::vector<Command> keyring_commands();
 std::vector<Command> login_commands();
 std::vector<Command> man_page_commands();
 std::vector<Command> misc_commands();
+std::vector<Command> monitor_commands();
 std::vector<Command> namespace_commands();
 std::vector<Command> node_access_commands();
 std::vector<Command> node_commands();
+std::vector<Command> node_config_commands();
 std::vector<Command> node_meta_commands();
 std::vector<Command> node_pool_commands();
 std::vector<Command> node_shutdown_commands();
@@ -52,10 +57,13 @@ std::vector<Command> plugin_run_commands();
 std::vector<Command> quota_commands();
 std::vector<Command> raft_commands();
 std::vector<Command> service_commands();
+std::vector<Command> setup_consul_commands();
+std::vector<Command> setup_vault_commands();
 std::vector<Command> simulate_commands();
 std::vector<Command> snapshot_commands();
 std::vector<Command> tls_commands();
 std::vector<Command> top_commands();
+std::vector<Command> ui_commands();
 std::vector<Command> var_commands();
 std::vector<Command> var_lock_commands();
 std::vector<Command> volume_commands();
@@ -64,6 +72,7 @@ namespace {
 
 constexpr std::vector<Command> (*kCommandLists[])() = {
     acl_commands,
+    admission_commands,
     alloc_commands,
     alloc_copy_commands,
     alloc_exec_commands,
@@ -72,6 +81,8 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     alloc_status_commands,
     auth_method_commands,
     autopilot_commands,
+    check_commands,
+    client_state_commands,
     cluster_setup_commands,
     complete_commands,
     completion_commands,
@@ -95,9 +106,11 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     login_commands,
     man_page_commands,
     misc_commands,
+    monitor_commands,
     namespace_commands,
     node_access_commands,
     node_commands,
+    node_config_commands,
     node_meta_commands,
     node_pool_commands,
     node_shutdown_commands,
@@ -109,10 +122,13 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     quota_commands,
     raft_commands,
     service_commands,
+    setup_consul_commands,
+    setup_vault_commands,
     simulate_commands,
     snapshot_commands,
     tls_commands,
     top_commands,
+    ui_commands,
     var_commands,
     var_lock_commands,
     volume_commands,
@@ -130,6 +146,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"acl policy", "Manages ACL policies"},
     {"acl role", "Manages ACL roles"},
     {"acl token", "Manages ACL tokens"},
+    {"admission", "Manages the policies that jobs must satisfy"},
     {"alloc", "Inspects and controls allocations, the instances of task groups", true},
     {"cluster", "Creates a secure cluster and adds machines to it"},
     {"cluster ca", "Inspects and rotates the cluster's certificate authority"},
@@ -162,6 +179,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"scaling policy", "Inspects the scaling policies of jobs"},
     {"server", "Manages server membership"},
     {"service", "Inspects service registrations"},
+    {"setup", "Configures Consul and Vault for workload identities"},
     {"system", "Runs maintenance on the servers"},
     {"system reconcile", "Recomputes derived state"},
     {"tls", "Creates and inspects TLS certificates"},
@@ -174,7 +192,9 @@ constexpr CommandGroup kCommandGroups[] = {
 };
 
 constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
+    {"action", "job action"},
     {"alloc-status", "alloc status"},
+    {"debug", "operator debug"},
     {"eval-status", "eval status"},
     {"exec", "alloc exec"},
     {"fs", "alloc fs"},
@@ -185,6 +205,8 @@ constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
     {"node-status", "node status"},
     {"plan", "job plan"},
     {"run", "job run"},
+    {"server-force-leave", "server force-leave"},
+    {"server-join", "server join"},
     {"server-members", "server members"},
     {"start", "job start"},
     {"stop", "job stop"},

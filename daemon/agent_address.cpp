@@ -89,6 +89,9 @@ Status complete_discovery(agentconfig::Discovery& discovery) {
 
 Status complete_addresses(agentconfig::AgentConfig& config, bool dev) {
     if (config.has_discovery()) DROVER_CHECK(complete_discovery(*config.mutable_discovery()));
+    for (auto& consul : *config.mutable_consul())
+        DROVER_CHECK(expand_templates({{"consul.address", consul.mutable_address()},
+                                       {"consul.grpc_address", consul.mutable_grpc_address()}}));
     auto* addresses = config.mutable_addresses();
     for (std::string* one : {addresses->mutable_http(), addresses->mutable_rpc(), addresses->mutable_serf()})
         if (one->empty()) *one = config.bind_addr();
@@ -107,6 +110,15 @@ Status complete_addresses(agentconfig::AgentConfig& config, bool dev) {
     if (config.server().enabled())
         DROVER_CHECK(
             complete_one("Serf", addresses->serf(), config.ports().serf(), dev, advertise->mutable_serf()));
+    return {};
+}
+
+Status expand_interface_templates(agentconfig::AgentConfig& config) {
+    auto& client = *config.mutable_client();
+    if (client.has_network_interface())
+        DROVER_CHECK(expand_templates({{"client.network_interface", client.mutable_network_interface()}}));
+    for (auto& network : *client.mutable_host_network())
+        DROVER_CHECK(expand_templates({{"client.host_network.interface", network.mutable_interface()}}));
     return {};
 }
 

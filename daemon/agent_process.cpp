@@ -12,12 +12,14 @@
 #include "agent/services/consul_advertiser.h"
 #include "api/audit/trail.h"
 #include "api/discovery/discovery.h"
+#include "api/metrics/exporter.h"
 #include "api/server/http_server.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/host_port.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "base/uuid.h"
 #include "daemon/agent_address.h"
 #include "daemon/agent_config.h"
 #include "daemon/agent_leave.h"
@@ -25,6 +27,7 @@
 #include "daemon/agent_self.h"
 #include "daemon/certificate_renewer.h"
 #include "daemon/expiry_monitor.h"
+#include "daemon/join/auto_joiner.h"
 #include "fingerprint/fingerprint.h"
 #include "http/client.h"
 #include "jobspec/agent_config.h"
@@ -114,8 +117,7 @@ Result<std::unique_ptr<AgentProcess>> AgentProcess::start(AgentSettings settings
     process->serve_http();
     if (uses_enrolled_certificate(process->settings_.config)) process->start_renewal();
     if (process->discovery_) process->serve_discovery();
-    process->advert_ = agent::ConsulAdvertiser::start(process->settings_.config,
-                                                      agent::find_consul(process->consuls_, "default"));
+    DROVER_CHECK(process->advertise_and_join());
     return process;
 }
 
@@ -152,12 +154,18 @@ bool AgentProcess::is_open() const {
 
 Status AgentProcess::start_server() {
     server::ServerOptions o;
-    o.config = std::make_shared<const agentconfig::AgentConfig>(settings_.config);
+    auto config = std::make_shared<agentconfig::AgentConfig>(settings_.config);
+    if (!join_plan(*config).queries.empty()) {  // AutoJoiner then handles the whole list
+        config->mutable_server()->clear_retry_join();
+        config->mutable_server()->mutable_server_join()->clear_retry_join();
+    }
+    o.config = std::move(config);
     const std::string& own_dir = settings_.config.server().data_dir();
     if (!settings_.dev) o.data_dir = own_dir.empty() ? settings_.data_dir : own_dir;
     DROVER_TRY(o.keystore_cipher, open_keystore_cipher(settings_.config, settings_.dev));
     o.tls = tls_;
     o.open_http = is_open();
+    o.metrics_token = new_uuid();
     o.give_up = [] { ::kill(::getpid(), SIGTERM); };  // as Nomad's agent ends then
     o.check_config = agent::check_task_config;
     server_options_ = std::make_shared<const server::ServerOptions>(o);
@@ -174,7 +182,7 @@ Result<std::shared_ptr<const model::Node>> AgentProcess::make_node() const {
 Status AgentProcess::start_client() {
     const auto& c = settings_.config;
     if (!cluster_) {
-        DROVER_TRY(remote_, agent::RemoteCluster::create(server_addresses(c), tls_, c.region()));
+        DROVER_TRY(remote_, agent::RemoteCluster::create(join_plan(c).addresses, tls_, c.region()));
         cluster_ = remote_.get();
     }
     const std::string prefix = install_prefix();
@@ -237,6 +245,10 @@ void AgentProcess::serve_http() {
     o.limits.connections_per_client_max = static_cast<int>(c.limits().http_max_conns_per_client());
     o.limits.requests_per_client_max = c.limits().http_max_requests_per_client();
     o.limits.handshake_timeout_ms = handshake_ms(c.limits().https_handshake_timeout());
+    o.agent.config = [this] {
+        const std::lock_guard lock(settings_mutex_);
+        return std::make_shared<const agentconfig::AgentConfig>(settings_.config);
+    };
     o.agent.config_json = [this] {
         std::lock_guard lock(settings_mutex_);
         return self_config_json(settings_);
@@ -248,6 +260,9 @@ void AgentProcess::serve_http() {
         };
         if (server_) report(server_->health(), *health.mutable_server());
         if (client_) report(client_->health(), *health.mutable_client());
+    };
+    o.agent.set_servers = [this](const std::vector<std::string>& addresses) {
+        return set_servers(addresses);
     };
     o.agent.servers = [this]() -> std::vector<std::string> {
         if (remote_) return remote_->servers();
@@ -263,6 +278,8 @@ void AgentProcess::serve_http() {
         return ::kill(::getpid(), SIGPWR) == 0 ? Status() : Error::from_errno("signal the agent");
     };
     http_->serve(std::move(o));
+    exporter_ = api::MetricsExporter::start(
+        http_->services(), c, server_ ? server_options_->metrics_token : client_->identity().secret_id);
 }
 
 void AgentProcess::serve_discovery() {
@@ -291,15 +308,18 @@ void AgentProcess::leave(const std::function<bool(int64_t)>& interrupted_within)
             !done)
             log::error("agent", "leaving a node that is not drained", {{"error", done.error().message()}});
     }
+    joiner_.reset();
     if (server_) server_->leave();
 }
 
 void AgentProcess::stop(agent::StopKind kind) {
+    joiner_.reset();
     if (client_ && kind == agent::StopKind::Node)
         client_->stop(kind);  // whoever asked for it sees the API until then
     advert_.reset();
     discovery_.reset();
     renewer_.reset();
+    exporter_.reset();
     if (http_) http_->stop();
     http_.reset();
     // Without a client nothing was ended of what an earlier one may have left in its state: that waits for
@@ -330,6 +350,10 @@ Status AgentProcess::reload(const agentconfig::AgentConfig& config, const std::v
         settings_.config.mutable_tls()->set_ca_file(config.tls().ca_file());
         settings_.config.mutable_tls()->set_cert_file(config.tls().cert_file());
         settings_.config.mutable_tls()->set_key_file(config.tls().key_file());
+        settings_.config.set_log_file(config.log_file());
+        settings_.config.set_log_include_location(config.log_include_location());
+        settings_.config.set_enable_syslog(config.enable_syslog());
+        settings_.config.set_syslog_facility(config.syslog_facility());
         settings_.config.set_log_level(config.log_level());  // this and the next two are in force already
         settings_.config.set_leave_on_interrupt(config.leave_on_interrupt());
         settings_.config.set_leave_on_terminate(config.leave_on_terminate());

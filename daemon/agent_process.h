@@ -32,7 +32,8 @@ enum class StopKind;
 namespace drover::api {
 class AuditTrail;
 class HttpServer;
-}
+class MetricsExporter;
+}  // namespace drover::api
 namespace drover::discovery {
 class Discovery;
 }
@@ -47,6 +48,7 @@ class TaskSockets;
 
 namespace drover::cli {
 
+class AutoJoiner;
 class CertificateRenewer;
 
 struct AgentSettings {
@@ -87,6 +89,8 @@ class AgentProcess {
     bool is_open() const;  // to everybody who reaches it
     Status start_server();
     Status start_client();
+    Status advertise_and_join();
+    Status set_servers(std::vector<std::string> addresses);
     void start_renewal();
     void serve_http();
     void serve_discovery();
@@ -106,9 +110,11 @@ class AgentProcess {
     std::unique_ptr<agent::ClientAgent> client_;
     std::unique_ptr<api::AuditTrail> audit_;  // null when nothing is to be written down
     std::unique_ptr<api::HttpServer> http_;
+    std::unique_ptr<api::MetricsExporter> exporter_;   // null without a metrics sink
     std::unique_ptr<discovery::Discovery> discovery_;  // null when the configuration has none
     std::map<std::string, std::shared_ptr<const agent::ConsulClient>> consuls_;  // the same
     std::map<std::string, std::shared_ptr<const agent::VaultClient>> vaults_;    // by name
+    std::unique_ptr<AutoJoiner> joiner_;
     std::unique_ptr<agent::ConsulAdvertiser> advert_;
 };
 

@@ -3,11 +3,12 @@
 #include <google/protobuf/stubs/logging.h>
 
 #include "proto/raft/peer.pb.h"
+#include "server-lite/admission/rules.h"
 #include "server-lite/auth/login/claims.h"
 #include "server-lite/log/peers_file.h"
 #include "server-lite/log/raft_io/wire.h"
 #include "server-lite/membership/gossip_io/frame.h"
-#include "server-lite/rpc/page.h"
+#include "server-lite/rpc/ordered_list.h"
 #include "server-lite/scheduler/version.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -24,7 +25,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     (void)raft::decode_members(text);
     (void)read_peers(text, {});
 
-    (void)CreationKey::parse(text);
+    if (const auto rules = admission::parse_rules("policy", text)) (void)admission::check_rules(*rules);
+    (void)ListPosition::parse(text);
     (void)check_placeholders(text, true);
     const size_t newline = text.find('\n');
     for (const auto rules : {VersionRules::Lenient, VersionRules::Semver})

@@ -59,6 +59,19 @@ void scheduler_config(const ExchangePtr& exchange) {
                                           answer_read<cluster::SchedulerConfigResponse>);
 }
 
+// Lists what depends on Nomad's former token-based Vault login. drover has no such login, and gives every
+// task with a `vault` block an identity, so the lists are empty. The RPC authorizes the request and gives the
+// index.
+void check_vault_identities(const ExchangePtr& exchange) {
+    cluster::ListRequest request;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    ask<cluster::SchedulerConfigResponse>(
+        exchange, "Cluster.SchedulerConfig", std::move(request), [](const ExchangePtr& on, auto& response) {
+            on->reply_json(R"({"JobsWithoutVaultIdentity":[],"OutdatedNodes":[],"VaultTokens":[]})",
+                           meta_headers(response.meta()));
+        });
+}
+
 void set_scheduler_config(const ExchangePtr& exchange) {
     cluster::SetSchedulerConfigRequest request;
     if (!read_body(exchange, *request.mutable_config())) return;
@@ -79,8 +92,7 @@ void set_scheduler_config(const ExchangePtr& exchange) {
         exchange, "Cluster.SetSchedulerConfig", std::move(request),
         [](const ExchangePtr& on, auto& response) {
             on->reply_json(
-                fmt::format("{{\"Updated\":{},\"Index\":{}}}", response.updated(), response.meta().index()),
-                index_header(response.meta().index()));
+                fmt::format("{{\"Updated\":{},\"Index\":{}}}", response.updated(), response.meta().index()));
         });
 }
 
@@ -166,6 +178,10 @@ void openid_configuration(const ExchangePtr& exchange) {
         });
 }
 
+void no_license(const ExchangePtr& exchange) {
+    exchange->reply(Response{.status = 204, .content_type = "", .headers = {}, .body = ""});
+}
+
 // Clients tell by this very sentence that it is not worth asking again.
 void paid_by_nomad(const ExchangePtr& exchange) {
     exchange->fail(501, "Nomad Enterprise only endpoint");
@@ -179,16 +195,17 @@ constexpr Route kClusterRoutes[] = {
     {"PUT", "/v1/system/reconcile/summaries", reconcile_summaries, "management"},
     {"GET", "/v1/operator/scheduler/configuration", scheduler_config},
     {"PUT", "/v1/operator/scheduler/configuration", set_scheduler_config},
+    {"GET", "/v1/operator/upgrade-check/vault-workload-identity", check_vault_identities},
     {"PUT", "/v1/search", search},
     {"GET", "/.well-known/jwks.json", signing_keys},
     {"GET", "/.well-known/openid-configuration", openid_configuration},
     {"PUT", "/v1/search/fuzzy", search_names},
-    {"*", "/v1/sentinel/**", paid_by_nomad},
     {"*", "/v1/recommendations", paid_by_nomad},
     {"*", "/v1/recommendations/**", paid_by_nomad},
     {"*", "/v1/recommendation", paid_by_nomad},
     {"*", "/v1/recommendation/**", paid_by_nomad},
-    {"*", "/v1/operator/license", paid_by_nomad},
+    {"GET", "/v1/operator/license", no_license},
+    {"PUT", "/v1/operator/license", paid_by_nomad},
     {"*", "/v1/operator/utilization", paid_by_nomad},
 };
 

@@ -24,10 +24,11 @@ const std::vector<Pattern>& patterns() {
     static const auto* table = [] {
         auto* list = new std::vector<Pattern>;
         // access_routes() ends with a catch-all for /v1/acl, so other routes below that path precede it.
-        for (auto family : {login_routes(), node_routes(), access_routes(), event_routes(), service_routes(),
-                            job_routes(), namespace_routes(), alloc_routes(), eval_routes(), client_routes(),
-                            agent_routes(), variable_routes(), volume_routes(), csi_routes(),
-                            operator_routes(), cluster_routes(), usage_routes(), enrollment_routes()})
+        for (auto family :
+             {login_routes(), node_routes(), access_routes(), event_routes(), service_routes(), job_routes(),
+              namespace_routes(), alloc_routes(), eval_routes(), client_routes(), agent_routes(),
+              variable_routes(), volume_routes(), csi_routes(), operator_routes(), cluster_routes(),
+              usage_routes(), enrollment_routes(), admission_routes()})
             for (const auto& route : family) list->push_back({&route, split(route.pattern.substr(1), '/')});
         return list;
     }();
@@ -153,7 +154,7 @@ void judge(const ExchangePtr& exchange, const Route& route) {
     request.set_right(std::string(route.right));
     const bool action = route.pattern.ends_with("/action");
     const bool of_alloc = action || route.pattern.starts_with("/v1/client/fs/") ||
-                          route.pattern.starts_with("/v1/client/alloc");
+                          route.pattern.find("/allocation/*/") != std::string_view::npos;
     if (of_alloc)
         request.set_alloc_id(action ? exchange->request.param_or("allocID", "") : exchange->args.back());
     request.set_task(exchange->request.param_or("task", ""));

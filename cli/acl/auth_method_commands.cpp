@@ -48,6 +48,13 @@ int show_method(Invocation& in, const model::ACLAuthMethod& method) {
                            {"Signing algorithms", with_commas(config.signing_algs())},
                            {"Claim mappings", mappings(config.claim_mappings())},
                            {"List claim mappings", mappings(config.list_claim_mappings())}}));
+    if (!config.has_oidc_client_assertion()) return kExitOk;
+    const auto& assertion = config.oidc_client_assertion();
+    in.io.line("\nOIDC Client Assertion\n\n" +
+               key_values({{"Key Source", assertion.key_source()},
+                           {"Algorithm", assertion.key_algorithm()},
+                           {"Audience", with_commas(assertion.audience())},
+                           {"Extra Headers", mappings(assertion.extra_headers())}}));
     return kExitOk;
 }
 
@@ -55,14 +62,14 @@ int show_method(Invocation& in, const model::ACLAuthMethod& method) {
 Status read_config(const Invocation& in, model::ACLAuthMethod& method) {
     auto text = in.text("config");
     if (text == "-" || text.starts_with('@')) {
-        DROVER_TRY(text, read_input(in, text == "-" ? text : text.substr(1), kConfigBytesMax));
+        DROVER_TRY(text, read_text_input(in, text == "-" ? text : text.substr(1), kConfigBytesMax));
     }
     method.clear_config();
     return model::json::decode(text, *method.mutable_config()).context("-config");
 }
 
 Status apply_flags(const Invocation& in, model::ACLAuthMethod& method) {
-    if (in.given("type")) method.set_type(in.text("type"));
+    if (in.given("type")) method.set_type(to_upper(in.text("type")));
     if (in.given("token-locality")) method.set_token_locality(in.text("token-locality"));
     if (in.given("token-name-format")) method.set_token_name_format(in.text("token-name-format"));
     if (in.given("max-token-ttl")) method.set_max_token_ttl(in.number("max-token-ttl"));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// version, status, agent-info, server members, monitor, system, operator.
+// version, status, agent-info, server members, system, operator.
 #include <istream>
 #include <iterator>
 #include <set>
@@ -8,7 +8,6 @@
 #include "base/host_port.h"
 #include "base/strings.h"
 #include "base/version.h"
-#include "cli/alloc/frames.h"
 #include "cli/framework/flags.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
@@ -59,6 +58,7 @@ int status(Invocation& in) {
         auto argv = split(verb, ' ');
         for (const auto& flag : general_flags())
             if (in.given(flag.name)) argv.push_back(fmt::format("-{}={}", flag.name, in.text(flag.name)));
+        if (in.on("ui") && verb != "namespace status" && verb != "quota status") argv.emplace_back("-ui");
         for (auto& flag : flags()) argv.push_back(flag);
         if (!id.empty()) argv.push_back(id);
         return run_command_line(argv, in.io);
@@ -173,27 +173,6 @@ int server_members(Invocation& in) {
     return kExitOk;
 }
 
-int monitor(Invocation& in) {
-    auto client = make_client(in);
-    if (!client) return kExitError;
-    api::QueryParams query = {{"log_level", in.text("log-level")}};
-    if (in.given("node-id")) {
-        auto id = resolve_node(in, *client, in.text("node-id"));
-        if (!id) return kExitError;
-        query.emplace_back("node_id", *id);
-    }
-    if (in.given("server-id")) query.emplace_back("server_id", in.text("server-id"));
-    FrameReader reader([&](const model::StreamFrame& frame) {
-        in.io.out(frame.data());
-        return true;
-    });
-    auto shown = client->stream("/v1/agent/monitor", query,
-                                [&](std::string_view bytes) { return reader.feed(bytes); });
-    if (shown) shown = reader.finish();
-    if (!shown) return fail(in, "Error starting monitor: {}", shown.error().message());
-    return kExitOk;
-}
-
 int system_gc(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -215,7 +194,7 @@ int operator_api(Invocation& in) {
     if (!client) return kExitError;
     auto path = in.args[0];
     if (!starts_with(path, "/")) path = "/" + path;
-    if (!starts_with(path, "/v1/")) path = "/v1" + path;
+    if (!starts_with(path, "/v1/") && !starts_with(path, "/.well-known/")) path = "/v1" + path;
     auto add = [&](const std::string& name, const std::string& value) {
         const bool said = path.find("?" + name + "=") != std::string::npos ||
                           path.find("&" + name + "=") != std::string::npos;
@@ -377,16 +356,6 @@ std::vector<Command> misc_commands() {
          .args = {0, 1, "This command takes up to one argument"},
          .run = status,
          .common = true},
-        {.name = "monitor",
-         .synopsis = "Streams an agent's log",
-         .usage = "[options]",
-         .flags = {{"log-level", kText, "The lowest level to show: TRACE, DEBUG, INFO, WARN or ERROR.",
-                    "INFO"},
-                   {"log-include-location", kBool, kIgnoredFlagHelp},
-                   {"node-id", kText, "Stream the log of this node's agent."},
-                   {"server-id", kText, "Stream the log of this server's agent."},
-                   {"json", kBool, kIgnoredFlagHelp}},
-         .run = monitor},
         {.name = "system gc", .synopsis = "Runs garbage collection now", .run = system_gc},
         {.name = "system reconcile summaries",
          .synopsis = "Reconciles the summaries of all registered jobs",

@@ -38,6 +38,15 @@ std::string keyring_name(const Message& block) {
     return name == settings.end() ? "" : name->second.string_value();
 }
 
+// A consul or vault block without a name configures the cluster "default".
+std::string merge_name(const Message& block, const FieldDescriptor* key) {
+    const auto* type = block.GetDescriptor();
+    const auto name = block.GetReflection()->GetString(block, key);
+    const bool cluster =
+        type == agentconfig::Consul::descriptor() || type == agentconfig::Vault::descriptor();
+    return cluster && name.empty() ? "default" : name;
+}
+
 void merge_message(Message& into, const Message& over);
 
 void merge_blocks(Message& into, const Message& over, const FieldDescriptor* field) {
@@ -48,8 +57,7 @@ void merge_blocks(Message& into, const Message& over, const FieldDescriptor* fie
         Message* same = nullptr;
         for (int k = 0; key && k < reflection->FieldSize(into, field); ++k) {
             Message* candidate = reflection->MutableRepeatedMessage(&into, field, k);
-            if (candidate->GetReflection()->GetString(*candidate, key) ==
-                    block.GetReflection()->GetString(block, key) &&
+            if (merge_name(*candidate, key) == merge_name(block, key) &&
                 keyring_name(*candidate) == keyring_name(block))
                 same = candidate;
         }
@@ -275,6 +283,7 @@ void set_template_defaults(agentconfig::Template& render) {
 
 void set_client_defaults(agentconfig::Client& client) {
     client.set_node_pool("default");
+    client.mutable_server_join()->set_retry_interval(30 * kSecond);
     client.set_bind_wildcard_default_host_network(true);
     client.set_min_dynamic_port(20000);
     client.set_max_dynamic_port(32000);

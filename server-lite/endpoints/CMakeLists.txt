@@ -2,6 +2,8 @@
 drover_server_module(
   SRCS
     acl/acl_endpoint.cpp
+    acl/acl_responses.cpp
+    acl/default_identities.cpp
     acl/identity_endpoint.cpp
     acl/login_endpoint.cpp
     common.cpp
@@ -15,6 +17,7 @@ drover_server_module(
     job/job_plan_endpoint.cpp
     job/job_status_endpoint.cpp
     job/job_version_endpoint.cpp
+    job/nomad_defaults.cpp
     job/scaling_endpoint.cpp
     job/service_endpoint.cpp
     node/client_allocs.cpp
@@ -25,6 +28,7 @@ drover_server_module(
     node/node_eval_endpoint.cpp
     node/node_identity_endpoint.cpp
     node/pool_endpoint.cpp
+    operator/admission_endpoint.cpp
     operator/cluster_endpoint.cpp
     operator/event_endpoint.cpp
     operator/keyring_endpoint.cpp
@@ -34,6 +38,7 @@ drover_server_module(
     operator/replication_endpoint.cpp
     operator/search_endpoint.cpp
     operator/snapshot_endpoint.cpp
+    operator/worker_endpoint.cpp
     registry.cpp
     variable/variable_admission.cpp
     variable/variable_endpoint.cpp

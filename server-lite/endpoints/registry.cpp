@@ -5,6 +5,7 @@ namespace drover::server {
 
 // Each of these functions is defined in the *_endpoint.cpp file of its service.
 void register_acl_endpoints(Endpoints&);
+void register_admission_endpoints(Endpoints&);
 void register_alloc_endpoints(Endpoints&, const DutyRef<RollingRestart>&);
 void register_cluster_endpoints(Endpoints&, const Membership&, ServerMetrics&, const DutyRef<Leader>&);
 void register_csi_controller_endpoints(Endpoints&, const DutyRef<CsiCalls>&);
@@ -20,7 +21,8 @@ void register_job_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_job_status_endpoints(Endpoints&);
 void register_job_version_endpoints(Endpoints&);
 void register_keyring_endpoints(Endpoints&, Keyring&, const DutyRef<KeyRotator>&);
-void register_login_endpoints(Endpoints&, Keyring&, IdentityProviders&, const DutyRef<KeyRotator>&);
+void register_login_endpoints(Endpoints&, Keyring&, IdentityProviders&, const DutyRef<KeyRotator>&,
+                              const DutyRef<Signer>&);
 void register_namespace_endpoints(Endpoints&, const Membership&);
 void register_node_endpoints(Endpoints&, const DutyRef<Heartbeats>&);
 void register_node_eval_endpoints(Endpoints&);
@@ -36,10 +38,12 @@ void register_snapshot_endpoints(Endpoints&, Keyring&, KeyExchange*, const DutyR
 void register_variable_endpoints(Endpoints&, Keyring&, const DutyRef<VariableLocks>&,
                                  const DutyRef<KeyRotator>&);
 void register_volume_endpoints(Endpoints&);
+void register_worker_endpoints(Endpoints&, WorkerPool&, const DutyRef<RemoteWorkers>&);
 
 void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     const auto duty = [&](auto member) { return duty_of(deps.leader, member); };
     register_acl_endpoints(e);
+    register_admission_endpoints(e);
     register_alloc_endpoints(e, duty(&Leader::restarts));
     register_cluster_endpoints(e, deps.membership, deps.metrics, deps.leader);
     register_csi_controller_endpoints(e, duty(&Leader::csi_calls));
@@ -55,7 +59,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_job_status_endpoints(e);
     register_job_version_endpoints(e);
     register_keyring_endpoints(e, deps.keyring, duty(&Leader::keys));
-    register_login_endpoints(e, deps.keyring, deps.providers, duty(&Leader::keys));
+    register_login_endpoints(e, deps.keyring, deps.providers, duty(&Leader::keys), duty(&Leader::signer));
     register_namespace_endpoints(e, deps.membership);
     register_node_endpoints(e, duty(&Leader::heartbeats));
     register_node_eval_endpoints(e);
@@ -69,6 +73,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_snapshot_endpoints(e, deps.keyring, deps.key_exchange, deps.leader);
     register_variable_endpoints(e, deps.keyring, duty(&Leader::locks), duty(&Leader::keys));
     register_volume_endpoints(e);
+    register_worker_endpoints(e, deps.workers, duty(&Leader::workers));
 }
 
 }  // namespace drover::server

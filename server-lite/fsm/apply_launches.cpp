@@ -60,11 +60,11 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
     }
     if (!parent || parent->stop())
         return make_error(Code::FailedPrecondition, "job \"{}\" was stopped just now", child.parent_id());
-    if (const auto& token = child.dispatch_idempotency_token(); !token.empty())
-        for (const auto& other : state.job_children(child.namespace_(), child.parent_id()))
-            if (other->dispatch_idempotency_token() == token)
-                return make_error(Code::FailedPrecondition, "job \"{}\" has this idempotency token",
-                                  other->id());
+    const auto token =
+        Jobs::token_key(child.namespace_(), child.parent_id(), child.dispatch_idempotency_token());
+    if (const auto same = state.jobs.in(Jobs::ByIdempotencyToken, token); !same.empty())
+        return make_error(Code::FailedPrecondition, "job \"{}\" has this idempotency token",
+                          same.front()->id());
     if (child.id().empty()) {
         child.set_id(periodic_id(state, *parent, launch.child_at()));
         child.set_name(child.id());
@@ -72,7 +72,7 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
     }
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = std::move(child);
-    *upsert.mutable_eval() = std::move(*launch.mutable_eval());
+    if (launch.has_eval()) *upsert.mutable_eval() = std::move(*launch.mutable_eval());
     upsert.set_enforce_index(true);  // the child must not exist yet
     return job_upsert(w, upsert);
 }

@@ -5,6 +5,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/admission/enforce.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/canaries.h"
@@ -110,9 +111,7 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
         const bool worth = healthy > std::max<int64_t>(0, seen.healthy) || update.reschedule_size() > 0;
         seen.healthy = healthy;
         if (worth) {
-            auto eval = new_eval(replica_.runtime, *job, model::kTriggerDeploymentWatcher);
-            eval.set_deployment_id(deployment_id);
-            *update.mutable_eval() = std::move(eval);
+            *update.mutable_eval() = deployment_eval(replica_.runtime, *job, *deployment);
             write(std::move(command), "advance deployment", deployment_id);
         }
     }
@@ -121,8 +120,7 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
         cmd::Command promote;
         auto& promotion = *promote.mutable_deployment_promotion();
         promotion.set_deployment_id(deployment_id);
-        *promotion.mutable_eval() = new_eval(replica_.runtime, *job, model::kTriggerDeploymentWatcher);
-        promotion.mutable_eval()->set_deployment_id(deployment_id);
+        *promotion.mutable_eval() = deployment_eval(replica_.runtime, *job, *deployment);
         write(std::move(promote), "promote canaries", deployment_id);
     }
     arm(*state, *deployment, seen);
@@ -175,6 +173,9 @@ cmd::DeploymentUpdate failure_of(const Replica& replica, const State& state,
             description += fmt::format(
                 " - not rolling back to stable job version {} as current job has same specification",
                 stable->version());
+        } else if (const auto allowed = admission::recheck(state, *stable); !allowed) {
+            description += fmt::format(" - not rolling back to stable job version {}: {}", stable->version(),
+                                       allowed.error().message());
         } else {
             description += fmt::format(" - rolling back to job version {}", stable->version());
             *update.mutable_revert()->mutable_job() = *stable;
@@ -189,11 +190,7 @@ cmd::DeploymentUpdate failure_of(const Replica& replica, const State& state,
     update.mutable_update()->set_deployment_id(deployment.id());
     update.mutable_update()->set_status(std::string(model::kDeploymentFailed));
     update.mutable_update()->set_description(std::move(description));
-    if (job) {
-        auto eval = new_eval(replica.runtime, *job, model::kTriggerDeploymentWatcher);
-        eval.set_deployment_id(deployment.id());
-        *update.mutable_eval() = std::move(eval);
-    }
+    if (job) *update.mutable_eval() = deployment_eval(replica.runtime, *job, deployment);
     return update;
 }
 

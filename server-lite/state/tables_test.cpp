@@ -416,8 +416,10 @@ class TablesTest : public ::testing::Test {
         apply(std::move(command));
     }
 
-    void enrollment() {
+    void admission_and_enrollment() {
         cmd::Command command;
+        command.mutable_admission_policy_upsert()->set_name(fmt::format("policy{}", state_.index % 4));
+        apply(command);
         auto& change = *command.mutable_enrollment_change();
         change.mutable_add_token()->set_id(name("token", 4));
         change.mutable_add_token()->set_expiration_time(INT64_MAX);
@@ -444,7 +446,7 @@ class TablesTest : public ::testing::Test {
             &TablesTest::signing_key,  &TablesTest::namespaces, &TablesTest::login,
             &TablesTest::launch,       &TablesTest::scaling,    &TablesTest::volume,
             &TablesTest::version_mark, &TablesTest::csi_volume, &TablesTest::node_pool,
-            &TablesTest::enrollment};
+            &TablesTest::admission_and_enrollment};
         (this->*kCommands[pick(kCommands.size())])();
     }
 

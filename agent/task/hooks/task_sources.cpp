@@ -34,13 +34,14 @@ std::shared_ptr<DependencyWatcher> make_task_watcher(TaskControl& control, const
                                                      DependencyWatcher::FileVersion version) {
     const auto& context = *control.context();
     const auto& alloc = *context.alloc;
-    TaskIdentity identity{.node_id = context.node->id(),
-                          .node_secret = context.node->secret_id(),
-                          .alloc_id = alloc.id(),
-                          .task = context.task->name(),
-                          .job_namespace = alloc.namespace_().empty() ? "default" : alloc.namespace_(),
-                          .own_variables = model::own_variables(alloc.job().id(), alloc.job().parent_id(),
-                                                                alloc.task_group(), context.task->name())};
+    TaskIdentity identity{
+        .node_id = context.node->id(),
+        .node_secret = context.node->secret_id(),
+        .alloc_id = alloc.id(),
+        .task = context.task->name(),
+        .job_namespace = alloc.namespace_().empty() ? "default" : alloc.namespace_(),
+        .own_variables = model::own_variables(alloc.job().id(), model::root_parent_id(alloc.job()),
+                                              alloc.task_group(), context.task->name())};
     auto consul_token = [tokens = sources.tokens, owner = Tokens::Owner(alloc.id(), context.task->name())] {
         const auto token = tokens->find(owner, "consul");
         return token ? token->secret() : std::string();
@@ -51,13 +52,17 @@ std::shared_ptr<DependencyWatcher> make_task_watcher(TaskControl& control, const
         if (result) store.redact(secret_source(dependency), secret_values(dependency, *result));
         on_result(dependency, std::move(result));
     };
+    const auto& config = context.client->template_();
     return std::make_shared<DependencyWatcher>(
         control.strand(), sources.pool,
         DependencyWatcher::Sources{.cluster = &sources.cluster,
                                    .consul = find_consul(sources.consuls, context.consul_cluster()),
                                    .consul_token = std::move(consul_token),
                                    .vault = vault_of(control, sources, use),
-                                   .consul_max_stale_ns = context.client->template_().max_stale()},
+                                   .consul_max_stale_ns = config.max_stale(),
+                                   .consul_wait_ns = config.block_query_wait(),
+                                   .use_agent_consul_token = !config.has_use_client_consul_token() ||
+                                                             config.use_client_consul_token()},
         std::move(identity), std::move(version), std::move(record_secrets));
 }
 

@@ -5,7 +5,9 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/dispatch.pb.h"
+#include "server-lite/admission/enforce.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/leader/periodic_dispatcher.h"
 
 namespace drover::server {
@@ -22,8 +24,9 @@ constexpr size_t kPayloadBytesMax = 16 << 10;
 // Returns the child job that the log entry at `index` created, or null.
 template <class Request>
 JobPtr child_created_at(const Request& request, const State& state, uint64_t index) {
-    for (const auto& child : state.job_children(namespace_of(request.write()), request.job_id()))
-        if (child->create_index() == index) return child;
+    const auto ns = namespace_of(request.write());
+    for (const auto& eval : state.evals.in(Evals::ByCreation, ordered_key(ns, index)))
+        if (auto child = state.job(ns, eval->job_id()); child && child->create_index() == index) return child;
     return nullptr;
 }
 
@@ -35,7 +38,7 @@ JobDispatchResponse dispatched(const JobPtr& child, const State& state, uint64_t
     response.set_dispatched_job_id(child->id());
     response.set_job_create_index(index);
     response.set_eval_id(eval_created_at(index, state, child->namespace_(), child->id()));
-    response.set_eval_create_index(index);
+    if (!response.eval_id().empty()) response.set_eval_create_index(index);
     return response;
 }
 
@@ -56,8 +59,6 @@ PeriodicForceResponse forced_at(const PeriodicForceRequest& request, const State
 // Returns the parent job. Fails if it is missing or stopped.
 template <class Request>
 Result<JobPtr> launchable_parent(const State& state, const Request& request) {
-    if (state.config().reject_job_registration())
-        return make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled");
     const auto ns = namespace_of(request.write());
     auto job = state.job(ns, request.job_id());
     if (!job)
@@ -123,13 +124,17 @@ Result<cmd::JobLaunch> launch_of(const Replica& replica, const Job& parent,
     for (const auto& [key, value] : request.meta()) (*child.mutable_meta())[key] = value;
     for (const auto& key : parent.parameterized_job().meta_optional())
         (*child.mutable_meta())[key];  // optional keys default to ""
-    *launch.mutable_eval() = new_eval(replica.runtime, child, model::kTriggerJobRegister);
+    if (!model::is_periodic_active(child))
+        *launch.mutable_eval() = new_eval(replica.runtime, child, model::kTriggerJobRegister);
     return launch;
 }
 
-void dispatch_job(Replica& replica, const std::shared_ptr<const JobDispatchRequest>& request,
-                  Reply<JobDispatchResponse> done) {
-    const auto parent = launchable_parent(*replica.store.snapshot(), *request);
+void dispatch_job(Replica& replica, TokenResolver& resolver,
+                  const std::shared_ptr<const JobDispatchRequest>& request, Reply<JobDispatchResponse> done) {
+    const auto before = replica.store.snapshot();
+    const auto caller = resolve_submitter(resolver, *before, request->write());
+    if (!caller) return done(caller.error());
+    const auto parent = launchable_parent(*before, *request);
     if (!parent) return done(parent.error());
     if (!model::is_parameterized(**parent))
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not parameterized: run it instead",
@@ -139,45 +144,63 @@ void dispatch_job(Replica& replica, const std::shared_ptr<const JobDispatchReque
     const auto respond_if_duplicate = [&replica, request, done] {
         if (request->idempotency_token().empty()) return false;
         const auto state = replica.store.snapshot();
-        for (const auto& child : state->job_children(namespace_of(request->write()), request->job_id())) {
-            if (child->dispatch_idempotency_token() != request->idempotency_token()) continue;
-            JobDispatchResponse response;
-            response.mutable_meta()->set_index(child->modify_index());
-            response.set_dispatched_job_id(child->id());
-            response.set_job_create_index(child->create_index());
-            done(std::move(response));
-            return true;
-        }
-        return false;
+        const auto children = state->jobs.in(
+            Jobs::ByIdempotencyToken,
+            Jobs::token_key(namespace_of(request->write()), request->job_id(), request->idempotency_token()));
+        if (children.empty()) return false;
+        const auto& child = *children.front();
+        JobDispatchResponse response;
+        response.mutable_meta()->set_index(child.modify_index());
+        response.set_dispatched_job_id(child.id());
+        response.set_job_create_index(child.create_index());
+        done(std::move(response));
+        return true;
     };
     if (respond_if_duplicate()) return;
     auto launch = launch_of(replica, **parent, *request);
     if (!launch) return done(std::move(launch).error());
+    std::string warnings;
+    if (auto allowed = admission::enforce(
+            *before, {launch->child(), **caller, "dispatch", request->policy_override()}, warnings);
+        !allowed)
+        return done(std::move(allowed).error());
     auto command = command_for(request->write());
     const auto id = launch->child().id();
     *command.mutable_job_launch() = std::move(*launch);
-    replica.propose(std::move(command),
-                    [&replica, request, id, done, respond_if_duplicate](const Result<uint64_t>& index) {
-                        if (!index) {
-                            // A concurrent request with the same idempotency token may have won.
-                            if (!respond_if_duplicate()) done(index.error());
-                            return;
-                        }
-                        const auto state = replica.store.snapshot();
-                        done(dispatched(state->job(namespace_of(request->write()), id), *state, *index));
-                    });
+    replica.propose(std::move(command), [&replica, request, id, warnings, done,
+                                         respond_if_duplicate](const Result<uint64_t>& index) {
+        if (!index) {
+            // A concurrent request with the same idempotency token may have won.
+            if (!respond_if_duplicate()) done(index.error());
+            return;
+        }
+        const auto state = replica.store.snapshot();
+        auto response = dispatched(state->job(namespace_of(request->write()), id), *state, *index);
+        response.set_warnings(warnings);
+        done(std::move(response));
+    });
 }
 
-void force_periodic(Replica& replica, const std::shared_ptr<const PeriodicForceRequest>& request,
+void force_periodic(Replica& replica, TokenResolver& resolver,
+                    const std::shared_ptr<const PeriodicForceRequest>& request,
                     Reply<PeriodicForceResponse> done) {
-    const auto parent = launchable_parent(*replica.store.snapshot(), *request);
+    const auto before = replica.store.snapshot();
+    const auto caller = resolve_submitter(resolver, *before, request->write());
+    if (!caller) return done(caller.error());
+    const auto parent = launchable_parent(*before, *request);
     if (!parent) return done(parent.error());
     if (!model::is_periodic(**parent))
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not periodic", request->job_id()));
+    if (model::is_parameterized(**parent))
+        return done(make_error(Code::InvalidArgument,
+                               "job {:?} is parameterized: dispatch it, and force the dispatched job",
+                               request->job_id()));
     if (!model::is_periodic_active(**parent))
         return done(make_error(Code::InvalidArgument,
                                "job \"{}\" is disabled: its periodic block has enabled = false",
                                request->job_id()));
+    if (auto allowed = admission::recheck(*before, **parent); !allowed)
+        return done(std::move(allowed).error());
     auto command = command_for(request->write());
     *command.mutable_job_launch() = periodic_launch(replica.runtime, **parent, replica.runtime.unix_now());
     propose_and_reply(replica, std::move(command), std::move(done), std::bind_front(forced_at, *request));
@@ -186,12 +209,12 @@ void force_periodic(Replica& replica, const std::shared_ptr<const PeriodicForceR
 }  // namespace
 
 void register_dispatch_endpoints(Endpoints& e) {
-    auto& replica = e.replica();
     e.write<JobDispatchRequest, JobDispatchResponse>(
-        "Dispatch.Job", [&replica](auto r, auto done) { dispatch_job(replica, r, done); }, dispatched_at);
+        "Dispatch.Job", [&e](auto r, auto done) { dispatch_job(e.replica(), e.resolver(), r, done); },
+        dispatched_at);
     e.write<PeriodicForceRequest, PeriodicForceResponse>(
-        "Dispatch.ForcePeriodic", [&replica](auto r, auto done) { force_periodic(replica, r, done); },
-        forced_at);
+        "Dispatch.ForcePeriodic",
+        [&e](auto r, auto done) { force_periodic(e.replica(), e.resolver(), r, done); }, forced_at);
 }
 
 }  // namespace drover::server

@@ -6,11 +6,14 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/endpoints/acl/default_identities.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/job/nomad_defaults.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
 
 namespace drover::server {
@@ -29,6 +32,23 @@ model::CanonicalizeOptions defaults_of(const agentconfig::Server& config, const 
     if (const auto of = state.namespaces.get(ns))
         if (const auto& pool = of->node_pool_configuration().default_(); !pool.empty()) out.node_pool = pool;
     return out;
+}
+
+Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state,
+                                    const cluster::WriteOptions& write) {
+    DROVER_TRY(auto caller, resolver.resolve(state, write.auth_token()));
+    if (state.config().reject_job_registration() && !(resolver.enabled() && caller->rights.management()))
+        return make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled");
+    return caller;
+}
+
+Status check_payload(const State& state, const Job& job) {
+    if (job.payload().empty()) return {};
+    if (const auto stored = state.job(job.namespace_(), job.id()); stored && !stored->payload().empty())
+        return {};
+    return make_error(Code::InvalidArgument,
+                      "job {:?} has a payload: register the parameterized job without it, and dispatch that",
+                      job.id());
 }
 
 void keep_parent(const State& state, Job& job) {
@@ -105,6 +125,7 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         return make_error(Code::InvalidArgument, "missing job for registration");
     DROVER_CHECK(model::check_size(job));
     if (job.namespace_().empty()) job.set_namespace_(namespace_of(write));
+    DROVER_CHECK(check_payload(state, job));
     keep_parent(state, job);
     DROVER_CHECK(fit_to_region(job, replica.region));
     // "global" is also what Nomad's clients write into jobs that name no region.
@@ -113,6 +134,7 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         return make_error(Code::InvalidArgument, "job \"{}\" is of region \"{}\", this is region \"{}\"",
                           job.id(), job.region(), replica.region);
     auto notes = model::job_warnings(job);
+    add_exposed_identities(*replica.options.config, job);
     model::canonicalize(job, defaults_of(replica.config, state, job.namespace_()));
     note_unmet_requirements(state, job, Redactor(resolver, state, write.auth_token()).can_read_nodes(),
                             notes);
@@ -124,6 +146,10 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         return make_error(Code::InvalidArgument, "job ID contains a null character");
     DROVER_CHECK(model::validate(job, {replica.config.job_max_priority(), replica.config.job_max_count()}));
     DROVER_CHECK(admit_schedule(replica.runtime, job));
+    if (model::is_periodic_active(job) && model::is_parameterized(job) && state::feature_level(state) < 2)
+        return make_error(
+            Code::FailedPrecondition,
+            "a job that is both periodic and parameterized needs feature level 2: upgrade all servers first");
     if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
     if (const auto errors = driver_configs.validate(state, job, places); !errors.empty())
         return Error(Code::InvalidArgument, model::format_errors(errors));
@@ -134,6 +160,7 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
             "job {:?} is in nonexistent node pool {:?}: create it with `drover node pool apply`", job.id(),
             job.node_pool());
     const auto existing = state.job(job.namespace_(), job.id());
+    if (existing) keep_nomad_defaults(*replica.options.config, *existing, job);
     return existing ? may_follow(*existing, job) : Status();
 }
 

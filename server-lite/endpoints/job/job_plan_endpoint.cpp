@@ -6,6 +6,7 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/admission/enforce.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
@@ -58,10 +59,16 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
                             request.config_places(), *response.mutable_warnings());
         !status)
         return done(std::move(status).error());
+    const auto caller = resolver.resolve(*copy, request.write().auth_token());
+    if (!caller) return done(caller.error());
+    if (auto allowed = admission::enforce(*copy, {job, **caller, "register", request.policy_override()},
+                                          *response.mutable_warnings());
+        !allowed)
+        return done(std::move(allowed).error());
     const auto existing = copy->job(job.namespace_(), job.id());
     if (existing) response.set_job_modify_index(existing->job_modify_index());
     response.set_index(response.job_modify_index());
-    if (model::is_periodic_active(job))
+    if (model::is_periodic_active(job) && !model::is_parameterized(job))
         response.set_next_periodic_launch(
             model::next_launch(job.periodic(), replica.runtime.unix_now()).value_or(0));
     cmd::Command command;
@@ -101,6 +108,7 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     if (job.namespace_().empty()) job.set_namespace_(namespace_of(request.write()));
     if (auto fitted = fit_to_region(job, replica.region); !fitted) return done(std::move(fitted).error());
     const auto state = replica.store.snapshot();
+    const auto payload = check_payload(*state, job);
     keep_parent(*state, job);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(replica.config, *state, job.namespace_()));
@@ -110,6 +118,7 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     response.set_driver_config_validated(true);
     auto errors =
         model::validation_errors(job, {replica.config.job_max_priority(), replica.config.job_max_count()});
+    if (!payload) errors.push_back(payload.error().message());
     if (auto may = admit_to_namespace(*state, job); !may) errors.push_back(may.error().message());
     if (errors.empty())
         if (auto may = admit_schedule(replica.runtime, job); !may) errors.push_back(may.error().message());

@@ -4,7 +4,9 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/scaling.pb.h"
+#include "server-lite/admission/enforce.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
 
 namespace drover::server {
@@ -61,11 +63,11 @@ Result<cmd::JobUpsert> with_count(const Replica& replica, const State& state, co
     return upsert;
 }
 
-void scale(Replica& replica, const std::shared_ptr<const JobScaleRequest>& request,
+void scale(Replica& replica, TokenResolver& resolver, const std::shared_ptr<const JobScaleRequest>& request,
            Reply<JobRegisterResponse> done) {
     const auto state = replica.store.snapshot();
-    if (state->config().reject_job_registration())
-        return done(make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled"));
+    const auto caller = resolve_submitter(resolver, *state, request->write());
+    if (!caller) return done(caller.error());
     const auto ns = namespace_of(request->write());
     const auto job = state->job(ns, request->job_id());
     if (!job) return done(make_error(Code::NotFound, "job {:?} not found", request->job_id()));
@@ -87,14 +89,24 @@ void scale(Replica& replica, const std::shared_ptr<const JobScaleRequest>& reque
     event.set_message(request->message());
     event.set_error(request->error());
     if (request->has_meta()) *event.mutable_meta() = request->meta();
+    std::string warnings;
     if (request->has_count()) {
         auto upsert = with_count(replica, *state, *job, group->name(), *request);
         if (!upsert) return done(std::move(upsert).error());
+        if (auto allowed = admission::enforce(
+                *state, {upsert->job(), **caller, "scale", request->policy_override()}, warnings);
+            !allowed)
+            return done(std::move(allowed).error());
         event.set_count(request->count());
         if (upsert->has_eval()) event.set_eval_id(upsert->eval().id());
         *scaling.mutable_job() = std::move(*upsert);
     }
-    propose_and_reply(replica, std::move(command), std::move(done), std::bind_front(scaled_at, *request));
+    propose_and_reply(replica, std::move(command), std::move(done),
+                      [request, warnings](const State& after, uint64_t index) {
+                          auto response = scaled_at(*request, after, index);
+                          response.set_warnings(warnings);
+                          return response;
+                      });
 }
 
 // Reports each task group's desired and actual allocation counts. Canaries are not counted, because they run
@@ -167,7 +179,7 @@ Result<uint64_t> find_policy(const Endpoints& e, const cluster::ScalingPolicyQue
 
 void register_scaling_endpoints(Endpoints& e) {
     e.write<JobScaleRequest, JobRegisterResponse>(
-        "Scaling.Scale", [&replica = e.replica()](auto r, auto done) { scale(replica, r, std::move(done)); },
+        "Scaling.Scale", [&e](auto r, auto done) { scale(e.replica(), e.resolver(), r, std::move(done)); },
         scaled_at);
     e.read<cluster::JobGetRequest, cluster::JobScaleStatusResponse>(
         "Scaling.Status",

@@ -18,9 +18,11 @@ void register_replication_endpoints(Endpoints& e) {
     e.list<ListRequest, ReplicationResponse>(
         "Replication.Read",
         {TableId::Namespaces, TableId::Quotas, TableId::AccessPolicies, TableId::AccessRoles,
-         TableId::AccessTokens, TableId::AuthMethods, TableId::BindingRules, TableId::NodePools},
+         TableId::AccessTokens, TableId::AuthMethods, TableId::BindingRules, TableId::AdmissionPolicies,
+         TableId::NodePools},
         [&resolver = e.resolver()](const ListRequest& r, const State& s, const ListFilter&,
                                    ReplicationResponse& out) -> Status {
+            copy_rows<AdmissionPolicies>(s, *out.mutable_admission_policies());
             copy_rows<NodePools>(s, *out.mutable_node_pools());
             copy_rows<Namespaces>(s, *out.mutable_namespaces());
             copy_rows<Quotas>(s, *out.mutable_quotas());

@@ -1,7 +1,7 @@
 # What this version does not act on yet.
 server {
-  redundancy_zone = "rack-1"
+  raft_protocol = 2
 }
 vault {
-  token = "of-older-versions"
+  connection_retry_interval = "30s"
 }
