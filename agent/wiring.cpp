@@ -52,7 +52,8 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
 std::vector<AllocHook> alloc_hooks(const AgentComponents& agent) {
     const HandoverDeps handover{agent.cluster, agent.peers, agent.node()->secret_id(),
                                 agent.client.alloc_dir()};
-    const NetworkDeps network{agent.pool, agent.networks, agent.driver, agent.node, agent.region, agent.client.alloc_dir()};
+    const NetworkDeps network{agent.pool, agent.networks, agent.driver,
+                              agent.node, agent.region,   agent.client.alloc_dir()};
     const GroupServiceDeps services{agent.services, agent.tokens, agent.node, agent.region};
     return {
         // Runs first, because the allocations that this one replaces may still hold volumes and ports.

@@ -15,7 +15,8 @@ Result<std::string> dump_client_state(const std::string& directory) {
     auto path = join_path(directory, "client/state.db");
     if (!path_exists(path)) path = join_path(directory, "state.db");
     if (!path_exists(path))
-        return make_error(Code::NotFound, "{}: no readable client/state.db; expected a client's data_dir", directory);
+        return make_error(Code::NotFound, "{}: no readable client/state.db; expected a client's data_dir",
+                          directory);
     DROVER_TRY(const auto contents, Store::read(path));
     const auto encode = [](const google::protobuf::Message& message) {
         return json::parse(model::json::encode(message), nullptr, false);

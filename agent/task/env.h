@@ -52,7 +52,8 @@ TaskEnv group_env(const model::Allocation& alloc, const model::TaskGroup& group,
 std::string interpolate(std::string_view text, const TaskEnv& env);
 
 // Sets a variable, and interpolates the `env` entries that refer to it again. Returns all changed variables.
-std::map<std::string, std::string> add_variable(TaskEnv& env, const std::string& name, const std::string& value);
+std::map<std::string, std::string> add_variable(TaskEnv& env, const std::string& name,
+                                                const std::string& value);
 
 // Once they are known: what the task's env block makes of them, which the environment has then.
 std::map<std::string, std::string> add_secrets(TaskEnv& env, const model::Task& task,

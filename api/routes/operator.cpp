@@ -72,10 +72,10 @@ void set_autopilot(const ExchangePtr& exchange) {
     ports::call<cluster::SetAutopilotResponse>(
         exchange->cluster(), "Operator.SetAutopilot", std::move(request),
         [exchange](Result<cluster::SetAutopilotResponse> response) {
-        if (response) return exchange->reply_json(response->updated() ? "true" : "false");
-        if (response.error().code() == Code::InvalidArgument)
-            return exchange->fail(400, response.error().message());
-        exchange->fail(response.error());
+            if (response) return exchange->reply_json(response->updated() ? "true" : "false");
+            if (response.error().code() == Code::InvalidArgument)
+                return exchange->fail(400, response.error().message());
+            exchange->fail(response.error());
         },
         exchange->cancel);
 }

@@ -10,7 +10,8 @@
 namespace drover::cli {
 
 Status open_in_browser(const std::string& url) {
-    if (!url.starts_with("http")) return Error(Code::InvalidArgument, "the agent's address is not an HTTP URL");
+    if (!url.starts_with("http"))
+        return Error(Code::InvalidArgument, "the agent's address is not an HTTP URL");
     auto program = find_program("xdg-open");
     if (!program) return Error(Code::NotFound, "xdg-open is not installed");
     std::string argument = url;

@@ -75,14 +75,17 @@ complete -c drover -f -a '(__drover_complete)'
 Status edit_startup_files(const Invocation& in, bool install) {
     constexpr std::pair<const char*, const char*> kLines[] = {
         {".bashrc", "source <(drover completion bash)\n"},
-        {".zshrc", "(( $+functions[compdef] )) || { autoload -U compinit; compinit }; source <(drover completion zsh)\n"},
+        {".zshrc",
+         "(( $+functions[compdef] )) || { autoload -U compinit; compinit }; source <(drover completion "
+         "zsh)\n"},
         {".config/fish/config.fish", "drover completion fish | source\n"}};
     const char* home = std::getenv("HOME");
     if (!home) return Error(Code::FailedPrecondition, "HOME is not set");
     bool found = false;
     for (const auto& [name, line] : kLines) {
         std::error_code missing;
-        const std::string path = std::filesystem::canonical(join_path(home, name), missing);  // keeps symlinks intact
+        const std::string path =
+            std::filesystem::canonical(join_path(home, name), missing);  // keeps symlinks intact
         struct stat info {};
         if (missing || ::stat(path.c_str(), &info) != 0) continue;
         found = true;
@@ -128,8 +131,16 @@ std::vector<Command> completion_commands() {
          .general = General::None,
          .args = one_argument("bash, zsh or fish"),
          .run = completion_script},
-        {.name = "-autocomplete-install", .synopsis = "Adds completion to the shells' startup files", .general = General::None, .run = install_completion, .hidden = true},
-        {.name = "-autocomplete-uninstall", .synopsis = "Removes completion from the shells' startup files", .general = General::None, .run = install_completion, .hidden = true},
+        {.name = "-autocomplete-install",
+         .synopsis = "Adds completion to the shells' startup files",
+         .general = General::None,
+         .run = install_completion,
+         .hidden = true},
+        {.name = "-autocomplete-uninstall",
+         .synopsis = "Removes completion from the shells' startup files",
+         .general = General::None,
+         .run = install_completion,
+         .hidden = true},
     };
 }
 

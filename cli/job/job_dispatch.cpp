@@ -16,7 +16,8 @@ int wait_for_dispatched(Invocation& in, api::ClientOptions options, const JobNam
     options.namespace_name = name.namespace_name;  // the user may have given "*"
     auto client = api::Client::create(std::move(options));
     model::Job job;
-    if (const auto read = client ? client->get_message(job_path(name.id), job) : Status(client.error()); !read)
+    if (const auto read = client ? client->get_message(job_path(name.id), job) : Status(client.error());
+        !read)
         return fail(in, "Error reading job {}: {}", quoted(name.id), read.error().message());
     if (const auto why = cannot_wait_for(job); !why.empty()) return fail_text(in, why);
     return wait_for_job(in, *client, name.id, job.job_modify_index());
@@ -100,7 +101,8 @@ std::vector<Command> job_dispatch_commands() {
               {"priority", kInt, "The new job's priority. Default: the parent job's priority."},
               kPolicyOverride,
               kDetach,
-              {"wait", kBool, "Wait for the job to finish. Exit with 3 if it fails, as `job run -wait` does."},
+              {"wait", kBool,
+               "Wait for the job to finish. Exit with 3 if it fails, as `job run -wait` does."},
               kVerbose,
               kUi},
          .args = {1, 2, "This command takes one or two arguments: <parameterized job> [input source]"},

@@ -19,7 +19,8 @@ Status check_agent_stats(const Invocation& in, api::Client& client) {
     };
     const auto require = [&](std::string_view what, int64_t found, std::string_view flag) -> Status {
         if (found >= in.number(flag)) return {};
-        return make_error(Code::Unavailable, "known {}: {}, expected at least {}", what, found, in.number(flag));
+        return make_error(Code::Unavailable, "known {}: {}, expected at least {}", what, found,
+                          in.number(flag));
     };
     if (const auto peers = parse_int(stat("raft", "num_peers"))) return require("peers", *peers, "min-peers");
     const auto heartbeat = stat("client", "last_heartbeat"), ttl = stat("client", "heartbeat_ttl");
@@ -40,14 +41,16 @@ int check_agent(Invocation& in) {
 }  // namespace
 
 std::vector<Command> check_commands() {
-    return {{.name = "check",
-             .synopsis = "Checks an agent's health for a monitoring system",
-             .usage = "[options]",
-             .description = "Exits with 0 if the agent is healthy, and otherwise with 2, which Nagios treats as critical. "
-                            "A client is unhealthy if its heartbeat is overdue.",
-             .flags = {{"min-peers", kInt, "The number of other voters that a server must know.", "0"},
-                       {"min-servers", kInt, "The number of servers that a client must know.", "1"}},
-             .run = check_agent}};
+    return {
+        {.name = "check",
+         .synopsis = "Checks an agent's health for a monitoring system",
+         .usage = "[options]",
+         .description =
+             "Exits with 0 if the agent is healthy, and otherwise with 2, which Nagios treats as critical. "
+             "A client is unhealthy if its heartbeat is overdue.",
+         .flags = {{"min-peers", kInt, "The number of other voters that a server must know.", "0"},
+                   {"min-servers", kInt, "The number of servers that a client must know.", "1"}},
+         .run = check_agent}};
 }
 
 }  // namespace drover::cli

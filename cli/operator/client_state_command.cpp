@@ -19,8 +19,9 @@ std::vector<Command> client_state_commands() {
     return {{.name = "operator client-state",
              .synopsis = "Prints a client's stored allocations and tasks as JSON",
              .usage = "<path>",
-             .description = "The path is the client's data directory. The agent may be running or stopped. The output "
-                            "includes job specifications.",
+             .description =
+                 "The path is the client's data directory. The agent may be running or stopped. The output "
+                 "includes job specifications.",
              .general = General::None,
              .args = one_argument("<path>"),
              .run = print_client_state}};

@@ -93,22 +93,33 @@ templates::Value sprig_date(templates::Call& c) {
     constexpr int64_t kSecondsMax = INT64_MAX / kSecond;
     const bool is_seconds = is_integer(c[1]) && !c[1].is(templates::kTime);
     return templates::format_time(
-        is_seconds ? std::clamp(as_int64(c[1]), -kSecondsMax, kSecondsMax) * kSecond : time_of(c[1]), c.text(0));
+        is_seconds ? std::clamp(as_int64(c[1]), -kSecondsMax, kSecondsMax) * kSecond : time_of(c[1]),
+        c.text(0));
 }
 
 constexpr templates::JsonStyle kPlain{.indent = "", .escape_html = false};
 constexpr templates::Function kFunctions[] = {
     {"sprig_date", "sv", sprig_date},
-    {"sprig_env", "s", [](templates::Call& c) -> templates::Value { return c.run.sources->environment(c.text(0)).value_or(""); }},
-    {"sprig_now", "", [](templates::Call& c) -> templates::Value { return {c.run.sources->now(), templates::kTime}; }},
+    {"sprig_env", "s",
+     [](templates::Call& c) -> templates::Value {
+         return c.run.sources->environment(c.text(0)).value_or("");
+     }},
+    {"sprig_now", "",
+     [](templates::Call& c) -> templates::Value {
+         return {c.run.sources->now(), templates::kTime};
+     }},
     {"json", "v", [](templates::Call& c) -> templates::Value { return to_json(c[0], kPlain); }},
     {"toJSON", "v", [](templates::Call& c) -> templates::Value { return to_json(c[0], kPlain); }}};
 
 }  // namespace
 
 Result<std::string> render_template(std::string_view text, const model::Value& data) {
-    DROVER_TRY(auto parsed, templates::Template::parse(std::string(text), {},
-                                                       {templates::builtin_functions(), kFunctions, templates::sprig_text_functions(), templates::sprig_list_functions(), templates::sprig_value_functions(), templates::sprig_path_functions(), templates::sprig_secret_functions()}));
+    DROVER_TRY(auto parsed,
+               templates::Template::parse(
+                   std::string(text), {},
+                   {templates::builtin_functions(), kFunctions, templates::sprig_text_functions(),
+                    templates::sprig_list_functions(), templates::sprig_value_functions(),
+                    templates::sprig_path_functions(), templates::sprig_secret_functions()}));
     ProcessSources sources;
     DROVER_TRY(auto out, parsed.render(&sources, converted(data)));
     return std::move(out.text);

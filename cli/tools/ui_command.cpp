@@ -27,7 +27,8 @@ Result<std::string> find_ui_page(api::Client& client, const std::string& prefix)
         for (const auto& id : field(field(found, "Matches"), context).list_value().values()) {
             page = fmt::format("/ui/{}/{}", section, api::escape_segment(id.string_value()));
             if (const auto& name = client.options().namespace_name; context == "jobs" && !name.empty()) {
-                if (name == "*") return Error(Code::InvalidArgument, "give the job's namespace with -namespace");
+                if (name == "*")
+                    return Error(Code::InvalidArgument, "give the job's namespace with -namespace");
                 page += "@" + api::escape_segment(name);
             }
             if (id.string_value() == prefix) return page;
@@ -36,7 +37,8 @@ Result<std::string> find_ui_page(api::Client& client, const std::string& prefix)
     }
     if (ids.empty()) return make_error(Code::NotFound, "Unable to resolve ID: {:?}", prefix);
     if (ids.size() > 1)
-        return make_error(Code::InvalidArgument, "Multiple matches found for id {:?}: {}", prefix, join(ids, ", "));
+        return make_error(Code::InvalidArgument, "Multiple matches found for id {:?}: {}", prefix,
+                          join(ids, ", "));
     return page;
 }
 

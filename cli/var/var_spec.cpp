@@ -51,7 +51,8 @@ Status read_spec(Invocation& in, const std::string& argument, const std::string&
                  model::Variable& variable) {
     DROVER_TRY(auto text, read_argument(in, argument));
     const auto name = argument == "-" ? std::string("stdin") : argument.substr(1);
-    const bool is_hcl = ends_with(to_lower(name), ".hcl") || (format == "hcl" && !ends_with(to_lower(name), ".json"));
+    const bool is_hcl =
+        ends_with(to_lower(name), ".hcl") || (format == "hcl" && !ends_with(to_lower(name), ".json"));
     if (is_hcl) return parse_spec_hcl(text, name, variable);
     const auto decoded = model::json::decode(text, variable);
     if (decoded) return {};

@@ -100,7 +100,7 @@ struct HostView {
         std::string source;       // on this machine
         std::string destination;  // for the task
         bool is_directory = true;
-        bool writable = false;    // changes go to `source`
+        bool writable = false;  // changes go to `source`
         friend bool operator==(const Entry&, const Entry&) = default;
     };
     struct Symlink {

@@ -341,7 +341,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
 
     DROVER_CHECK(make_dirs(dir, 0700));  // trusted path: driver state
     DROVER_CHECK(pin_task_image(host, join_path(dir, kPinnedImage), bundle)
-.context(isolation.image_dir.empty() ? "task directory" : "image_dir"));
+                     .context(isolation.image_dir.empty() ? "task directory" : "image_dir"));
     if (bundle.id_map) {
         bundle.root = walkable_root(dir);
         DROVER_CHECK(make_run_dir(bundle.root, 0755, dir));
@@ -365,8 +365,8 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     if (network && network->hosts && !network->hosts->address.empty()) {
         DROVER_CHECK(add_etc_file(dir, "hosts", hosts_file(*network->hosts), bundle));
     }
-    if (!bundle.id_map && isolation.readonly_rootfs && isolation.image_dir.empty() && host.task_image.empty() &&
-        has_all_places(host, bundle.mounts))
+    if (!bundle.id_map && isolation.readonly_rootfs && isolation.image_dir.empty() &&
+        host.task_image.empty() && has_all_places(host, bundle.mounts))
         bundle.root = shared_root(state_dir() + "/." + name() + "-roots", host);
     DROVER_CHECK(make_root(bundle.root, host, kMountPoints));
     if (bundle.id_map)

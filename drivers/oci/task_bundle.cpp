@@ -220,7 +220,8 @@ std::vector<ViewEntry> view_of(const Bundle& bundle, const HostView& host) {
         view.push_back({it->destination, it->source});
     for (auto it = bundle.overlays.rbegin(); it != bundle.overlays.rend(); ++it)
         view.push_back({it->destination, it->lower});
-    for (const HostView::Symlink& link : host.symlinks) view.push_back({.task_path = link.destination, .host_path = link.source, .link_target = link.target});
+    for (const HostView::Symlink& link : host.symlinks)
+        view.push_back({.task_path = link.destination, .host_path = link.source, .link_target = link.target});
     for (ViewEntry& entry : view) entry.untrusted_parents = host.in_task_image(entry.host_path);
     return view;
 }

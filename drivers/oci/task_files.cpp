@@ -39,7 +39,8 @@ class RootMerger {
         const auto link = take_at(root_.symlinks, path);
         if (S_ISDIR(file.mode)) {
             if (mount || link) DROVER_CHECK(expand(path, link));
-            if (std::ranges::any_of(root_.entries, is_below) || std::ranges::any_of(root_.symlinks, is_below)) {
+            if (std::ranges::any_of(root_.entries, is_below) ||
+                std::ranges::any_of(root_.symlinks, is_below)) {
                 DROVER_TRY(const auto dir, Directory::from(std::move(file)));
                 DROVER_TRY(const auto names, dir.list());
                 for (const auto& child : names) DROVER_CHECK(add(dir, child, join_path(path, child)));
@@ -112,7 +113,8 @@ Status add_task_files(const std::string& task_dir, const std::vector<std::string
     RootMerger merger(root, hidden);
     root.task_image = dir.path();
     for (const auto& name : names) DROVER_CHECK(merger.add(dir, name, "/" + name));
-    std::ranges::stable_sort(root.entries, {}, [](const auto& entry) { return path_depth(entry.destination); });
+    std::ranges::stable_sort(root.entries, {},
+                             [](const auto& entry) { return path_depth(entry.destination); });
     return {};
 }
 

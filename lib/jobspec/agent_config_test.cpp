@@ -165,7 +165,7 @@ TEST(AgentConfig, DefaultsSurviveMerging) {
 TEST(AgentConfig, KeysThatDoNothingAreNamed) {
     AgentConfig config;
     ASSERT_TRUE(
-        parse_agent_config(                   "telemetry {\n  collection_interval = \"1s\"\n  prometheus_metrics = true\n"
+        parse_agent_config("telemetry {\n  collection_interval = \"1s\"\n  prometheus_metrics = true\n"
                            "  circonus_api_app = \"a\"\n}\n"
                            "consul {\n  address = \"127.0.0.1:8500\"\n  enabled = true\n}\n"
                            "server {\n  enabled = true\n  license_path = \"abc\"\n  raft_protocol = 3\n}\n"

@@ -190,7 +190,9 @@ constexpr JsonStyle kSprigPlain{};
 
 Value ago(Call& c) {
     const auto now = c.run.sources->now();
-    const auto then = c[0].is(kTime) || c[0].is(kTimestamp) ? time_of(c[0]) : is_integer(c[0]) ? as_int64(c[0]) * kSecond : now;
+    const auto then = c[0].is(kTime) || c[0].is(kTimestamp) ? time_of(c[0])
+                      : is_integer(c[0])                    ? as_int64(c[0]) * kSecond
+                                                            : now;
     const auto gone = now - then;
     return format_duration((gone + (gone < 0 ? -kSecond : kSecond) / 2) / kSecond * kSecond);
 }

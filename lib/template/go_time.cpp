@@ -323,8 +323,10 @@ constexpr Function kElapsedMethods[] = {
     {"Seconds", "", [](Call& c) -> Value { return static_cast<double>(c.integer(0)) / kSecond; }},
     {"Milliseconds", "", [](Call& c) -> Value { return c.integer(0) / kMillisecond; }},
 };
-constexpr Type kElapsed{.kind = Kind::Int, .name = "time.Duration", .methods = kElapsedMethods,
-                        .text = [](const Value& value) { return format_duration(value.integer()); }};
+constexpr Type kElapsed{
+    .kind = Kind::Int, .name = "time.Duration", .methods = kElapsedMethods, .text = [](const Value& value) {
+        return format_duration(value.integer());
+    }};
 
 // Saturates on overflow, as in Go.
 Value time_difference(Call& c) {

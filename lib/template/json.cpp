@@ -10,7 +10,6 @@
 #include "template/budget.h"
 #include "template/limits.h"
 #include "template/literal.h"
-#include "template/literal.h"
 #include "template/print.h"
 
 namespace drover::templates {

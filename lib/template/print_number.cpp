@@ -21,7 +21,8 @@ size_t characters(std::string_view text) {
 // Formats a number with std::to_chars. A negative precision gives the fewest digits that round-trip.
 std::string digits(double number, std::chars_format format, int precision) {
     // Above 2^53, to_chars prints the exact integer. Go pads the shortest digits with zeros.
-    if (precision < 0 && format == std::chars_format::fixed && std::isfinite(number) && std::fabs(number) > 0x1p53) {
+    if (precision < 0 && format == std::chars_format::fixed && std::isfinite(number) &&
+        std::fabs(number) > 0x1p53) {
         auto padded = digits(number, std::chars_format::scientific, -1);
         const auto exponent = padded.find('e');
         const size_t length = std::stoul(padded.substr(exponent + 1)) + (number < 0 ? 2 : 1);

@@ -143,8 +143,7 @@ std::optional<EvalBroker::Delivery> EvalBroker::dequeue(const Consumer& consumer
     const auto done = [&] { return stopped_ || consumer.cancelled || next_waiter() == &self; };
     runtime.wait(self.wake, lock, done, timeout_ns);
     std::optional<Delivery> delivery;
-    if (!consumer.cancelled && next_waiter() == &self)
-        delivery = take(consumer.types, runtime.mono_now());
+    if (!consumer.cancelled && next_waiter() == &self) delivery = take(consumer.types, runtime.mono_now());
     std::erase(waiters_, &self);
     wake_next();
     if (delivery) announce(lock);

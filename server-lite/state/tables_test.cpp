@@ -437,16 +437,31 @@ class TablesTest : public ::testing::Test {
     }
 
     void step() {
-        constexpr std::array<void (TablesTest::*)(), 25> kCommands = {
-            &TablesTest::job,          &TablesTest::plan,       &TablesTest::plan,
-            &TablesTest::node,         &TablesTest::client,     &TablesTest::client,
-            &TablesTest::services,     &TablesTest::reap,       &TablesTest::deregister,
-            &TablesTest::services,     &TablesTest::variable,   &TablesTest::variable,
-            &TablesTest::root_key,     &TablesTest::access,     &TablesTest::autopilot,
-            &TablesTest::signing_key,  &TablesTest::namespaces, &TablesTest::login,
-            &TablesTest::launch,       &TablesTest::scaling,    &TablesTest::volume,
-            &TablesTest::version_mark, &TablesTest::csi_volume, &TablesTest::node_pool,
-            &TablesTest::admission_and_enrollment};
+        constexpr std::array<void (TablesTest::*)(), 25> kCommands = {&TablesTest::job,
+                                                                      &TablesTest::plan,
+                                                                      &TablesTest::plan,
+                                                                      &TablesTest::node,
+                                                                      &TablesTest::client,
+                                                                      &TablesTest::client,
+                                                                      &TablesTest::services,
+                                                                      &TablesTest::reap,
+                                                                      &TablesTest::deregister,
+                                                                      &TablesTest::services,
+                                                                      &TablesTest::variable,
+                                                                      &TablesTest::variable,
+                                                                      &TablesTest::root_key,
+                                                                      &TablesTest::access,
+                                                                      &TablesTest::autopilot,
+                                                                      &TablesTest::signing_key,
+                                                                      &TablesTest::namespaces,
+                                                                      &TablesTest::login,
+                                                                      &TablesTest::launch,
+                                                                      &TablesTest::scaling,
+                                                                      &TablesTest::volume,
+                                                                      &TablesTest::version_mark,
+                                                                      &TablesTest::csi_volume,
+                                                                      &TablesTest::node_pool,
+                                                                      &TablesTest::admission_and_enrollment};
         (this->*kCommands[pick(kCommands.size())])();
     }
 
