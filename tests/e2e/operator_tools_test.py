@@ -52,9 +52,9 @@ class OperatorTools(unittest.TestCase):
     def test_exec_merges_task_files_with_the_host(self) -> None:
         script = "#!/bin/sh\ncat /etc/app/a.conf /usr/share/a.conf; id -un; /bin/ls -d /usr/share/doc\n"
         files = {"bin/app": script, "etc/app/a.conf": "a\n", "usr/share/a.conf": "b\n"}
-        for name, config in (("plain", {}), ("work-dir", {"work_dir": "/usr"})):
+        for name, work_dir in (("plain", "/"), ("work-dir", "/usr")):
             spec = task("t", Templates=[{"DestPath": path, "EmbeddedTmpl": text} for path, text in files.items()])
-            spec.update(Driver="exec", Config={"command": "app", **config})
+            spec.update(Driver="exec", Config={"command": "app", "work_dir": work_dir})
             self.assertEqual(self.output_of(name, spec), "a\nb\nnobody\n/usr/share/doc\n")
         self.assertEqual([path for path in files if os.path.lexists("/" + path)], [])
 
