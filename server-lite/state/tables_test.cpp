@@ -416,7 +416,7 @@ class TablesTest : public ::testing::Test {
         apply(std::move(command));
     }
 
-    void admission_and_enrollment() {
+    void enrollment() {  // and admission policies
         cmd::Command command;
         command.mutable_admission_policy_upsert()->set_name(fmt::format("policy{}", state_.index % 4));
         apply(command);
@@ -437,31 +437,16 @@ class TablesTest : public ::testing::Test {
     }
 
     void step() {
-        constexpr std::array<void (TablesTest::*)(), 25> kCommands = {&TablesTest::job,
-                                                                      &TablesTest::plan,
-                                                                      &TablesTest::plan,
-                                                                      &TablesTest::node,
-                                                                      &TablesTest::client,
-                                                                      &TablesTest::client,
-                                                                      &TablesTest::services,
-                                                                      &TablesTest::reap,
-                                                                      &TablesTest::deregister,
-                                                                      &TablesTest::services,
-                                                                      &TablesTest::variable,
-                                                                      &TablesTest::variable,
-                                                                      &TablesTest::root_key,
-                                                                      &TablesTest::access,
-                                                                      &TablesTest::autopilot,
-                                                                      &TablesTest::signing_key,
-                                                                      &TablesTest::namespaces,
-                                                                      &TablesTest::login,
-                                                                      &TablesTest::launch,
-                                                                      &TablesTest::scaling,
-                                                                      &TablesTest::volume,
-                                                                      &TablesTest::version_mark,
-                                                                      &TablesTest::csi_volume,
-                                                                      &TablesTest::node_pool,
-                                                                      &TablesTest::admission_and_enrollment};
+        constexpr std::array<void (TablesTest::*)(), 25> kCommands = {
+            &TablesTest::job,          &TablesTest::plan,       &TablesTest::plan,
+            &TablesTest::node,         &TablesTest::client,     &TablesTest::client,
+            &TablesTest::services,     &TablesTest::reap,       &TablesTest::deregister,
+            &TablesTest::services,     &TablesTest::variable,   &TablesTest::variable,
+            &TablesTest::root_key,     &TablesTest::access,     &TablesTest::autopilot,
+            &TablesTest::signing_key,  &TablesTest::namespaces, &TablesTest::login,
+            &TablesTest::launch,       &TablesTest::scaling,    &TablesTest::volume,
+            &TablesTest::version_mark, &TablesTest::csi_volume, &TablesTest::node_pool,
+            &TablesTest::enrollment};
         (this->*kCommands[pick(kCommands.size())])();
     }
 
