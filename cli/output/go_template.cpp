@@ -76,7 +76,7 @@ templates::Value converted(const model::Value& value) {
 class ProcessSources final : public templates::Sources {
  public:
     Result<templates::DependencyData> lookup(const templates::Dependency&) override { return unavailable(); }
-    Result<std::vector<templates::InterfaceAddress>> addresses() override { return unavailable(); }
+    Result<std::vector<InterfaceAddress>> addresses() override { return unavailable(); }
     std::optional<std::string> environment(std::string_view name) override {
         const char* value = std::getenv(std::string(name).c_str());
         return value ? std::optional<std::string>(value) : std::nullopt;
