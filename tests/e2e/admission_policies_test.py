@@ -40,6 +40,7 @@ class AdmissionPolicies(unittest.TestCase):
         cls.agent.start(ready=False)
         wait_for("the bootstrap", lambda: cls.agent.put("/v1/acl/bootstrap", {"BootstrapSecret": SECRET}))
         cls.agent.token = SECRET
+        wait_for("the feature level", lambda: "raised the feature level" in cls.agent.log())
 
     def tearDown(self) -> None:
         for policy in self.agent.get("/v1/sentinel/policies"):

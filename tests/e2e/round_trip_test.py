@@ -26,6 +26,8 @@ FIELDS: Overrides = {
     "ACLRole": omit("ID"),
     "ACLToken": {"Type": "client", **omit("AccessorID", "SecretID", "ExpirationTime")},
     "ACLTokenRoleLink": omit("ID"),
+    "AdmissionPolicy": {"Scope": "submit-job", "EnforcementLevel": "advisory",
+                        "Policy": 'rule "any" {\n condition = true\n error_message = "never"\n}'},
     "Constraint": {"Operand": "!="},
     "CSIMountOptions": omit("MountFlags"),  # reads redact them
     "CSIVolumeCapability": CAPABILITY,

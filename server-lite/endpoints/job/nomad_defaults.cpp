@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <map>
 
-#include "base/clock.h"
 #include "model/equal.h"
+#include "server-lite/endpoints/acl/default_identities.h"
 
 namespace drover::server {
 namespace {
@@ -35,27 +35,10 @@ void keep_equivalent_list(const List& stored, List& list, IsDefault is_default) 
         list = stored;
 }
 
-// Returns the agent's `vault` or `consul` block with this name, or an empty one.
-template <class Block>
-const Block& integration_block(const google::protobuf::RepeatedPtrField<Block>& blocks,
-                               const std::string& name) {
-    for (const auto& block : blocks)
-        if ((block.name().empty() ? "default" : block.name()) == name) return block;
-    return Block::default_instance();
-}
-
-bool is_default_identity(const WorkloadIdentity& identity, const agentconfig::Identity& configured,
-                         const char* audience) {
-    WorkloadIdentity expected;
-    expected.set_name(identity.name());
-    expected.set_service_name(identity.service_name());
-    *expected.mutable_audience() = configured.aud();
-    if (configured.aud().empty()) expected.add_audience(audience);
-    expected.set_env(configured.env());
-    expected.set_file(configured.file());
-    expected.set_filepath(configured.filepath());
-    expected.set_ttl(configured.has_ttl() || !configured.aud().empty() ? configured.ttl() : kHour);
-    return model::same_message(identity, expected);
+bool is_default_identity(const WorkloadIdentity& identity, DefaultIdentity expected) {
+    expected.identity.set_name(identity.name());
+    expected.identity.set_service_name(identity.service_name());
+    return model::same_message(identity, expected.identity);
 }
 
 void keep_service_defaults(const AgentConfig& config, const std::string& task, const model::Service& stored,
@@ -65,9 +48,8 @@ void keep_service_defaults(const AgentConfig& config, const std::string& task, c
         if (check.task_name().empty() && before.task_name() == service.task_name())
             check.set_task_name(before.task_name());
     });
-    const auto& consul = integration_block(config.consul(), service.cluster());
     if (service.provider() == "consul" && !service.has_identity() &&
-        is_default_identity(stored.identity(), consul.service_identity(), "consul.io"))
+        is_default_identity(stored.identity(), default_service_identity(config, service.cluster())))
         *service.mutable_identity() = stored.identity();
 }
 
@@ -77,11 +59,9 @@ void keep_task_defaults(const AgentConfig& config, const model::TaskGroup& group
     const auto& consul = (task.has_consul() ? task.consul() : group.consul()).cluster();
     keep_equivalent_list(stored.identities(), *task.mutable_identities(), [&](const WorkloadIdentity& one) {
         if (!vault.empty() && one.name() == "vault_" + vault)
-            return is_default_identity(one, integration_block(config.vault(), vault).default_identity(),
-                                       "vault.io");
+            return is_default_identity(one, default_vault_identity(config, vault));
         return !consul.empty() && one.name() == "consul_" + consul &&
-               is_default_identity(one, integration_block(config.consul(), consul).task_identity(),
-                                   "consul.io");
+               is_default_identity(one, default_task_identity(config, consul));
     });
     // Nomad puts Consul constraints on the task, and drover on its group.
     keep_equivalent_list(stored.constraints(), *task.mutable_constraints(), [&](const auto& one) {
