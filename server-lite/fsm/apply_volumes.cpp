@@ -12,7 +12,7 @@ namespace {
 constexpr size_t kVolumesPerNodeMax = 1000;
 
 // Returns true while the log must be applied exactly as servers of the base feature level apply it.
-bool at_base_level(const StateWriter& w) {
+bool at_base_level(StateWriter& w) {
     return state::feature_level(w.state()) == model::kBaseFeatureLevel;
 }
 
@@ -27,7 +27,7 @@ void remove_volume(StateWriter& w, const model::HostVolume& volume) {
 }
 
 // Returns the allocations that prevent the volume's deletion. Those that are stopping only delay it.
-std::vector<AllocPtr> blocking_allocs(const StateWriter& w, const model::HostVolume& volume) {
+std::vector<AllocPtr> blocking_allocs(StateWriter& w, const model::HostVolume& volume) {
     auto users = w.state().volume_allocs(volume);
     if (at_base_level(w)) return users;
     std::erase_if(users, [&](const AllocPtr& user) {

@@ -14,7 +14,7 @@ namespace drover::server {
 namespace {
 
 constexpr int64_t kFetchIntervalNs = 100 * kMillisecond;  // minimum time between fetches
-constexpr int64_t kUpgradePollNs = 5 * kSecond;
+constexpr int64_t kFetchWaitDuringUpgradeNs = 5 * kSecond;
 constexpr int kTokensInEntry = 1000;
 
 template <class Row>
@@ -84,7 +84,6 @@ std::optional<std::vector<cmd::Command>> replication_commands(const State& state
     std::vector<cmd::Command> out(1);
     copy_namespaces(state, response, *out[0].mutable_namespace_change());
     if (out[0].namespace_change().ByteSizeLong() == 0) out.clear();
-    copy_node_pools(state, response, out);
     if (!response.access_control()) return out;
     const size_t first = out.size();
     out.resize(first + 2);
@@ -164,7 +163,7 @@ void RegionReplicator::fetch(uint64_t since) {
     request.mutable_query()->set_min_index(since);
     // Some objects can be stored only after the feature level rises, which does not wake the query.
     if (state::feature_level(*replica_.store.snapshot()) < model::kFeatureLevel)
-        request.mutable_query()->set_max_wait_ns(kUpgradePollNs);
+        request.mutable_query()->set_max_wait_ns(kFetchWaitDuringUpgradeNs);
     ports::call<cluster::ReplicationResponse>(
         *cluster, "Replication.Read", std::move(request),
         [this, self = term_.shared_from_this(), since](Result<cluster::ReplicationResponse> response) {
@@ -184,6 +183,7 @@ void RegionReplicator::on_response(uint64_t since, const cluster::ReplicationRes
                         : replication_commands(*replica_.store.snapshot(), response);
     // These go last: a region with older servers refuses them, and must still receive everything else.
     if (commands) copy_admission_policies(*replica_.store.snapshot(), response, *commands);
+    if (commands) copy_node_pools(*replica_.store.snapshot(), response, *commands);
     const uint64_t next = commands ? response.meta().index() : 0;
     if (!commands) commands.emplace();
     write(std::make_shared<const std::vector<cmd::Command>>(std::move(*commands)), 0, next);
