@@ -23,10 +23,15 @@ constexpr Type kObject{.kind = Kind::Map,
                        .element = &templates::kAny,
                        .key = &templates::kText,
                        .strict_keys = true};
+// The API encodes some unset times as null.
+constexpr templates::Function kUnsetTimeMethods[] = {
+    {"IsZero", "", [](templates::Call&) -> templates::Value { return true; }},
+    {"Unix", "", [](templates::Call&) -> templates::Value { return templates::kZeroTimeSeconds; }}};
 constexpr Type kNull{.kind = Kind::Map,
                      .name = "nil",
                      .element = &templates::kAny,
                      .key = &templates::kText,
+                     .methods = kUnsetTimeMethods,
                      .text = [](const templates::Value&) { return std::string("<nil>"); }};
 
 // In the API's own objects every key is the name of a Go field, and all are there: another name is a mistake.

@@ -303,7 +303,6 @@ constexpr std::string_view kGoPrints = "2006-01-02 15:04:05.999999999 -0700 MST"
 constexpr std::string_view kRfc3339 = "2006-01-02T15:04:05Z07:00";
 // Go's zero time, which marks an unset field. It does not fit into int64 nanoseconds.
 constexpr std::string_view kZeroTimestamp = "0001-01-01T00:00:00Z";
-constexpr int64_t kZeroTimeSeconds = -62'135'596'800;
 
 bool is_zero_time(const Value& value) {
     return value.is(kTimestamp) && value.text() == kZeroTimestamp;

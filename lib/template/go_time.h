@@ -18,6 +18,9 @@ std::optional<int64_t> parse_time(std::string_view text, std::string_view layout
 // Go's time.Time and its methods, stored as Unix nanoseconds.
 extern const Type kTime;
 
+// Go's zero time, in Unix seconds.
+constexpr int64_t kZeroTimeSeconds = -62'135'596'800;
+
 // An RFC 3339 string that also has the methods of time.Time.
 extern const Type kTimestamp;
 // Returns a kTimestamp if the text is an RFC 3339 time, and a string otherwise.
