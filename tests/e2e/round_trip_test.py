@@ -28,6 +28,8 @@ FIELDS: Overrides = {
     "ACLTokenRoleLink": omit("ID"),
     "AdmissionPolicy": {"Scope": "submit-job", "EnforcementLevel": "advisory",
                         "Policy": 'rule "any" {\n condition = true\n error_message = "never"\n}'},
+    "AdmissionPolicy": {"Scope": "submit-job", "EnforcementLevel": "advisory",
+                        "Policy": 'rule "any" {\n  condition = true\n  error_message = "never"\n}\n'},
     "Constraint": {"Operand": "!="},
     "CSIMountOptions": omit("MountFlags"),  # reads redact them
     "CSIVolumeCapability": CAPABILITY,
@@ -43,6 +45,8 @@ FIELDS: Overrides = {
     "QuotaResources": {"Devices": [{"Name": "gpu", "Count": 2}], **omit("Storage", "SecretsMB", "NUMA", "NodePools")},
     "SchedulerConfiguration": {"SchedulerAlgorithm": "spread"},
     "Variable": {"Namespace": "default", "Path": "name", "Lock": OMIT},
+    "WorkerConfig": {"num_schedulers": 1, "enabled_schedulers": ["_core", "batch", "service", "system"],
+                     "server_id": OMIT},
 }
 
 
@@ -80,7 +84,8 @@ class RoundTrips(unittest.TestCase):
 
     def test_resources(self) -> None:
         ca = SigningKey().certificate()
-        fields = FIELDS | {"ACLAuthMethodConfig": FIELDS["ACLAuthMethodConfig"] | {"JWKSCACert": ca, "DiscoveryCaPem": [ca]}}
+        config = FIELDS["ACLAuthMethodConfig"] | {"JWKSCACert": ca, "DiscoveryCaPem": [ca]}
+        fields = FIELDS | {"ACLAuthMethodConfig": config}
         dependent = ("ACLToken", "Namespace")  # they refer to objects that come later in the document
         found = resources()
         self.assertLess(set(dependent), set(found.values()))
@@ -102,6 +107,10 @@ class RoundTrips(unittest.TestCase):
         self.addCleanup(self.agent.put, path, self.agent.get(path)["SchedulerConfig"])
         self.agent.put(path, written := sample("SchedulerConfiguration", FIELDS))
         self.assert_reads(path, {"SchedulerConfig": written})
+
+    def test_node_metadata(self) -> None:
+        self.agent.put("/v1/client/metadata", written := sample("NodeMetaRequest", FIELDS, NodeID=OMIT))
+        self.assert_reads("/v1/client/metadata", written)
 
     def test_jobs(self) -> None:
         for job in job_samples():
