@@ -10,7 +10,7 @@ rule "time-limit" {
     [for name in flatten([device.Name, device.Otherwise[*].Name]) : split("/", name)]
   ]), "gpu")
 
-  # A poststop task would keep the GPU after the limit.
+  # A poststop task could keep the GPU after the limit.
   condition = (
     group.MaxRunDuration > 0 && group.MaxRunDuration <= 24 * 3600 * 1e9 &&
     !contains([for other in group.Tasks : try(other.Lifecycle.Hook, "")], "poststop")

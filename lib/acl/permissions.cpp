@@ -77,6 +77,11 @@ void Permissions::add(const model::PolicyRules& policy) {
     add_level(Scope::Node, policy.node().policy());
     add_level(Scope::Quota, policy.quota().policy());
     add_level(Scope::Plugin, policy.plugin().policy());
+    add_level(Scope::Sentinel, policy.sentinel().policy());
+    for (const auto& name : policy.sentinel().capabilities()) {
+        denied_[at(Scope::Sentinel)] |= name == "deny";
+        levels_[at(Scope::Sentinel)] |= capability(Scope::Sentinel, name).value_or(0);
+    }
     add_level(Scope::Operator, policy.operator_().policy());
     for (const auto& name : policy.operator_().capabilities())
         operator_capabilities_ |= capability(Scope::Operator, name).value_or(0);

@@ -44,10 +44,10 @@ class AdmissionPolicies(unittest.TestCase):
 
     def tearDown(self) -> None:
         for policy in self.agent.get("/v1/sentinel/policies"):
-            self.agent.cli("admission", "delete", policy["Name"])
+            self.agent.delete(f"/v1/sentinel/policy/{policy['Name']}")
 
     def apply(self, rules: str, level: str = "hard-mandatory", name: str = "p") -> None:
-        self.agent.cli("admission", "apply", "-level", level, name, "-", stdin=rules)
+        self.agent.put(f"/v1/sentinel/policy/{name}", {"Name": name, "EnforcementLevel": level, "Policy": rules})
 
     def apply_example(self, name: str) -> None:
         self.apply((ROOT / "examples/admission" / name).read_text())
@@ -136,6 +136,8 @@ class AdmissionPolicies(unittest.TestCase):
                     ("DELETE", path, None), ("GET", path, None))
         for token, statuses in ((developer, [403] * 5),
                                 (self.token("reader", 'sentinel { policy = "read" }'), [200, 200, 403, 403, 200]),
+                                (self.token("author", 'sentinel { capabilities = ["sentinel-submit"] }'),
+                                 [403, 403, 200, 403, 403]),
                                 (self.token("writer", 'sentinel { policy = "write" }'), [200, 200, 200, 200, 404])):
             self.assertEqual([self.agent.status(*request, token=token) for request in requests], statuses)
 
