@@ -13,6 +13,7 @@ from require import require  # noqa: E402
 from token_agent import TokenAgent  # noqa: E402
 
 SECRET = "2b778dd9-f5f1-6f29-b4b4-9a5fa948757a"
+CONFIG = 'acl { enabled = true }\nplugin "exec" {\n config { userns_host_ids = "100000-165535" }\n}\n'
 BOM = "\ufeff"
 
 
@@ -27,7 +28,7 @@ class OperatorTools(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.agent = TokenAgent("acl { enabled = true }")
+        cls.agent = TokenAgent(CONFIG)
         cls.addClassCleanup(cls.agent.destroy)
         cls.agent.start(ready=False)
         wait_for("a leader", lambda: cls.agent.get("/v1/status/leader"))
@@ -52,9 +53,11 @@ class OperatorTools(unittest.TestCase):
     def test_exec_merges_task_files_with_the_host(self) -> None:
         script = "#!/bin/sh\ncat /etc/app/a.conf /usr/share/a.conf; id -un; /bin/ls -d /usr/share/doc\n"
         files = {"bin/app": script, "etc/app/a.conf": "a\n", "usr/share/a.conf": "b\n"}
-        for name, work_dir in (("plain", "/"), ("work-dir", "/usr")):
+        configs: dict[str, dict[str, Any]] = {"userns": {}, "work-dir": {"userns_mode": "host", "work_dir": "/usr"},
+                                              "writable": {"userns_mode": "host", "readonly_rootfs": False}}
+        for name, config in configs.items():
             spec = task("t", Templates=[{"DestPath": path, "EmbeddedTmpl": text} for path, text in files.items()])
-            spec.update(Driver="exec", Config={"command": "app", "work_dir": work_dir})
+            spec.update(Driver="exec", Config={"command": "app", **config})
             self.assertEqual(self.output_of(name, spec), "a\nb\nnobody\n/usr/share/doc\n")
         self.assertEqual([path for path in files if os.path.lexists("/" + path)], [])
 
