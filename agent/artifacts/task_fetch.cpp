@@ -158,7 +158,9 @@ Status TaskFetch::begin_file(size_t number, const Source& source) {
     what.timeout_ns = config.http_read_timeout();
     DROVER_TRY(what.checksum, checksum_of(artifact, source));
     download(number, source, std::move(what),
-             [self = shared_from_this(), number](Error error) { self->end(number, std::move(error)); });
+             [self = shared_from_this(), number, source](const Result<Downloads::File>& file) {
+                 self->end_file(number, source, file);
+             });
     return {};
 }
 
@@ -166,11 +168,9 @@ Status TaskFetch::begin_object(size_t number, const Source& source) {
     const Artifact& artifact = wanted_.artifacts[number];
     DROVER_TRY(const BucketAccess access,
                agent_.buckets_->open(artifact, source, wanted_.job_namespace, canceller_));
-    const auto as_folder = [self = shared_from_this(), number, source, access] {
-        self->end(number, self->install_objects(self->wanted_.artifacts[number], source, access));
-    };
     const Bucket& bucket = *access.bucket;
-    if (bucket.key() == bucket.prefix()) return as_folder(), Status();
+    if (bucket.key() == bucket.prefix())
+        return end(number, install_objects(artifact, source, access)), Status();
     const auto& config = agent_.client_.artifact();
     Download what{.identity = fmt::format("object {} {}", bucket.get(bucket.key(), {}).url,
                                           access.credentials.principal)};
@@ -182,33 +182,58 @@ Status TaskFetch::begin_object(size_t number, const Source& source) {
     what.timeout_ns = bucket_timeout(config, source);
     DROVER_TRY(what.checksum, checksum_of(artifact, source));
     download(number, source, std::move(what),
-             [self = shared_from_this(), number, as_folder, access, mode = artifact.mode](Error error) {
-                 // If the object is missing, retry the key as a folder. A 403 counts as missing too, because
-                 // S3 returns it instead of 404 to callers who may not list the bucket.
-                 const bool maybe = error.code() == Code::NotFound || error.code() == Code::PermissionDenied;
-                 if (!maybe || mode == "file")
-                     return self->end(number, access.credentials.explain(std::move(error)));
-                 run_on(*self->agent_.pool_, as_folder);
+             [self = shared_from_this(), number, source, access](const Result<Downloads::File>& file) {
+                 // A cancelled task must not wait for a free download thread.
+                 if (!file && file.error().code() == Code::Cancelled) return self->end(number, file.error());
+                 run_on(*self->agent_.pool_, [self, number, source, access, file] {
+                     self->end_object(number, source, access, file);
+                 });
              });
     return {};
 }
 
-void TaskFetch::download(size_t number, const Source& source, Download what,
-                         std::function<void(Error)> failed) {
+Result<bool> TaskFetch::is_folder(const Artifact& artifact, const BucketAccess& access,
+                                  const Result<Downloads::File>& file) {
+    // S3 returns 403 instead of 404 to callers who may not list the bucket.
+    const auto missing = [](const Error& error) {
+        return error.code() == Code::NotFound || error.code() == Code::PermissionDenied;
+    };
+    if (artifact.mode == "file") return false;
+    if (!file) return missing(file.error());
+    // Some servers, such as SeaweedFS, return an empty object for a folder's key.
+    struct stat info {};
+    if (::fstat((*file)->get(), &info) != 0 || info.st_size > 0) return false;
+    const auto page = list_page(artifact, access, "", kCallNs);
+    if (!page && !missing(page.error())) return page.error();
+    return page && !page->keys.empty();
+}
+
+void TaskFetch::end_object(size_t number, const Source& source, const BucketAccess& access,
+                           const Result<Downloads::File>& file) {
+    const Artifact& artifact = wanted_.artifacts[number];
+    const auto folder = is_folder(artifact, access, file);
+    if (!folder) return end(number, folder.error());
+    if (*folder) return end(number, install_objects(artifact, source, access));
+    if (!file) return end(number, access.credentials.explain(file.error()));
+    end_file(number, source, file);
+}
+
+void TaskFetch::end_file(size_t number, const Source& source, const Result<Downloads::File>& file) {
+    if (!file) return end(number, file.error());
+    run_on(*agent_.unpacking_, [self = shared_from_this(), number, source, file = *file] {
+        self->end(number, self->install_file(self->wanted_.artifacts[number], source, *file));
+    });
+}
+
+void TaskFetch::download(size_t number, const Source& source, Download what, Downloads::Done done) {
     what.insecure = wanted_.artifacts[number].insecure;
     what.decode = should_decode(wanted_.artifacts[number], source);
     const auto self = shared_from_this();
     const auto report_progress = [self, name = source.name](uint64_t received, uint64_t total) {
         self->wanted_.on_progress(progress_text(name, received, total));
     };
-    const auto done = [self, number, source, failed = std::move(failed)](Result<Downloads::File> file) {
-        if (!file) return failed(std::move(file).error());
-        run_on(*self->agent_.unpacking_, [self, number, source, file = *file] {
-            self->end(number, self->install_file(self->wanted_.artifacts[number], source, *file));
-        });
-    };
     what.wanted_since_ns = wanted_.since_ns;
-    const uint64_t id = agent_.downloads_->get(std::move(what), report_progress, done);
+    const uint64_t id = agent_.downloads_->get(std::move(what), report_progress, std::move(done));
     bool aborted = false;
     {
         std::lock_guard lock(mutex_);
@@ -274,6 +299,17 @@ Status TaskFetch::install_file(const Artifact& artifact, const Source& source, c
     return put(artifact, staging.directory(), source.folder);
 }
 
+Result<ObjectPage> TaskFetch::list_page(const Artifact& artifact, const BucketAccess& access,
+                                        const std::string& token, int64_t timeout_ns) {
+    DROVER_TRY(const auto credentials, access.credentials.current(canceller_));
+    http::Request request = access.bucket->list(token, credentials);
+    request.canceller = &canceller_;
+    const auto& client = agent_.downloads_->client(artifact.insecure);
+    DROVER_TRY(const auto response, client.call(std::move(request), timeout_ns, kListBytesMax));
+    if (response.status != 200) return access.credentials.explain(cloud::response_error(response));
+    return access.bucket->parse_page(response.body).context("list objects");
+}
+
 Status TaskFetch::stage_object(const Artifact& artifact, const BucketAccess& access, const std::string& key,
                                const Directory& staged, const http::DownloadOptions& options) {
     const std::string inside = "/" + key.substr(access.bucket->prefix().size());
@@ -294,7 +330,6 @@ Status TaskFetch::stage_object(const Artifact& artifact, const BucketAccess& acc
 Status TaskFetch::install_objects(const Artifact& artifact, const Source& source,
                                   const BucketAccess& access) {
     DROVER_TRY(const Staging staging, make_staging());
-    const auto& client = agent_.downloads_->client(artifact.insecure);
     const auto& config = agent_.client_.artifact();
     const Bucket& bucket = *access.bucket;
     const http::DownloadOptions options{.bytes_max = file_limit(config),
@@ -302,13 +337,8 @@ Status TaskFetch::install_objects(const Artifact& artifact, const Source& source
                                         .decode = should_decode(artifact, source)};
     size_t count = 0;
     const auto stage_page = [&](const std::string& token) -> Result<std::string> {
-        DROVER_TRY(const auto credentials, access.credentials.current(canceller_));
-        http::Request request = bucket.list(token, credentials);
-        request.canceller = &canceller_;
         const int64_t timeout = std::min(kCallNs, options.deadline - mono_now());
-        DROVER_TRY(const auto response, client.call(std::move(request), timeout, kListBytesMax));
-        if (response.status != 200) return access.credentials.explain(cloud::response_error(response));
-        DROVER_TRY(const ObjectPage page, bucket.parse_page(response.body).context("list objects"));
+        DROVER_TRY(const ObjectPage page, list_page(artifact, access, token, timeout));
         for (const std::string& key : page.keys) {
             if (ends_with(key, "/") || key.size() <= bucket.prefix().size()) continue;
             if (++count > kObjectsMax)

@@ -29,7 +29,15 @@ class TaskFetch final : public ArtifactFetch, public std::enable_shared_from_thi
     void begin(size_t number);
     Status begin_file(size_t number, const Source& source);
     Status begin_object(size_t number, const Source& source);
-    void download(size_t number, const Source& source, Download what, std::function<void(Error)> failed);
+    void download(size_t number, const Source& source, Download what, Downloads::Done done);
+    void end_file(size_t number, const Source& source, const Result<Downloads::File>& file);
+    void end_object(size_t number, const Source& source, const BucketAccess& access,
+                    const Result<Downloads::File>& file);
+    Result<ObjectPage> list_page(const Artifact& artifact, const BucketAccess& access,
+                                 const std::string& token, int64_t timeout_ns);
+    // Decides from the result of downloading the source's key whether it names a folder instead.
+    Result<bool> is_folder(const Artifact& artifact, const BucketAccess& access,
+                           const Result<Downloads::File>& file);
     Status install_file(const Artifact& artifact, const Source& source, const UniqueFd& file);
     Status install_objects(const Artifact& artifact, const Source& source, const BucketAccess& access);
     Status stage_object(const Artifact& artifact, const BucketAccess& access, const std::string& key,

@@ -18,7 +18,8 @@ PAGED = {f"bucket/many/{number}": b"x" for number in range(1001)}  # a page hold
 class S3(unittest.TestCase):
     def setUp(self) -> None:
         self.s3 = SeaweedFS(self, {"job": "secret", "profile": "secret", ROLE_KEY: ROLE_SECRET},
-                            {"bucket/file": b"content", "bucket/a dir/sub/ü+&=.txt": b"escaped", **PAGED})
+                            {"bucket/file": b"content", "bucket/a dir/sub/ü+&=.txt": b"escaped",
+                             "bucket/empty": b"", **PAGED})
         cloud = FakeCloud()
         self.addCleanup(cloud.close)
         profiles = self.s3.dir / "profiles"
@@ -41,7 +42,7 @@ class S3(unittest.TestCase):
             alloc for alloc in self.agent.get(f"/v1/job/{name}/allocations?namespace={namespace}")
             if alloc["ClientStatus"] in ("complete", "failed")])
         files = Path(self.agent.alloc_dir(alloc["ID"]), "t", "local").rglob("*")
-        return "".join([path.read_text() for path in files if path.is_file()] + [
+        return "".join([path.read_text() or "(empty)" for path in files if path.is_file()] + [
             event["DisplayMessage"] for event in alloc["TaskStates"]["t"]["Events"] if "Failed" in event["Type"]])
 
     def test_credentials(self) -> None:
@@ -51,6 +52,7 @@ class S3(unittest.TestCase):
         with self.subTest("the job's key works at any endpoint"):
             self.assertEqual(self.fetch("default", f"{other}/a%20dir", **keys), "escaped")
             self.assertEqual(self.fetch("default", f"{ours}/many/", **keys), "x" * len(PAGED))
+            self.assertEqual(self.fetch("default", f"{ours}/empty", **keys), "(empty)")
             self.assertIn('there is no object "none"', self.fetch("default", f"{ours}/none", **keys))
         with self.subTest("an allowed namespace uses the instance role or a profile"):
             self.assertEqual(self.fetch("prod", f"{ours}/file", checksum=checksum), "content")
