@@ -46,13 +46,15 @@ class ConsulOverTls(Scenario):
         return with_consul(config, "")
 
     def test_service_settings(self) -> None:
-        self.submit(service_job("invalid", 'meta { consul-key = "a" }'))
+        check = 'check {\ntype = "tcp"\ninterval = "1s"\ntimeout = "1s"\n}'
+        self.submit(service_job("invalid", 'meta { consul-key = "a" }\n' + check))
         self.submit(service_job("edge", 'kind = "mesh-gateway"\nweights { passing = 5 }'))
         self.wait_equal(lambda: len(self.consul.named("workers")), 1)
         # Nomad reports a rejected service only in its log.
-        self.wait_alloc("invalid")
+        alloc = self.wait_alloc("invalid")
         self.wait_equal(lambda: "is reserved" in json.dumps(self.agent.allocs("invalid")[0]["TaskStates"]),
                         differs(nomad=False, drover=True))
+        self.assertEqual("is reserved" in self.cli("alloc", "checks", alloc), differs(nomad=False, drover=True))
         self.wait_equal(lambda: [(one["Kind"], one["Weights"]) for one in self.consul.named("edge")],
                         [("mesh-gateway", {"Passing": 5, "Warning": 1})])
         self.cli("job", "run", "-detach", "-", stdin=service_job("odd", 'kind = "odd"'), code=1, error="kind")

@@ -205,6 +205,15 @@ class WithoutConsulBlock(unittest.TestCase):
                 with urllib.request.urlopen(f"http://127.0.0.1:{port}/v1/status/{name}") as response:
                     self.assertEqual(json.load(response), expected)
 
+    def test_dev_connect_uses_consul_and_the_default_interface(self) -> None:
+        consul = Consul(self)
+        agent = Agent(dev=True, env={"CONSUL_HTTP_ADDR": consul.address, "CONSUL_HTTP_TOKEN": consul.token})
+        agent.flags = ["-dev=false", "-dev-connect", "-acl-replication-token=unused"]
+        with agent:
+            path = f"/v1/node/{agent.get('/v1/nodes')[0]['ID']}"
+            wait_for("Consul is in use", lambda: agent.get(path)["Attributes"].get("consul.connect") == "true")
+            self.assertNotEqual(agent.get(path)["Attributes"]["unique.network.ip-address"], "127.0.0.1")
+
 
 if __name__ == "__main__":
     unittest.main()
