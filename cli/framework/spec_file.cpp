@@ -35,7 +35,10 @@ Status parse_spec_hcl(const std::string& text, const std::string& name, google::
     if (!diagnostics.has_errors()) {
         hcl::EvalContext context;
         context.variables_allowed = false;
-        jobspec::decode_body(*file.body, context, out, diagnostics, jobspec::with_constraints());
+        auto options = jobspec::with_constraints();
+        // In JSON, a block such as `parameters` may be written as a list of objects.
+        options.merge_repeated_blocks = hcl::looks_like_json(text);
+        jobspec::decode_body(*file.body, context, out, diagnostics, options);
     }
     return diagnostics.status();
 }

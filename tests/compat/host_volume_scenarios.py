@@ -36,3 +36,5 @@ class HostVolumes(Scenario):
                                                   "parameters": [{"mode": "0750"}]}
         self.cli("volume", "create", "-detach", "-", stdin=json.dumps(spec))
         self.assertEqual([one["Name"] for one in self.agent.get("/v1/volumes?type=host")], ["logs"])
+        self.cli("volume", "init", "-json", "-type=csi", f"{example}.csi")
+        self.cli("volume", "create", f"{example}.csi", code=1, error="Error creating volume")  # no such plugin runs

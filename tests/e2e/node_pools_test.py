@@ -55,7 +55,7 @@ class NodePools(unittest.TestCase):
         def apply(settings: str, ok: bool = True) -> Any:
             return self.server.cli("node", "pool", "apply", "-", stdin=POOL % settings, ok=ok)
         for _ in range(2):
-            self.join("cpu_total_compute = 2000")
+            self.join("")
         busy, _ = self.place("first")
         apply("memory_oversubscription_enabled = true")
         self.assertEqual(self.place("packed"), (busy, 128))
