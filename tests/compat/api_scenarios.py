@@ -84,6 +84,7 @@ class ApiResponses(Scenario):
             for method in ("GET", "DELETE"):
                 with self.assertRaisesRegex(ApiError, "400: ACL support disabled", msg=f"{method} {kind}"):
                     self.agent.request(method, f"/v1/acl/{kind}/{uuid.uuid4()}")
+        self.assertEqual(self.agent.status("PUT", "/v1/job/none/scale", {"Count": 1, "Target": {"Group": ""}}), 400)
         with self.assertRaisesRegex(ApiError, "400: .*Invalid key value pair"):
             self.agent.get("/v1/event/stream?topic=Job:::*")
 

@@ -7,11 +7,22 @@ from api_samples import OMIT, SECOND, Overrides, omit, sample
 MINUTE = 60 * SECOND
 SIGNAL = {"ChangeMode": "signal", "ChangeSignal": "SIGHUP"}
 MATCH = {"LTarget": "${meta.rack}", "Operand": "="}  # no node matches, so that nothing runs
-# A field is omitted if it is deprecated, is derived by servers, or excludes another. job_samples() sets most of the last.
+DEVICE_MATCH = {"LTarget": "${device.model}", "Operand": "=", "RTarget": "x1"}
+# Omits the fields that are deprecated, that servers derive, or that exclude others. job_samples() adds some of them.
 FIELDS: Overrides = {
     "Affinity": MATCH,
     "Constraint": MATCH,
     "Consul": {"Cluster": "default", **omit("Namespace", "Partition")},
+    "ConsulExposeConfig": omit("Path"),
+    "ConsulExposePath": {"ListenerPort": "portlabel"},
+    "ConsulGatewayBindAddress": omit("Name"),
+    "ConsulGatewayProxy": {"EnvoyDNSDiscoveryType": "STRICT_DNS"},
+    "ConsulIngressListener": {"Protocol": "http"},
+    "ConsulMeshGateway": {"Mode": "local"},
+    "ConsulProxy": omit("ExposeConfig"),
+    "ConsulTransparentProxy": {"UID": "7", "ExcludeUIDs": ["8"], "ExcludeInboundPorts": ["portlabel"],
+                               "ExcludeOutboundCIDRs": ["192.0.2.0/24"]},
+    "ConsulUpstream": {"DestinationType": "service"},
     "DisconnectStrategy": {"Reconcile": "keep_original", "StopOnClientAfter": OMIT},
     "EphemeralDisk": {"SizeMB": 700},
     "Job": {"Region": "global", "Namespace": "default", "Type": "service", "NodePool": "all",
@@ -26,7 +37,8 @@ FIELDS: Overrides = {
     "ParameterizedJobConfig": {"Payload": "required"},
     "PeriodicConfig": {"Specs": ["@yearly"], "SpecType": "cron", "TimeZone": "Europe/Paris", "Spec": OMIT},
     "Port": {"Label": "portlabel", **omit("Value", "IgnoreCollision")},
-    "RequestedDevice": {"Name": "gpu", "Memory": OMIT, "Otherwise": [{"Name": "fpga", "Count": 2}]},
+    "RequestedDevice": {"Name": "gpu", "Memory": OMIT, "Otherwise": [{"Name": "fpga", "Count": 2}],
+                        "Constraints": [DEVICE_MATCH], "Affinities": [{**DEVICE_MATCH, "Weight": 7}]},
     "ReschedulePolicy": {"DelayFunction": "constant", "Interval": 10 * MINUTE, "Unlimited": False},
     "Resources": {"MemoryMB": 70, "MemoryMaxMB": 700, **omit("Cores", "DiskMB", "Networks", "IOPS")},
     "RestartPolicy": {"Mode": "delay", "Interval": 10 * MINUTE},
@@ -37,6 +49,7 @@ FIELDS: Overrides = {
     "ServiceCheck": {"Type": "http", "Path": "/health", "Protocol": "https", "Method": "POST", "AddressMode": "host",
                      "InitialStatus": "warning", "OnUpdate": "ignore_warnings", "TaskName": "name",
                      **omit("Expose", "Advertise")},
+    "SidecarTask": {"KillSignal": "SIGQUIT"},
     "Task": {"Driver": "external", "KillSignal": "SIGQUIT",
              **omit("Lifecycle", "Kind", "Services", "Identity", "ScalingPolicies", "Schedule", "DispatchPayload")},
     "TaskArtifact": {"GetterSource": "http://127.0.0.1/file", "GetterMode": "file"},
@@ -54,11 +67,23 @@ FIELDS: Overrides = {
 }
 
 
+def mesh_groups() -> list[dict[str, Any]]:
+    connects = {
+        "sidecar": sample("ConsulConnect", FIELDS, **omit("Native", "Gateway")),
+        "ingress": {"Gateway": sample("ConsulGateway", FIELDS, **omit("Terminating", "Mesh"))},
+        "terminating": {"Gateway": sample("ConsulGateway", FIELDS, **omit("Ingress", "Mesh"))},
+    }
+    return [sample("TaskGroup", FIELDS, Name=name, Services=[{"Name": name, "PortLabel": "80", "Connect": connect}])
+            for name, connect in connects.items()]
+
+
 def job_samples() -> list[dict[str, Any]]:
     sidecar = sample("Task", FIELDS, Name="sidecar", Leader=False, Lifecycle=sample("TaskLifecycle", FIELDS),
                      DispatchPayload={"File": "input"}, Resources={"Cores": 2}, Identity={"Env": True, "File": True})
     batch = sample("TaskGroup", FIELDS, Tasks=[sample("Task", FIELDS), sidecar], MaxRunDuration=MINUTE,
                    **omit("Update", "Migrate"))
     return [sample("Job", FIELDS, ID="service"),
-            sample("Job", FIELDS, ID="batch", Type="batch", TaskGroups=[batch], Periodic=sample("PeriodicConfig", FIELDS),
+            sample("Job", FIELDS, ID="mesh", TaskGroups=mesh_groups()),
+            sample("Job", FIELDS, ID="batch", Type="batch", TaskGroups=[batch],
+                   Periodic=sample("PeriodicConfig", FIELDS),
                    ParameterizedJob=sample("ParameterizedJobConfig", FIELDS))]

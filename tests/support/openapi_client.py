@@ -19,9 +19,8 @@ WEBSOCKET_HEADERS = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSo
                      "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA=="}
 # The prefixes of the paths at which PUT and DELETE write nothing to the log. Enrollment responds with
 # credentials only, and writes nothing when it renews them.
-NO_WRITE = ("/v1/cluster/enroll",
-            "/v1/acl/identity/", "/v1/acl/oidc/auth-url", "/v1/agent/", "/v1/client/", "/v1/jobs/parse",
-            "/v1/operator/raft/transfer-leadership", "/v1/system/reconcile/", "/v1/validate/")
+NO_WRITE = ("/v1/acl/identity/", "/v1/acl/oidc/auth-url", "/v1/agent/", "/v1/client/", "/v1/cluster/enroll",
+            "/v1/jobs/parse", "/v1/operator/raft/transfer-leadership", "/v1/system/reconcile/", "/v1/validate/")
 # The suffixes of the paths that return an index although they may change nothing.
 MAY_NOT_WRITE = ("/plan", "/search", "/search/fuzzy", "/statuses", "/system/gc", "/volumes/snapshot")
 

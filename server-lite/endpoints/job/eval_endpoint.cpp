@@ -98,9 +98,9 @@ Result<std::vector<std::string>> evals_to_delete(const cluster::EvalDeleteReques
         return make_error(Code::InvalidArgument, "{} evaluations are named, {} at most may be: use a filter",
                           r.eval_ids_size(), kEvalsDeletedAtOnce);
     if (!s.config().pause_eval_broker())
-        return make_error(
-            Code::FailedPrecondition,
-            "the eval broker must be paused first: operator scheduler set-config -pause-eval-broker=true");
+        return make_error(Code::FailedPrecondition,
+                          "the eval broker is enabled and must be paused first: "
+                          "operator scheduler set-config -pause-eval-broker=true");
     std::vector<std::string> ids;
     for (const auto& id : std::set(r.eval_ids().begin(), r.eval_ids().end())) {
         if (!s.eval(id)) return make_error(Code::NotFound, "eval not found: {:?}", id);

@@ -45,9 +45,9 @@ void remove_peer(Replica& replica, const Membership& membership,
                                "server {} is alive and would rejoin immediately: stop its agent first",
                                member.name()));
     }
-    const auto respond = [done = std::move(done)](Result<uint64_t> removed) {
+    const auto respond = [&replica, done = std::move(done)](Result<uint64_t> removed) {
         if (!removed) return done(std::move(removed).error());
-        done(cluster::WriteMeta());
+        done(written_meta(replica.store.snapshot()->index));
     };
     const auto peers = replica.log().peers();
     const auto upgrades = current_upgrades();
