@@ -45,6 +45,15 @@ server {{ bootstrap_expect = 2, min_heartbeat_ttl = "1s" }}
         self.cloud.addresses = [server.ip for server in new]
         wait_for("the node", lambda: [node["Status"] for node in new[0].get("/v1/nodes")] == ["ready"])
 
+    def test_a_server_of_another_region_refers_a_client_to_its_own(self) -> None:
+        def join(role: str, port: int) -> str:
+            return f'{role} {{ server_join {{ retry_join = ["exec=echo 127.0.0.1:{port}"], retry_interval = "1s" }} }}'
+
+        home = self.stack.push(Agent(client=False)).start(ready=False)
+        other = self.stack.push(Agent('region = "eu"\n' + join("server", home.serf), client=False)).start(ready=False)
+        client = self.stack.enter_context(Agent(join("client", other.rpc), server=False))
+        self.assertEqual(client.get("/v1/agent/servers"), [f"127.0.0.1:{home.rpc}"])
+
     def test_a_hanging_program_ends_with_the_agent(self) -> None:
         server = self.start(1, "server", "exec=sleep 3600")
         server.wait_processes("sleep 3600", 1)
