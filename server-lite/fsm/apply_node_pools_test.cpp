@@ -2,6 +2,7 @@
 // Tests how node pools of a cluster at the base feature level become stored objects.
 #include <gtest/gtest.h>
 
+#include "proto/raft/command.pb.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/state/node_pools.h"
 
