@@ -129,9 +129,10 @@ class Keystore(unittest.TestCase):
             self.assertIn(message, server.refused_start())
             self.assertEqual(key_files(server), before)
         restart(self.block(active=False) + self.block("two"), ENCRYPTED)
-        server.env["VAULT_TOKEN"] = self.token
-        restart(f'vault {{ address = "{self.vault.address}" }}\n'
-                'keyring "transit" { active = true mount_path = "transit" key_name = "two" }', ENCRYPTED)
+        for variable, key in ((self.token, ""), ("overridden", self.token)):
+            server.env["VAULT_TOKEN"] = variable
+            restart(f'vault {{ address = "{self.vault.address}" token = "{key}" }}\n'
+                    'keyring "transit" { active = true mount_path = "transit" key_name = "two" }', ENCRYPTED)
 
         restart(self.block("two", active=False) + 'keyring "aead" { active = true }', PLAIN)
         restart("", PLAIN)
