@@ -66,6 +66,14 @@ class FollowerWorkers : public ::testing::Test {
     bool first_plan_was_applied() const {
         return servers_->state()->alloc(submitted_.at(0).outcome().plan().placements(0).id()) != nullptr;
     }
+    // Checks when the new plan was proposed. A lost Raft message can delay its commit by seconds.
+    void expect_prompt_replanning() {
+        const int64_t fault = world_.unix_now();
+        ASSERT_EQ(allocs_after(kMinute), 2u);
+        EXPECT_FALSE(first_plan_was_applied());
+        for (const auto& alloc : servers_->state()->job_allocs("default", "web"))
+            EXPECT_LT(alloc->brief.create_time - fault, 2 * kSecond);
+    }
     // Has two workers of the follower plan `count` allocations each on the same state.
     void plan_concurrently(int64_t count) {
         servers_->set_workers(leader_, 0);
@@ -167,16 +175,13 @@ TEST_F(FollowerWorkers, KeepTheirLeaseDuringASlowPlanWhichAppliesOnce) {
 TEST_F(FollowerWorkers, DeathInMidPlanDelaysTheEvaluationBriefly) {
     begin_slow_plan();
     servers_->kill(follower_);
-    EXPECT_EQ(allocs_after(2 * kSecond), 2u);
-    EXPECT_FALSE(first_plan_was_applied());
+    expect_prompt_replanning();
 }
 
 TEST_F(FollowerWorkers, PlanIsRefusedAfterItsLeaseExpired) {
     begin_slow_plan();
     other_delay_ = 5 * kSecond;  // renewals arrive too late
-    EXPECT_EQ(allocs_after(2 * kSecond), 2u);
-    EXPECT_EQ(allocs_after(kMinute), 2u);
-    EXPECT_FALSE(first_plan_was_applied());
+    expect_prompt_replanning();
 }
 
 TEST_F(FollowerWorkers, LeaderDeathInMidPlanPlacesNothingTwice) {
