@@ -16,7 +16,7 @@ import statistics
 import sys
 import time
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any, Callable, Iterator
 
 ROOT = Path(__file__).resolve().parent.parent
 os.environ.setdefault("DROVER_BUILD_DIR", str(ROOT / "build" / "release"))
@@ -37,7 +37,7 @@ LISTS = ("jobs?", "jobs?reverse=true", "jobs/statuses?", "jobs/statuses?include_
 
 
 class FilledServer:
-    def __init__(self, agent: TokenAgent, count: int) -> None:
+    def __init__(self, agent: TokenAgent, count: int, writes: list[str]) -> None:
         self.agent = agent.start(ready=False)
         self.ids = itertools.count()
         agent.token = wait_for("ACL bootstrap", lambda: agent.put("/v1/acl/bootstrap"))["SecretID"]
@@ -46,8 +46,8 @@ class FilledServer:
         # Children have no allocations, so that they finish at once.
         self.call("jobs", {"Job": job("parent", [task()], "batch", count=0) | {"ParameterizedJob": {}}})
         for _ in range(count):
-            for write in WRITES.values():
-                write(self)
+            for name in writes:
+                WRITES[name](self)
         wait_for("an empty queue", lambda: agent.get("/v1/evaluations/count?status=pending")["Count"] == 0)
 
     def add_node(self) -> None:
@@ -96,11 +96,19 @@ def compare(name: str, servers: list[FilledServer], request: Callable[[FilledSer
     print(f"| {name} | {small:.2f} | {large:.2f} | {statistics.median(b / a for a, b in pairs):.1f} |", flush=True)
 
 
+@contextlib.contextmanager
+def filled_servers(count: int, writes: list[str]) -> Iterator[list[FilledServer]]:
+    with contextlib.ExitStack() as stack:
+        yield [FilledServer(stack.push(TokenAgent(CONFIG, client=False)), size, writes) for size in (count, 10 * count)]
+
+
 def main() -> None:
     count = int(sys.argv[1]) if len(sys.argv) > 1 else 1000
-    with contextlib.ExitStack() as stack:
-        servers = [FilledServer(stack.push(TokenAgent(CONFIG, client=False)), size) for size in (count, 10 * count)]
-        print(f"| request | ms of CPU at {count:,} | at {10 * count:,} | ratio |\n|---|---|---|---|")
+    print(f"| request | ms of CPU at {count:,} | at {10 * count:,} | ratio |\n|---|---|---|---|")
+    # Without service jobs, since each of those has its own metrics.
+    with filled_servers(count, ["dispatch with an idempotency token", "create a token"]) as servers:
+        compare("`metrics`", servers, lambda server: server.call("metrics"))
+    with filled_servers(count, list(WRITES)) as servers:
         for path in LISTS:
             compare(f"`{path.rstrip('?')}`", servers, lambda server: server.read_page(path))
         for name, write in WRITES.items():

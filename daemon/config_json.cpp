@@ -94,6 +94,17 @@ bool is_text_duration(const FieldDescriptor& field) {
            field.name().find("_gc_") != std::string::npos;
 }
 
+// Whether the default is applied where the key is used, so that reporting false or 0 would be wrong.
+bool has_implicit_default(const FieldDescriptor& field) {
+    if (field.cpp_type() == FieldDescriptor::CPPTYPE_STRING) return false;
+    return is_listed(
+               field.containing_type()->name(),
+               "AuditSink Consul DrainOnShutdown FingerprintConfig Identity PreemptionConfig ServerBackup") ||
+           is_listed(field.name(),
+                     "cleanup_dead_servers num_schedulers raft_snapshot_threshold raft_trailing_logs "
+                     "use_client_consul_token");
+}
+
 // Goes by the key's last word, so that new keys such as `x_token` are covered.
 bool holds_credential(const std::string& key) {
     return is_listed(key.substr(key.rfind('_') + 1), "auth encrypt key passphrase password secret token") ||
@@ -132,6 +143,7 @@ nlohmann::json repeated_json(const Message& block, const FieldDescriptor* field)
 nlohmann::json singular_json(const Message& block, const FieldDescriptor* field) {
     const auto& reflection = *block.GetReflection();
     const bool present = reflection.HasField(block, field);
+    if (!present && has_implicit_default(*field)) return nullptr;
     switch (field->cpp_type()) {
         case FieldDescriptor::CPPTYPE_BOOL:
             return reflection.GetBool(block, field);

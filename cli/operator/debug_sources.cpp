@@ -3,10 +3,14 @@
 
 #include <nlohmann/json.hpp>
 
+#include "agent/integrations/consul/options.h"
+#include "agent/integrations/vault/options.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/alloc/frames.h"
-#include "http/client.h"
+#include "cli/setup/provision.h"
+#include "model/integration_env.h"
+#include "proto/agent/config.pb.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -14,54 +18,46 @@ namespace {
 
 constexpr size_t kRecordingBytesMax = 64u << 20;
 constexpr int64_t kEventsIdleNs = kSecond;
-constexpr int64_t kIntegrationTimeoutNs = 10 * kSecond;
 
 Error recording_too_large() {
     return make_error(Code::ResourceExhausted, "everything after the first {} MiB", kRecordingBytesMax >> 20);
 }
 
-// The settings of Consul or Vault. A flag overrides its environment variable.
-struct IntegrationSettings {
-    const Invocation& in;
-    std::string product;
-
-    std::string variable(const std::string& name) const {
-        const char* value = std::getenv((to_upper(product) + "_" + name).c_str());
-        return value ? value : "";
-    }
-    std::string get(const std::string& flag, const std::string& name) const {
-        return in.given(product + "-" + flag) ? in.text(product + "-" + flag) : variable(name);
-    }
-};
-
-Result<std::string> query_integration(const IntegrationSettings& settings, std::string address,
-                                      const std::string& path, const std::string& token) {
-    http::ClientOptions options;
-    options.tls.ca_file = settings.get("ca-cert", "CACERT");
-    options.tls.ca_dir = settings.get("ca-path", "CAPATH");
-    options.tls.cert_file = settings.get("client-cert", "CLIENT_CERT");
-    options.tls.key_file = settings.get("client-key", "CLIENT_KEY");
-    options.tls.server_name = settings.variable("TLS_SERVER_NAME");
-    if (constexpr std::string_view kUnix = "unix://"; address.starts_with(kUnix))
-        options.unix_socket = std::exchange(address, "http://localhost").substr(kUnix.size());
-    const auto ssl = to_lower(settings.variable("HTTP_SSL"));
-    const bool tls = settings.product == "vault" || ssl == "true" || ssl == "1";
-    if (address.find("://") == std::string::npos) address.insert(0, tls ? "https://" : "http://");
-    if (address.ends_with('/')) address.pop_back();
-    http::Request request{.url = address + path};
-    if (!token.empty()) request.headers.emplace_back("Authorization", "Bearer " + token);
-    DROVER_TRY(auto response,
-               http::Client(std::move(options)).call(std::move(request), kIntegrationTimeoutNs));
-    if (response.status != 200)
-        return make_error(Code::Unavailable, "Unexpected response code: {}", response.status);
-    return std::move(response.body);
+// Returns a `consul` or `vault` block with the flags that both have.
+template <class Block>
+Block block_from_flags(const Invocation& in, const std::string& product, const std::string& address) {
+    Block block;
+    block.set_address(address);
+    block.set_token(in.text(product + "-token"));
+    block.set_ca_file(in.text(product + "-ca-cert"));
+    block.set_cert_file(in.text(product + "-client-cert"));
+    block.set_key_file(in.text(product + "-client-key"));
+    return block;
 }
 
-Result<std::string> debug_consul_token(const IntegrationSettings& consul) {
-    const auto file = consul.get("token-file", "HTTP_TOKEN_FILE");
-    if (file.empty() || consul.in.given("consul-token")) return consul.get("token", "HTTP_TOKEN");
-    DROVER_TRY(const auto text, read_file(file));
-    return std::string(trim(text));
+Result<std::string> query_consul(const Invocation& in, const std::string& address, const std::string& path) {
+    auto block = block_from_flags<agentconfig::Consul>(in, "consul", address);
+    if (block.token().empty() && in.given("consul-token-file")) {
+        DROVER_TRY(const auto token, read_file(in.text("consul-token-file")));
+        block.set_token(std::string(trim(token)));
+    }
+    DROVER_TRY(auto options, agent::consul_options(block));
+    if (in.given("consul-ca-path")) options.http.tls.ca_dir = in.text("consul-ca-path");
+    const AdminApi consul(std::move(options), "Check -consul-http-addr and -consul-token.");
+    DROVER_TRY(const auto response, consul.call("GET", path));
+    return response.dump();
+}
+
+Result<std::string> query_vault_health(const Invocation& in, const std::string& address) {
+    auto block = block_from_flags<agentconfig::Vault>(in, "vault", address);
+    block.set_ca_path(in.text("vault-ca-path"));
+    DROVER_TRY(auto options, agent::vault_options(block));
+    options.token = block.token();
+    const AdminApi vault(std::move(options), "Check -vault-address.");
+    DROVER_TRY(
+        const auto response,
+        vault.call("GET", "sys/health?standbyok=true&perfstandbyok=true&sealedcode=200&uninitcode=200"));
+    return response.dump();
 }
 
 }  // namespace
@@ -113,21 +109,14 @@ Recording record_events(api::ClientOptions options, const std::vector<std::strin
 
 std::vector<std::pair<std::string, Result<std::string>>> query_consul_and_vault(const Invocation& in) {
     std::vector<std::pair<std::string, Result<std::string>>> responses;
-    const IntegrationSettings consul{in, "consul"}, vault{in, "vault"};
-    if (const auto address = consul.get("http-addr", "HTTP_ADDR"); !address.empty()) {
-        const auto token = debug_consul_token(consul);
+    const auto setting = [&](const char* flag, const char* variable) {
+        return in.given(flag) ? in.text(flag) : model::cluster_variable(variable, "");
+    };
+    if (const auto address = setting("consul-http-addr", "CONSUL_HTTP_ADDR"); !address.empty())
         for (const std::string name : {"self", "members"})
-            responses.emplace_back(
-                "consul/" + name,
-                token ? query_integration(consul, address, "/v1/agent/" + name, *token) : token);
-    }
-    if (const auto address = vault.get("address", "ADDR"); !address.empty())
-        responses.emplace_back(
-            "vault/health",
-            query_integration(
-                vault, address,
-                "/v1/sys/health?standbyok=true&perfstandbyok=true&sealedcode=200&uninitcode=200",
-                vault.get("token", "TOKEN")));
+            responses.emplace_back("consul/" + name, query_consul(in, address, "agent/" + name));
+    if (const auto address = setting("vault-address", "VAULT_ADDR"); !address.empty())
+        responses.emplace_back("vault/health", query_vault_health(in, address));
     return responses;
 }
 

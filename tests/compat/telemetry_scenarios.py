@@ -82,6 +82,7 @@ telemetry {
     def test_agent_describes_its_configuration_and_host(self) -> None:
         config = self.agent.get("/v1/agent/self")["config"]
         self.assert_has(config["Autopilot"], MaxTrailingLogs=77)
+        self.assert_has(config["Server"], Enabled=True, RaftTrailingLogs=None)
         self.assert_has(config["Limits"], HTTPMaxConnsPerClient=55, HTTPSHandshakeTimeout="5s")
         self.assert_has(config["Telemetry"], DisableHostname=True, CollectionInterval="250ms", StatsdAddr="")
         self.assert_has(config["Client"], CNIConfigDir="/opt/cni/config", MaxKillTimeout="30s", Drain=None,

@@ -88,8 +88,7 @@ scrape_configs:
   static_configs: [{{targets: ["127.0.0.1:{agent.http}"]}}]
 """, "prometheus.yml")
         prometheus = subprocess.Popen(["prometheus", f"--config.file={config}", f"--storage.tsdb.path={agent.dir}/tsdb",
-                                       f"--web.listen-address=127.0.0.1:{cls.port}", "--log.level=error",
-                                       "--rules.alert.resend-delay=1s"])
+                                       f"--web.listen-address=127.0.0.1:{cls.port}", "--log.level=error"])
         cls.addClassCleanup(prometheus.wait)
         cls.addClassCleanup(prometheus.kill)
         agent.run_job(job("web", [shell("while :; do echo busy; sleep 0.1; done", Resources={
