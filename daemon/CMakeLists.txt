@@ -4,6 +4,7 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
   SRCS
     address_template.cpp
     agent_address.cpp
+    agent_config.cpp
     agent_flags.cpp
     agent_protection.cpp
     config_findings.cpp
@@ -11,12 +12,12 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
     enrollment.cpp
     integration_flags.cpp
     join/plan.cpp
+    plugin_findings.cpp
   DEPS base cloud proto template model jobspec api fingerprint server-lite tls
   LIBS drover_agent_consul drover_agent_vault drover_cli)
 
 drover_room(NAME daemon PCH FULL
   SRCS
-    agent_config.cpp
     agent_leave.cpp
     agent_main.cpp
     agent_nomad_state.cpp

@@ -4,6 +4,7 @@
 #include "cli/framework/support.h"
 #include "daemon/agent_protection.h"
 #include "daemon/config_findings.h"
+#include "daemon/plugin_findings.h"
 #include "jobspec/agent_config.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
@@ -13,7 +14,7 @@ namespace {
 
 int config_validate(Invocation& in) {
     auto config = jobspec::default_agent_config();
-    std::vector<std::string> errors;
+    std::vector<std::string> errors, all_files;
     jobspec::ProtectiveSwitches switches;
     const auto track = [&](const auto& file, const auto& layer) { switches.add(file, layer); };
     for (const auto& path : in.args) {
@@ -24,10 +25,12 @@ int config_validate(Invocation& in) {
                 fmt::format("Error loading configuration from {}: {}", path, loaded.error().message()));
         else if (files.empty())
             in.io.warn_line(fmt::format("No configuration loaded from {}", path));
+        all_files.insert(all_files.end(), files.begin(), files.end());
         jobspec::merge_agent_config(config, from_files);
     }
     if (!errors.empty()) return fail_text(in, model::format_errors(errors));
     auto findings = find_config_problems(config);
+    check_plugin_blocks(config, all_files, findings);
     for (auto& problem : protection_problems(config, switches)) findings.errors.push_back(std::move(problem));
     for (const auto& warning : findings.warnings) in.io.warn_line(warning);
     if (const auto warning = unused_servers_warning(config); !warning.empty()) in.io.warn_line(warning);

@@ -83,6 +83,11 @@ server {
 }""", 1, "rpc and serf", "consul.address", "ssl3", 'fingerprint "cpu"', "server.encrypt", "raft_multiplier", "linode",
                       "names no program", "127.0.0.1:port", "only in server_join.retry_join", "username and password")
 
+    def test_validate_checks_plugin_blocks(self) -> None:
+        self.validate('plugin "docker" { config { allow_priviledged = true } }', 1, "allow_priviledged", server=False)
+        self.validate('plugin "docker" { config { allow_privileged = true } }\nplugin "podman" {}', 0,
+                      'plugin "podman" has a configuration block but no executable', server=False)
+
     def test_validate_warns_of_what_depends_on_the_machine(self) -> None:
         self.validate("""
 tls { rpc = true, ca_file = "/no/ca", cert_file = "/no/cert", key_file = "/no/key" }
