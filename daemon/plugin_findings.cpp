@@ -35,7 +35,9 @@ void check_plugin_blocks(agentconfig::AgentConfig config, const std::vector<std:
     for (const auto& plugin : found.plugins) {
         if (!plugin.bundled || !plugin.block || !plugin.block->config) continue;
         const auto& block = *plugin.block;
-        const auto is_replacement = [&](const auto& other) { return !other.bundled && other.block == &block; };
+        const auto is_replacement = [&](const auto& other) {
+            return !other.bundled && other.block == &block;
+        };
         if (std::ranges::any_of(found.plugins, is_replacement)) continue;
         if (const auto schema = query_config_schema(plugin.file); !schema)
             findings.warnings.push_back(
