@@ -273,7 +273,7 @@ class Responses(unittest.TestCase):
             self.call(register, {"Volumes": [{**volume, "ExternalID": created["ExternalID"]}]})
         self.call("DELETE /v1/volume/csi/{volume_id}/delete")
 
-    def test_admission_policies(self) -> None:
+    def test_admission(self) -> None:
         with self.covering("Admission policies"):
             self.ids["name"] = "any"
             rules = 'rule "any" {\n condition = true\n error_message = "never"\n}'

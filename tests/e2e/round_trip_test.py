@@ -27,8 +27,6 @@ FIELDS: Overrides = {
     "ACLToken": {"Type": "client", **omit("AccessorID", "SecretID", "ExpirationTime")},
     "ACLTokenRoleLink": omit("ID"),
     "AdmissionPolicy": {"Scope": "submit-job", "EnforcementLevel": "advisory",
-                        "Policy": 'rule "any" {\n condition = true\n error_message = "never"\n}'},
-    "AdmissionPolicy": {"Scope": "submit-job", "EnforcementLevel": "advisory",
                         "Policy": 'rule "any" {\n  condition = true\n  error_message = "never"\n}\n'},
     "Constraint": {"Operand": "!="},
     "CSIMountOptions": omit("MountFlags"),  # reads redact them

@@ -73,7 +73,7 @@ def policy_granting(capability: str) -> str:
         return f'namespace "*" {{ variables {{ path "*" {{ {grant} }} }} }}'
     if not rule:
         return f'namespace "*" {{ {grant} }}'
-    return f"operator {{ {grant} }}" if rule == "operator" else f'{rule} {{ policy = "{name}" }}'
+    return f"{rule} {{ {grant} }}" if rule in ("operator", "sentinel") else f'{rule} {{ policy = "{name}" }}'
 
 
 class OpenApiClient:
