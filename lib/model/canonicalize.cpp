@@ -322,10 +322,21 @@ void fill_task_stored(Task& task, const Job& job, const std::string& group) {
     }
 }
 
+// A read reports a sidecar task's unset resources as 0. Writing that back must not replace the tasks.
+void clear_zero_sidecar_resources(Service& service) {
+    if (!service.connect().sidecar_task().has_resources()) return;
+    auto& resources = *service.mutable_connect()->mutable_sidecar_task()->mutable_resources();
+    if (resources.memory_max_mb() == 0) resources.clear_memory_max_mb();
+    if (resources.disk_mb() == 0) resources.clear_disk_mb();
+    if (resources.secrets_mb() == 0) resources.clear_secrets_mb();
+    if (resources.iops() == 0) resources.clear_iops();
+}
+
 void fill_group_stored(TaskGroup& group, const Job& job) {
     DROVER_DEFAULT(group, prevent_reschedule_on_lost, false);
     fill_services_stored(*group.mutable_services(), job, group.name(), "group");
     if (std::ranges::any_of(group.services(), &Service::has_connect)) {
+        for (auto& service : *group.mutable_services()) clear_zero_sidecar_resources(service);
         add_connect_parts(group);
         fill(group, job);  // for the tasks that were added
     }
