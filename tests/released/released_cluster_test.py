@@ -25,9 +25,9 @@ RUNNING = [alloc for alloc in RELEASE.response("allocations") if alloc["ClientSt
 WEB_VERSIONS = {"job_web": RELEASE.response("job_web")} | {
     f"job_web_versions.Versions.{i}": job for i, job in enumerate(RELEASE.response("job_web_versions")["Versions"])}
 
-# Fields that the release reported wrongly, with the value required now. A fix adds its rows and their reason, as in
-#     "acl_token.ExpirationTTL": "800000h0m0s",  # the TTL was always reported as zero
+# Fields that the release reported wrongly, with the value required now. A fix adds its rows and their reason.
 CORRECTED: dict[str, Any] = {
+    "acl_token.ExpirationTTL": "800000h0m0s",  # the TTL was always reported as zero
     # A job's scaling block had no ID or indexes.
     **{f"{path}.TaskGroups.0.Scaling.{key}": value for path, job in WEB_VERSIONS.items() for key, value in (
         ("ID", RELEASE.response("scaling_policies")[0]["ID"]), ("CreateIndex", job["CreateIndex"]),

@@ -89,7 +89,9 @@ Status complete_token(const Replica& replica, const State& state, ACLToken& toke
         if (token.global() != before->global())
             return invalid("a token cannot be changed between global and local");
         if (token.secret_id().empty()) token.set_secret_id(before->secret_id());
-        if ((uses_ttl && token.expiration_ttl() != before->expiration_ttl()) ||
+        const bool same_ttl = token.expiration_ttl() == before->expiration_ttl() ||
+                              token.expiration_ttl() == before->expiration_time() - before->create_time();
+        if ((uses_ttl && !same_ttl) ||
             (token.expiration_time() != 0 && token.expiration_time() != before->expiration_time()))
             return invalid("a token's time of expiry cannot be changed");
         token.set_expiration_time(before->expiration_time());

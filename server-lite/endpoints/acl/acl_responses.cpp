@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/endpoints/acl/acl_responses.h"
 
+#include "base/clock.h"
 #include "crypto/digest.h"
 #include "model/json/json.h"
 #include "model/server_fields.h"
@@ -40,6 +41,10 @@ void set_object(cluster::PolicyResponse& response, const model::ACLPolicy& polic
 
 void set_object(cluster::TokenResponse& response, const model::ACLToken& token) {
     copy_with_hash(token, *response.mutable_token());
+    // Version 0.1.0 did not store the TTL. Only a TTL gives a token a lifetime of whole seconds.
+    const int64_t lifetime = std::max(token.expiration_time(), token.create_time()) - token.create_time();
+    if (token.expiration_ttl() == 0 && lifetime % kSecond == 0)
+        response.mutable_token()->set_expiration_ttl(lifetime);
 }
 
 void set_object(cluster::RoleResponse& response, const model::ACLRole& role) {
