@@ -406,6 +406,10 @@ inline void RecordedCluster::fake_rest() {
         "Cluster.Members", [](const auto&) -> Result<model::ServerMembers> {
             return one<model::ServerMembers>("agent-members.json");
         });
+    cluster.on<cluster::FindServerRequest, cluster::FindServerResponse>(
+        "Cluster.FindServer", [](const auto& request) -> Result<cluster::FindServerResponse> {
+            return make_error(Code::NotFound, "unknown server {:?}", request.server_id());
+        });
     cluster.on<cluster::StatusRequest, cluster::StatsResponse>(
         "Cluster.Stats", [](const auto&) -> Result<cluster::StatsResponse> {
             cluster::StatsResponse response;
