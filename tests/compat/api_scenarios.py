@@ -71,7 +71,7 @@ class AclObjects(Scenario):
         self.assert_has(method["Config"]["OIDCClientAssertion"], KeyAlgorithm="HS256",
                         Audience=[OIDC["OIDCDiscoveryURL"]])
         # Nomad stores its own placeholder as the secret, so that every login fails.
-        copy = {"Name": "copy", **METHOD, "Config": {**OIDC, "OIDCClientSecret": "redacted"}}
+        copy: dict[str, Any] = {"Name": "copy", **METHOD, "Config": {**OIDC, "OIDCClientSecret": "redacted"}}
         self.assertEqual(self.agent.status("PUT", "/v1/acl/auth-method", copy), differs(nomad=200, drover=400))
 
 

@@ -77,7 +77,8 @@ class AdmissionPolicies(unittest.TestCase):
                 verb, *args = command.split()
                 operation = "register" if verb in ("plan", "run", "start") else verb
                 self.apply(rule(f'operation != "{operation}"'), level)
-                for flags in [[]] if level == "advisory" else [[], ["-policy-override"]]:
+                variants: list[list[str]] = [[]] if level == "advisory" else [[], ["-policy-override"]]
+                for flags in variants:
                     with self.subTest(level=level, verb=verb, flags=flags):
                         before = self.job_versions()
                         done = self.agent.cli("job", verb, *flags, *args, ok=False,
