@@ -200,13 +200,15 @@ void enroll(Replica& replica, const Keyring& keyring, const Membership& membersh
     cmd::Command command;
     *command.mutable_enrollment_change()->mutable_enroll() = *machine;
     propose_and_reply(replica, std::move(command), std::move(done),
-                      [machine, response](const State&, uint64_t) {
+                      [machine, response](const State&, uint64_t index) {
                           log::info("server.ca", "enrolled a machine",
                                     {{"id", machine->id()},
                                      {"name", machine->name()},
                                      {"role", machine->role()},
                                      {"token_id", machine->token_id()}});
-                          return response;
+                          auto enrolled = response;
+                          enrolled->mutable_meta()->set_index(index);
+                          return enrolled;
                       });
 }
 
