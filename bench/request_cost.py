@@ -28,6 +28,7 @@ PAIRS, REQUESTS = 5, 20
 CONFIG = """
 log_level = "warn"
 acl { enabled = true }
+telemetry { disable_dispatched_job_summary_metrics = true }
 limits { http_max_requests_per_client = 0 }
 server { heartbeat_grace = "1h" }
 """

@@ -9,9 +9,6 @@
 namespace drover::server {
 namespace {
 
-// The number of dispatched jobs of each parent that have summary metrics.
-constexpr size_t kDispatchedSummariesMax = 100;
-
 void write_job_summary(const State& state, const model::Job& job, cluster::MetricsResponse& out) {
     const auto summary = state.summary(job.namespace_(), job.id());
     if (!summary) return;
@@ -34,27 +31,19 @@ void write_job_summary(const State& state, const model::Job& job, cluster::Metri
     }
 }
 
-// Visits the jobs of a namespace, but only the last `dispatched_max` dispatched jobs of each parent. Those
-// have adjacent keys that end in their dispatch time, so a backward scan meets the newest first and can skip
-// the rest.
-void visit_summarized_jobs(const State& state, const std::string& ns, size_t dispatched_max,
+// Visits the jobs of a namespace. A parent's dispatched jobs have adjacent keys, so `skip_dispatched` passes
+// all of them in one step.
+void visit_summarized_jobs(const State& state, const std::string& ns, bool skip_dispatched,
                            const std::function<void(const model::Job&)>& visit) {
     std::string end = ns + '\1';  // follows every job_key() of the namespace
     while (!end.empty()) {
-        std::string siblings;  // the key prefix of the current parent's dispatched jobs
-        size_t visited = 0;
         state.jobs.scan_back(std::exchange(end, {}), [&](std::string_view key, const JobPtr& job) {
             if (job->namespace_() != ns) return false;
-            const auto prefix = job_key(ns, job->parent_id() + "/dispatch-");
-            if (job->dispatched() && key.starts_with(prefix)) {
-                if (std::exchange(siblings, prefix) != prefix) visited = 0;
-                if (visited++ == dispatched_max) {
-                    end = prefix;
-                    return false;
-                }
-            }
-            visit(*job);
-            return true;
+            if (!skip_dispatched || !job->dispatched())
+                visit(*job);
+            else if (auto siblings = job_key(ns, job->parent_id() + "/dispatch-"); key.starts_with(siblings))
+                end = std::move(siblings);
+            return end.empty();
         });
     }
 }
@@ -64,11 +53,9 @@ void visit_summarized_jobs(const State& state, const std::string& ns, size_t dis
 void write_job_metrics(const State& state, const acl::Permissions& rights,
                        const agentconfig::Telemetry& config, cluster::MetricsResponse& out) {
     static const auto kRead = acl::RequiredCapability::parse("read-job").value();
-    const size_t dispatched_max =
-        config.disable_dispatched_job_summary_metrics() ? 0 : kDispatchedSummariesMax;
     state.namespaces.each([&](std::string_view, const RowPtr<Namespaces>& ns) {
         if (!rights.may(kRead, ns->name())) return;
-        visit_summarized_jobs(state, ns->name(), dispatched_max,
+        visit_summarized_jobs(state, ns->name(), config.disable_dispatched_job_summary_metrics(),
                               [&](const model::Job& job) { write_job_summary(state, job, out); });
     });
     for (const std::string status : {"dead", "pending", "running"})

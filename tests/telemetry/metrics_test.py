@@ -280,7 +280,7 @@ class MetricsApi(unittest.TestCase):
         self.assertEqual([name in text for name in ("client.plugin.up", "client.host.", "client.allocs.")],
                          [True, False, False])
 
-    def test_summaries_cover_a_bounded_number_of_dispatched_jobs_of_each_parent(self) -> None:
+    def test_summaries_cover_all_dispatched_jobs(self) -> None:
         agent = self.agent("", client=False)
         children = {"a": 2, "b": 105, "c": 1}
         ids = {}
@@ -290,7 +290,7 @@ class MetricsApi(unittest.TestCase):
             ids[name] = sorted(agent.put(f"/v1/job/{name}/dispatch", {})["DispatchedJobID"] for _ in range(count))
         self.assertCountEqual([one["Labels"]["job"] for one in agent.get("/v1/metrics")["Gauges"]
                                if one["Name"].endswith("job_summary.queued")],
-                              [*children, *ids["a"], *ids["b"][-100:], *ids["c"]])
+                              [*children, *ids["a"], *ids["b"], *ids["c"]])
         self.assertEqual(samples(agent, "nomad.job_status.pending"), [108])
 
     def test_counters_reset_on_agent_restart(self) -> None:
