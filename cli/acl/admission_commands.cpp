@@ -76,7 +76,8 @@ std::vector<Command> admission_commands() {
          .usage = "[options] <name> <path>",
          .description = "Reads HCL rules from a file, or from standard input with \"-\". Jobs that are "
                         "already registered keep running.",
-         .flags = {{"level", kText, "The enforcement level: advisory, soft-mandatory or hard-mandatory. Required."},
+         .flags = {{"level", kText,
+                    "The enforcement level: advisory, soft-mandatory or hard-mandatory. Required."},
                    {"description", kText, "A description of the policy."}},
          .args = {2, 2, "This command takes two arguments: <name> <path>"},
          .run = admission_apply},
