@@ -63,7 +63,7 @@ class Tokens(PageTest):
         page = self.browser
         self.addCleanup(page.script, "localStorage.clear()")
         page.open(link)
-        page.see("<b>Staging</b>", "aside")
+        page.see("<b>Staging</b>", within="aside")
         self.assertEqual(page.script("return location.pathname + location.search"), "/ui/jobs/payroll")
         self.assertEqual(page.script("return [...document.querySelectorAll('.branding *')]"
                                      ".map((each) => each.href ?? getComputedStyle(each).backgroundColor)"),
