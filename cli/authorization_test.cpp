@@ -81,7 +81,7 @@ constexpr std::string_view kBody =
     "AccessorID":"8e0f2a4c-0000-4000-8000-000000000001","ID":"8e0f2a4c-0000-4000-8000-000000000001","Path":"x",
     "NodeID":"8e0f2a4c-0000-4000-8000-000000000001","Eligibility":"eligible","DrainSpec":{},"Items":{"a":"b"},
     "DeploymentID":"8e0f2a4c-0000-4000-8000-000000000001","SchedulerAlgorithm":"binpack","Key":"x","Text":"xy",
-    "Jobs":[{"ID":"x"}]})";
+    "Jobs":[{"ID":"x"}],"Target":{"Group":"x"}})";
 
 class Routes {
  public:

@@ -310,6 +310,8 @@ void scale(const ExchangePtr& exchange) {
     if (const auto named = request.target().find("Job");
         named != request.target().end() && !named->second.empty() && named->second != exchange->args[0])
         return exchange->fail(400, "job ID in payload did not match URL");
+    if (!request.target().contains("Group") || request.target().at("Group").empty())
+        return exchange->fail(400, "missing task group name for scaling action");
     read_write(exchange, *request.mutable_write());
     request.set_job_id(exchange->args[0]);
     ask<JobRegisterResponse>(exchange, "Scaling.Scale", std::move(request),

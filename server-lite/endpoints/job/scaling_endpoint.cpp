@@ -69,11 +69,11 @@ void scale(Replica& replica, TokenResolver& resolver, const std::shared_ptr<cons
     const auto caller = resolve_submitter(resolver, *state, request->write());
     if (!caller) return done(caller.error());
     const auto ns = namespace_of(request->write());
+    const auto job = state->job(ns, request->job_id());
+    if (!job) return done(make_error(Code::NotFound, "job {:?} not found", request->job_id()));
     const auto named = request->target().find("Group");
     if (named == request->target().end() || named->second.empty())
         return done(make_error(Code::InvalidArgument, "missing task group name for scaling action"));
-    const auto job = state->job(ns, request->job_id());
-    if (!job) return done(make_error(Code::NotFound, "job {:?} not found", request->job_id()));
     const auto* group = model::find_group(*job, named->second);
     if (!group)
         return done(make_error(Code::InvalidArgument,
