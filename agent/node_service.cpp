@@ -222,6 +222,10 @@ Status NodeService::update_metadata(const model::NodeMetaRequest& request) {
     return sources_.metadata->update(request);
 }
 
+Status NodeService::clear_device_fault(const std::string& device_id) {
+    return sources_.devices->clear_fault(device_id);
+}
+
 Result<std::string> NodeService::identity_claims_json() {
     return sources_.credentials->claims_json();
 }

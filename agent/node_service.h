@@ -47,6 +47,7 @@ class NodeService : public ports::NodePort {
     std::string node_id() const override;
     model::NodeMetaResponse metadata() const override;
     Status update_metadata(const model::NodeMetaRequest& request) override;
+    Status clear_device_fault(const std::string& device_id) override;
     Result<std::string> identity_claims_json() override;
     Status renew_identity() override;
     bool has_alloc(const std::string& alloc_id) const override;

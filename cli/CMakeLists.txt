@@ -44,6 +44,7 @@ drover_room(NAME cli PCH FULL
     namespace/quota_text.cpp
     node/node_access_commands.cpp
     node/node_config.cpp
+    node/node_device_commands.cpp
     node/node_meta_commands.cpp
     node/node_pool_commands.cpp
     node/node_shutdown.cpp

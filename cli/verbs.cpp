@@ -46,6 +46,7 @@ std::vector<Command> namespace_commands();
 std::vector<Command> node_access_commands();
 std::vector<Command> node_commands();
 std::vector<Command> node_config_commands();
+std::vector<Command> node_device_commands();
 std::vector<Command> node_meta_commands();
 std::vector<Command> node_pool_commands();
 std::vector<Command> node_shutdown_commands();
@@ -111,6 +112,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     node_access_commands,
     node_commands,
     node_config_commands,
+    node_device_commands,
     node_meta_commands,
     node_pool_commands,
     node_shutdown_commands,
@@ -160,6 +162,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"job tag", "Manages job version tags"},
     {"namespace", "Manages namespaces"},
     {"node", "Inspects and drains nodes", true},
+    {"node device", "Manages a node's devices"},
     {"node identity", "Manages signed node identities"},
     {"node intro", "Creates introduction tokens for new clients"},
     {"node meta", "Reads and changes node metadata"},

@@ -4,6 +4,7 @@
 
 #include <future>
 #include <map>
+#include <set>
 #include <thread>
 #include <tuple>
 
@@ -121,9 +122,42 @@ model::DeviceStats to_model(const sdk::DeviceStats& in) {
     return out;
 }
 
-template <class A, class B>
-bool same_group(const A& model, const B& sdk) {
-    return model.vendor() == sdk.vendor && model.type() == sdk.type && model.name() == sdk.name;
+bool has_device(const sdk::DeviceGroup& group, const std::string& id) {
+    return std::ranges::count(group.devices, id, &sdk::Device::id) > 0;
+}
+
+// Returns true if `group` provides the allocated devices. It may have been renamed since they were allocated,
+// for example because a card of another size was added.
+bool provides(const sdk::DeviceGroup& group, const model::AllocatedDeviceResource& given) {
+    if (given.vendor() != group.vendor || given.type() != group.type) return false;
+    return given.name() == group.name || (!given.cards().empty() && !given.device_ids().empty() &&
+                                          std::ranges::any_of(group.devices, [&](const sdk::Device& device) {
+                                              return device.id == given.device_ids(0) &&
+                                                     !device.pci_bus_id.empty() &&
+                                                     device.pci_bus_id == given.cards(0);
+                                          }));
+}
+
+// Starts an asynchronous plugin call and waits for its result.
+template <class T, class Start>
+Result<T> call_plugin(const Start& start) {
+    auto promise = std::make_shared<std::promise<Result<T>>>();
+    auto future = promise->get_future();
+    start([promise](Result<T> result) { promise->set_value(std::move(result)); });
+    if (future.wait_for(std::chrono::nanoseconds(kAnswerSlackNs)) != std::future_status::ready)
+        return Error(Code::DeadlineExceeded, "the device plugin does not answer", Retry::Yes);
+    return future.get();
+}
+
+// Publishes the GPUs' NVLink domain as a node attribute, for gang placement, if there is exactly one.
+void set_nvlink_domain(model::Node& node) {
+    const std::string key = "gpu.nvlink_domain";
+    std::set<std::string> domains;
+    for (const auto& group : node.node_resources().devices())
+        if (const auto found = group.attributes().find("nvlink_domain"); found != group.attributes().end())
+            domains.insert(found->second.string());
+    node.mutable_attributes()->erase(key);
+    if (domains.size() == 1) (*node.mutable_attributes())[key] = *domains.begin();
 }
 
 }  // namespace
@@ -147,6 +181,7 @@ void DeviceManager::apply(model::Node& node) const {
     devices.Clear();
     for (const auto& [key, group] : all)
         *devices.Add() = to_model(group, node.node_resources().processors().topology());
+    set_nvlink_domain(node);
 }
 
 std::string DeviceManager::trouble(const model::AllocatedDeviceResource& given) const {
@@ -166,7 +201,8 @@ std::string DeviceManager::trouble(const model::AllocatedDeviceResource& given) 
                 if (here) on_card = &device;
             }
         const auto name = fmt::format("{}/{}/{}[{}]", given.vendor(), given.type(), given.name(), id);
-        if (same && !same->healthy) return fmt::format("{}: {}", name, same->health_description);
+        if (same && !same->healthy && !same->draining)
+            return fmt::format("{}: {}", name, same->health_description);
         if (!same && on_card)
             return fmt::format("{}: it is gone, and its card has {} now", name, on_card->id);
     }
@@ -176,7 +212,7 @@ std::string DeviceManager::trouble(const model::AllocatedDeviceResource& given) 
 std::shared_ptr<DeviceSource> DeviceManager::source_of(const model::AllocatedDeviceResource& wanted) const {
     for (auto& source : sources_()) {
         for (const auto& group : source->groups()) {
-            if (same_group(wanted, group)) return source;
+            if (provides(group, wanted)) return source;
         }
     }
     return nullptr;
@@ -187,21 +223,31 @@ Result<sdk::DeviceReservation> DeviceManager::reserve(const model::AllocatedDevi
     for (;;) {
         Error last(Code::NotFound, "no device plugin of this node has them", Retry::Yes);
         if (auto source = source_of(wanted)) {
-            auto promise = std::make_shared<std::promise<Result<sdk::DeviceReservation>>>();
-            auto future = promise->get_future();
-            source->reserve(
-                {wanted.device_ids().begin(), wanted.device_ids().end()},
-                {wanted.share(), wanted.memory_mb()},
-                [promise](Result<sdk::DeviceReservation> r) { promise->set_value(std::move(r)); });
-            if (future.wait_for(std::chrono::nanoseconds(kAnswerSlackNs)) != std::future_status::ready)
-                return Error(Code::DeadlineExceeded, "the device plugin does not answer", Retry::Yes);
-            auto reserved = future.get();
+            auto reserved = call_plugin<sdk::DeviceReservation>([&](auto done) {
+                source->reserve({wanted.device_ids().begin(), wanted.device_ids().end()},
+                                {wanted.share(), wanted.memory_mb()}, std::move(done));
+            });
             if (reserved || !plugin_lost(reserved.error())) return reserved;
             last = Error(reserved.error().code(), reserved.error().message(), Retry::Yes);
         }
         if (mono_now() >= until) return last;
         std::this_thread::sleep_for(kPoll);  // the agent has just started, or the plugin is being relaunched
     }
+}
+
+Status DeviceManager::clear_fault(const std::string& device_id) const {
+    for (const auto& source : sources_()) {
+        if (std::ranges::none_of(source->groups(),
+                                 [&](const auto& group) { return has_device(group, device_id); }))
+            continue;
+        auto cleared = call_plugin<void>([&](auto done) { source->clear_fault(device_id, std::move(done)); });
+        if (cleared || cleared.error().code() != Code::Unimplemented) return cleared;
+        return make_error(Code::FailedPrecondition,
+                          "plugin {:?} does not record faults; it reports the current health of {}",
+                          source->name(), device_id);
+    }
+    return make_error(Code::NotFound,
+                      "the node has no device {:?}; `drover node status -verbose` lists the IDs", device_id);
 }
 
 std::vector<model::DeviceGroupStats> DeviceManager::stats() const {

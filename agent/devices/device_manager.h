@@ -39,6 +39,9 @@ class DeviceManager {
     // anew. Empty when it can, and while nobody knows: the death of a plugin is no reason to end a task.
     std::string trouble(const model::AllocatedDeviceResource& given) const;
 
+    // Asks the device's plugin to forget a recorded fault, and waits for its response.
+    Status clear_fault(const std::string& device_id) const;
+
     // The newest figures of all devices, and of those given to a task. Of a shared one the summary is what
     // the task's own processes use, where the plugin tells that.
     std::vector<model::DeviceGroupStats> stats() const;

@@ -32,6 +32,7 @@ class FakeSource : public DeviceSource {
         }
         return {group};
     }
+    void clear_fault(const std::string&, Done<void> done) override { done(Error(Code::Unimplemented, "")); }
     void reserve(std::vector<std::string> ids, sdk::DeviceShare, Done<sdk::DeviceReservation> done) override {
         if (down-- > 0) return done(Error(Code::Unavailable, "not running", Retry::Yes));
         if (!error.empty()) return done(Error(Code::Internal, error));

@@ -30,6 +30,8 @@ class DeviceSource {
     // not running now. A reservation is nothing that has to be given back.
     virtual void reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
                          Done<sdk::DeviceReservation> done) = 0;
+    // Asks the plugin to forget a recorded fault. Unimplemented if it records none.
+    virtual void clear_fault(const std::string& device_id, Done<void> done) = 0;
 };
 
 }  // namespace drover::agent

@@ -80,17 +80,22 @@ std::vector<sdk::DeviceGroupStats> DeviceClient::stats() const {
     return out;
 }
 
-void DeviceClient::reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
-                           Done<sdk::DeviceReservation> done) {
-    std::shared_ptr<PluginRpc> rpc;
-    {
-        std::lock_guard lock(mutex_);
-        rpc = live_;
-    }
-    if (rpc) return rpc->device_reserve(device_ids, share, std::move(done));
+template <class Callback>
+std::shared_ptr<PluginRpc> DeviceClient::connection(Callback& done) {
+    if (const std::lock_guard lock(mutex_); live_) return live_;
     run_on(io_, [done = std::move(done), name = name_] {
         done(Error(Code::Unavailable, fmt::format("device plugin \"{}\" is not running", name), Retry::Yes));
     });
+    return nullptr;
+}
+
+void DeviceClient::reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
+                           Done<sdk::DeviceReservation> done) {
+    if (const auto rpc = connection(done)) rpc->device_reserve(device_ids, share, std::move(done));
+}
+
+void DeviceClient::clear_fault(const std::string& device_id, Done<void> done) {
+    if (const auto rpc = connection(done)) rpc->device_clear_fault(device_id, std::move(done));
 }
 
 }  // namespace drover::agent

@@ -37,9 +37,14 @@ class DeviceClient : public DeviceSource {
     std::vector<sdk::DeviceGroupStats> stats() const override;
     void reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
                  Done<sdk::DeviceReservation> done) override;
+    void clear_fault(const std::string& device_id, Done<void> done) override;
 
  private:
     using GroupKey = std::tuple<std::string, std::string, std::string>;
+
+    // Returns the connection. If the plugin is not running, fails `done` and returns null.
+    template <class Callback>
+    std::shared_ptr<PluginRpc> connection(Callback& done);
 
     const std::string name_;
     boost::asio::io_context& io_;

@@ -29,6 +29,17 @@ void PluginRpc::device_reserve(const std::vector<std::string>& ids, const sdk::D
         });
 }
 
+void PluginRpc::device_clear_fault(const std::string& id, Done<void> done) {
+    devicepb::ClearFaultRequest request;
+    request.set_device_id(id);
+    impl_->unary<devicepb::ClearFaultResponse>(
+        "ClearFault", impl_->limits.call_ns, std::move(request),
+        [s = impl_->device.get()](auto... a) { s->async()->ClearFault(a...); },
+        [done = std::move(done)](Result<devicepb::ClearFaultResponse> r) {
+            done(r ? Status() : Status(std::move(r).error()));
+        });
+}
+
 std::unique_ptr<OpenCall> PluginRpc::device_stats(
     int64_t interval_ns, std::function<void(std::vector<sdk::DeviceGroupStats>)> message, Done<void> ended) {
     devicepb::StatsRequest request;

@@ -8,6 +8,7 @@ namespace drover::agent {
 client::ReservedDevices to_record(const sdk::DeviceReservation& reserved) {
     client::ReservedDevices out;
     out.mutable_env()->insert(reserved.env.begin(), reserved.env.end());
+    out.mutable_cdi_devices()->Assign(reserved.cdi_devices.begin(), reserved.cdi_devices.end());
     for (const auto& mount : reserved.mounts) {
         auto& to = *out.add_mounts();
         to.set_task_path(mount.task_path);
@@ -27,6 +28,7 @@ client::ReservedDevices to_record(const sdk::DeviceReservation& reserved) {
 sdk::DeviceReservation from_record(const client::ReservedDevices& record) {
     sdk::DeviceReservation out;
     out.env.insert(record.env().begin(), record.env().end());
+    out.cdi_devices.assign(record.cdi_devices().begin(), record.cdi_devices().end());
     for (const auto& mount : record.mounts()) {
         auto& to = out.mounts.emplace_back();
         to.task_path = mount.task_path();

@@ -319,6 +319,16 @@ void apply_node_meta(const ExchangePtr& exchange) {
     at_node(exchange, update, body.node_id());
 }
 
+void clear_device_fault(const ExchangePtr& exchange) {
+    model::DeviceClearRequest body;
+    if (!read_body(exchange, body)) return;
+    const auto clear = [id = body.device_id()](const ExchangePtr& on, ports::NodePort& node) {
+        if (auto status = node.clear_device_fault(id); !status) return fail_client(on, status.error());
+        on->reply_empty();
+    };
+    at_node(exchange, clear, body.node_id());
+}
+
 void collect_all(const ExchangePtr& exchange) {
     at_node(exchange, [](const ExchangePtr& on, ports::NodePort& node) {
         if (auto status = node.collect_all(); !status) return fail_client(on, status.error());
@@ -374,6 +384,7 @@ constexpr Route kClientRoutes[] = {
     {"PUT", "/v1/client/gc", collect_all, "node:write"},
     {"GET", "/v1/client/metadata", read_node_meta, "node:read"},
     {"PUT", "/v1/client/metadata", apply_node_meta, "node:write"},
+    {"PUT", "/v1/client/device/clear", clear_device_fault, "node:write"},
     {"GET", "/v1/plugins", plugins, "plugin:list|plugin:read"},
     {"PUT", "/v1/client/plugin/*/restart", restart_plugin, "node:write"},
 };

@@ -74,6 +74,9 @@ class NodePort {
     // Returns once the change is on disk. The servers learn of it asynchronously.
     virtual Status update_metadata(const model::NodeMetaRequest& request) = 0;
 
+    // Waits for the device's plugin. The servers learn of the change with the next fingerprint.
+    virtual Status clear_device_fault(const std::string& device_id) = 0;
+
     virtual bool has_alloc(const std::string& alloc_id) const = 0;
 
     // Paths are inside the allocation directory; leaving it, also by a symlink, is PermissionDenied.

@@ -61,4 +61,11 @@ grpc::ServerWriteReactor<devicepb::StatsResponse>* DeviceService::Stats(grpc::Ca
                       std::move(sample));
 }
 
+grpc::ServerUnaryReactor* DeviceService::ClearFault(grpc::CallbackServerContext* context,
+                                                    const devicepb::ClearFaultRequest* request,
+                                                    devicepb::ClearFaultResponse*) {
+    return run_call(pool_, context, "ClearFault", "",
+                    [this, request] { return device_.clear_fault(request->device_id()); });
+}
+
 }  // namespace drover::sdk

@@ -20,6 +20,9 @@ class DeviceService final : public devicepb::DevicePlugin::CallbackService {
                                       devicepb::ReserveResponse* response) override;
     grpc::ServerWriteReactor<devicepb::StatsResponse>* Stats(grpc::CallbackServerContext*,
                                                              const devicepb::StatsRequest* request) override;
+    grpc::ServerUnaryReactor* ClearFault(grpc::CallbackServerContext* context,
+                                         const devicepb::ClearFaultRequest* request,
+                                         devicepb::ClearFaultResponse*) override;
 
  private:
     sdk::DevicePlugin& device_;

@@ -113,6 +113,8 @@ void to_proto(const std::vector<DeviceGroup>& in, devicepb::FingerprintResponse*
             each->set_id(device.id);
             each->set_healthy(device.healthy);
             each->set_link_group(device.link_group);
+            each->mutable_links()->insert(device.links.begin(), device.links.end());
+            each->set_draining(device.draining);
             each->set_health_description(device.health_description);
             if (!device.pci_bus_id.empty()) each->mutable_hw_locality()->set_pci_bus_id(device.pci_bus_id);
         }
@@ -134,7 +136,9 @@ std::vector<DeviceGroup> from_proto(const devicepb::FingerprintResponse& in) {
                                   .healthy = device.healthy(),
                                   .health_description = device.health_description(),
                                   .pci_bus_id = device.hw_locality().pci_bus_id(),
-                                  .link_group = device.link_group()});
+                                  .link_group = device.link_group(),
+                                  .links = {device.links().begin(), device.links().end()},
+                                  .draining = device.draining()});
     }
     return out;
 }
@@ -148,6 +152,8 @@ void to_proto(const std::vector<std::string>& ids, const DeviceShare& share, dev
 void to_proto(const DeviceReservation& in, devicepb::ReserveResponse* out) {
     devicepb::ContainerReservation* to = out->mutable_container_res();
     for (const auto& [name, value] : in.env) (*to->mutable_envs())[name] = value;
+    to->mutable_cdi_devices()->Assign(in.cdi_devices.begin(), in.cdi_devices.end());
+    to->mutable_list_variables()->Assign(in.list_variables.begin(), in.list_variables.end());
     for (const Mount& mount : in.mounts) {
         devicepb::Mount* each = to->add_mounts();
         each->set_task_path(mount.task_path);
@@ -166,6 +172,8 @@ DeviceReservation from_proto(const devicepb::ReserveResponse& in) {
     DeviceReservation out;
     const devicepb::ContainerReservation& from = in.container_res();
     out.env.insert(from.envs().begin(), from.envs().end());
+    out.cdi_devices.assign(from.cdi_devices().begin(), from.cdi_devices().end());
+    out.list_variables.assign(from.list_variables().begin(), from.list_variables().end());
     for (const devicepb::Mount& mount : from.mounts()) {
         Mount& to = out.mounts.emplace_back();
         to.task_path = mount.task_path();

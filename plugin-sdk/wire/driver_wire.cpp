@@ -274,6 +274,7 @@ void to_proto(const TaskConfig& in, driverpb::TaskConfig* out) {
     out->set_msgpack_driver_config(in.msgpack_driver_config);
     fill_map(in.env, out->mutable_env());
     fill_map(in.device_env, out->mutable_device_env());
+    out->mutable_cdi_devices()->Assign(in.cdi_devices.begin(), in.cdi_devices.end());
     to_proto(in.resources, out->mutable_resources());
     for (const Mount& mount : in.mounts) {
         driverpb::Mount* to = out->add_mounts();
@@ -317,6 +318,7 @@ TaskConfig from_proto(const driverpb::TaskConfig& in) {
     out.msgpack_driver_config = in.msgpack_driver_config();
     out.env = string_map(in.env());
     out.device_env = string_map(in.device_env());
+    out.cdi_devices.assign(in.cdi_devices().begin(), in.cdi_devices().end());
     out.resources = from_proto(in.resources());
     for (const driverpb::Mount& mount : in.mounts()) {
         out.mounts.push_back({mount.task_path(), mount.host_path(), mount.readonly(), mount.propagation_mode(),

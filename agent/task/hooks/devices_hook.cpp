@@ -25,17 +25,31 @@ void hide_gpus(TaskContext& context, const model::AllocatedTaskResources& alloca
     }
 }
 
+template <class T>
+void append_unique(std::vector<T>& list, const std::vector<T>& more) {
+    for (const T& item : more)
+        if (std::ranges::count(list, item) == 0) list.push_back(item);
+}
+
 }  // namespace
 
 void TaskContext::add_devices(const sdk::DeviceReservation& reserved) {
-    for (const auto& [key, value] : reserved.env) {
+    for (auto [key, value] : reserved.env) {
+        // The suffix covers plugins written for Nomad, which cannot declare their lists.
+        const bool is_list =
+            key.ends_with("_VISIBLE_DEVICES") || std::ranges::count(reserved.list_variables, key) > 0;
+        if (is_list && !devices.env[key].empty()) {
+            auto items = split(devices.env[key], ',');
+            if (!value.empty()) append_unique(items, split(value, ','));
+            value = join(items, ",");
+        }
         set_env(key, value);
         config.device_env[key] = devices.env[key] = value;
     }
-    for (auto* mounts : {&config.mounts, &devices.mounts})
-        mounts->insert(mounts->end(), reserved.mounts.begin(), reserved.mounts.end());
-    for (auto* nodes : {&config.devices, &devices.devices})
-        nodes->insert(nodes->end(), reserved.devices.begin(), reserved.devices.end());
+    for (auto* mounts : {&config.mounts, &devices.mounts}) append_unique(*mounts, reserved.mounts);
+    for (auto* nodes : {&config.devices, &devices.devices}) append_unique(*nodes, reserved.devices);
+    for (auto* names : {&config.cdi_devices, &devices.cdi_devices})
+        append_unique(*names, reserved.cdi_devices);
 }
 
 Status devices_hook(TaskContext& context, const ReserveDevices& reserve) {

@@ -30,6 +30,9 @@ struct Device {
     // The same text for devices that a fast link of their own joins (NVLink): a task that asks for several
     // gets them from one such group where it can.
     std::string link_group = {};
+    // The number of direct links to each peer, by device ID. Empty if a switch connects the whole link group.
+    std::map<std::string, uint32_t> links = {};
+    bool draining = false;  // if unhealthy: the device gets no new tasks, but running ones may finish
     friend bool operator==(const Device&, const Device&) = default;
 };
 
@@ -65,6 +68,12 @@ struct DeviceReservation {
     StringMap env;
     std::vector<Mount> mounts;        // task_path, host_path, read_only
     std::vector<DeviceNode> devices;  // task_path, host_path, cgroup_permissions
+    // Container Device Interface names ("vendor/class=name") for container drivers to apply. Nomad and other
+    // drivers ignore them, so fill in the fields above too.
+    std::vector<std::string> cdi_devices = {};
+    // The keys of `env` that hold comma-separated lists, which drover joins across a task's reservations.
+    // Keys that end in _VISIBLE_DEVICES are always joined.
+    std::vector<std::string> list_variables = {};
     friend bool operator==(const DeviceReservation&, const DeviceReservation&) = default;
 };
 
@@ -132,6 +141,12 @@ class DevicePlugin {
     // How all devices are doing, asked at the host's interval (a second) while one listens. Groups left out keep their
     // last figures. An error ends the stream; a host asks again later.
     virtual Result<std::vector<DeviceGroupStats>> stats() = 0;
+
+    // Forgets a recorded fault, for `drover node device clear`. Idempotent. Returns FailedPrecondition if the
+    // device is still unhealthy.
+    virtual Status clear_fault(const std::string& /*device_id*/) {
+        return Error(Code::Unimplemented, "the plugin does not record faults");
+    }
 };
 
 }  // namespace drover::sdk

@@ -207,6 +207,7 @@ struct TaskConfig {
     std::string stderr_path;
     std::optional<NetworkIsolation> network_isolation;  // absent: the host's network
     std::optional<DnsConfig> dns;
+    std::vector<std::string> cdi_devices = {};  // from device plugins, never from the job; empty under Nomad
 
     std::string task_dir() const { return alloc_dir + "/" + name; }          // holds local, secrets, private, tmp
     std::string shared_alloc_dir() const { return alloc_dir + "/alloc"; }    // holds data, logs, tmp
