@@ -14,14 +14,14 @@ else()
   set(page_source ${CMAKE_CURRENT_BINARY_DIR}/page_files.cpp)
   add_custom_command(OUTPUT installed
     COMMAND ${CMAKE_COMMAND} -E copy ${here}/package.json ${here}/package-lock.json .
-    COMMAND ${DROVER_NPM} ci --ignore-scripts --no-audit --no-fund --no-update-notifier --prefer-offline --loglevel=error
+    COMMAND ${DROVER_NPM} ci --include=dev --ignore-scripts --no-audit --no-fund --no-update-notifier --prefer-offline --loglevel=error
     COMMAND ${CMAKE_COMMAND} -E touch installed
     DEPENDS package.json package-lock.json
     COMMENT "Installing the page's packages (-DDROVER_PAGE=OFF builds without them)" VERBATIM)
   file(GLOB_RECURSE page_sources CONFIGURE_DEPENDS ${here}/src/*)
   add_custom_command(OUTPUT ${page_source} BYPRODUCTS licences.txt
     COMMAND ${DROVER_NODE} ${here}/build.mjs
-    DEPENDS ${CMAKE_CURRENT_BINARY_DIR}/installed build.mjs ${page_sources}
+    DEPENDS ${CMAKE_CURRENT_BINARY_DIR}/installed build.mjs bundle.mjs ${page_sources}
     COMMENT "Bundling the page" VERBATIM)
   install(FILES ${CMAKE_CURRENT_BINARY_DIR}/licences.txt DESTINATION share/doc/drover/notices RENAME web-ui.txt)
 endif()

@@ -2,32 +2,11 @@
 // Bundles src/ and writes page_files.cpp, which defines what page.h declares. Run in a folder that has the packages
 // of the lock file; it writes nowhere else.
 import fs from 'node:fs';
-import { createRequire } from 'node:module';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import zlib from 'node:zlib';
+import { bundle } from './bundle.mjs';
 
-const source = path.join(path.dirname(fileURLToPath(import.meta.url)), 'src');
-const esbuild = createRequire(path.resolve('package.json'))('esbuild');
-
-const { outputFiles, metafile } = await esbuild.build({
-  entryPoints: [path.join(source, 'main.jsx')],
-  nodePaths: [path.resolve('node_modules')],
-  outdir: 'assets',
-  entryNames: '[name]-[hash]',
-  bundle: true,
-  splitting: true,
-  minify: true,
-  format: 'esm',
-  target: 'es2022',
-  jsx: 'automatic',
-  jsxImportSource: 'preact',
-  define: { 'process.env.NODE_ENV': '"production"' },
-  legalComments: 'none', // they are in licences.txt, in full
-  metafile: true,
-  write: false,
-  logLevel: 'warning',
-});
+const { assets, index, icon, metafile } = await bundle();
 
 // Collects the licence of every bundled package. A missing licence file fails the build.
 function licences() {
@@ -41,25 +20,14 @@ function licences() {
   return ["drover's page is under the Apache License 2.0. It contains these packages.\n", ...parts].join('\n');
 }
 
-// The main style sheet already includes the styles of lazily loaded components.
-const [script, { cssBundle }] = Object.entries(metafile.outputs).find(([, o]) => o.entryPoint?.endsWith('main.jsx'));
-const assets = outputFiles.filter((file) => !file.path.endsWith('.css') || file.path.endsWith(cssBundle));
-
-function index() {
-  return fs
-    .readFileSync(path.join(source, 'index.html'), 'utf8')
-    .replace('{script}', `/ui/${script}`)
-    .replace('{style}', `/ui/${cssBundle}`);
-}
-
 fs.writeFileSync('licences.txt', licences()); // for the package and the archive
 
 const pack = (bytes) => zlib.gzipSync(bytes, { level: 9 });
 const files = [
-  ['index.html', Buffer.from(index())],
+  ['index.html', Buffer.from(index)],
   ['licences.txt', pack(licences())],
-  ['icon.svg', pack(fs.readFileSync(path.join(source, 'icon.svg')))],
-  ...assets.map((file) => [path.relative('.', file.path), pack(file.contents)]),
+  ['icon.svg', pack(icon)],
+  ...assets.map(([name, bytes]) => [name, pack(bytes)]),
 ];
 
 const literal = (bytes) => Array.from(bytes, (byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');

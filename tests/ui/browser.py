@@ -16,11 +16,13 @@ import urllib.request
 from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import wait_for  # noqa: E402
+from drover import BUILD, wait_for  # noqa: E402
 from ports import free_ports  # noqa: E402
 
 TAB, ENTER, CONTROL, ESCAPE, END, DOWN, RIGHT = "\ue004", "\ue007", "\ue009", "\ue00c", "\ue010", "\ue015", "\ue014"
 BACKSPACE = "\ue003"
+# The directory in which the build has installed the packages of ui/package-lock.json.
+PACKAGES = os.environ.get("DROVER_UI_PACKAGES", f"{BUILD}/ui")
 CONTROLS = "a, button"
 FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
          "--disable-background-networking", "--disable-component-update",
@@ -43,6 +45,10 @@ window.clickGuard = (event) => {
 };
 if (found) addEventListener('click', window.clickGuard, {capture: true, once: true});
 """
+AXE = """return axe.run({resultTypes: ['violations'], preload: false, ...arguments[0]})
+    .then(({violations}) => violations.filter((rule) => ['serious', 'critical'].includes(rule.impact))
+    .flatMap((rule) => rule.nodes.map((node) => `${rule.id}: ${node.html.slice(0, 200)}: ${node.failureSummary}`)));
+"""
 
 
 class DriverError(OSError):
@@ -62,8 +68,7 @@ class Browser:
             made = self.call("POST", "/session", {"capabilities": {"alwaysMatch": options}})
             self.session = "/session/" + made["sessionId"]
             self.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=self.dir)
-            self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1,
-                          mobile=False)
+            self.resize(width, height)
         except BaseException:
             self.close()
             raise
@@ -98,6 +103,16 @@ class Browser:
         except AssertionError as failure:
             page = f"{self.text('body')[:3000]}\n{self.console()}" if self.session else ""
             raise AssertionError(f"{failure}\n{page}") from None
+
+    def resize(self, width: int, height: int) -> None:
+        self.size = (width, height)
+        self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1,
+                      mobile=False)
+
+    def theme(self, name: str) -> None:
+        """Sets the system's colour scheme to light or dark."""
+        self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": name}])
+        self.until(f"the {name} theme", lambda: self.count(f"html[data-theme={name}]"))
 
     # -- Inspecting the page
 
@@ -137,6 +152,13 @@ class Browser:
     def errors(self) -> list[str]:
         """Returns the exceptions and content security policy violations since the last call. Ignores HTTP errors."""
         return [each["message"] for each in self.console() if each["level"] == "SEVERE" and each["source"] != "network"]
+
+    def accessibility_findings(self, *rules: str) -> list[str]:
+        """Returns axe-core's serious and critical findings, for the given rules or all of them."""
+        if not self.script("return 'axe' in window"):
+            with open(f"{PACKAGES}/node_modules/axe-core/axe.min.js", encoding="utf-8") as file:
+                self.devtools("Runtime.evaluate", expression=file.read())
+        return list(self.script(AXE, {"runOnly": rules} if rules else {}))
 
     def screenshot(self) -> bytes:
         return base64.b64decode(self.call("GET", "/screenshot"))

@@ -4,11 +4,12 @@ import contextlib
 import json
 import os
 import shutil
+import subprocess
 import sys
 import unittest
 from typing import Any
 
-from browser import Browser
+from browser import PACKAGES, Browser
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 import drover  # noqa: E402
@@ -23,6 +24,8 @@ wait_for: Any = drover.wait_for
 HTML = "<img src=x onerror=document.title=1><b>bold</b>"
 # Keeps nodes from being marked down on a busy machine, or after a test has killed their agent.
 LONG_GRACE = '\nserver {\n heartbeat_grace = "1h"\n}\n'
+FITS = "return [...document.querySelectorAll('html, main, dialog')].every((e) => e.scrollWidth <= e.clientWidth)"
+DEV_SERVER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "ui", "dev.mjs")
 MACHINES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "gpu", "machines")
 # Makes an agent and its NVIDIA plugin see the fake machine from tests/gpu.
 EIGHT_GPUS = {"LD_LIBRARY_PATH": f"{drover.BUILD}/lib/drover/fake-nvml",
@@ -69,20 +72,68 @@ class PageTest(unittest.TestCase):
     stack: contextlib.ExitStack
     browser: Browser
     agent: Any
+    dev_servers: dict[str, str]
 
     @classmethod
     def setUpClass(cls) -> None:
         cls.stack = contextlib.ExitStack()
         cls.addClassCleanup(cls.stack.close)
+        cls.dev_servers = {}
         cls.browser = Browser()
         cls.stack.callback(cls.browser.close)
 
     def tearDown(self) -> None:
         self.assertEqual(self.browser.errors(), [])
 
+    @classmethod
+    def origin(cls) -> str:
+        """Returns the web UI's origin: the agent or, with DROVER_UI_DEV=1, ui/dev.mjs in front of it."""
+        address = str(cls.agent.address)
+        if os.environ.get("DROVER_UI_DEV") and address not in cls.dev_servers:
+            server = cls.stack.enter_context(
+                subprocess.Popen(["node", DEV_SERVER, address, "0"], cwd=PACKAGES, stdout=subprocess.PIPE, text=True))
+            cls.stack.callback(server.kill)
+            assert server.stdout
+            cls.dev_servers[address] = server.stdout.readline().strip()
+        return cls.dev_servers.get(address, address)
+
     def visit(self, path: str) -> Browser:
-        self.browser.open(self.agent.address + path)
+        self.browser.open(self.origin() + path)
         return self.browser
+
+    def use_token(self, secret: str) -> None:
+        """Stores an ACL token in the browser, for the following visits in this test."""
+        self.browser.call("POST", "/url", {"url": self.origin() + "/ui/icon.svg"})
+        self.browser.script("localStorage.setItem('drover.token', arguments[0])", secret)
+        self.addCleanup(self.browser.script, "localStorage.clear(); sessionStorage.clear()")
+
+    def audit(self, name: str) -> None:
+        """Checks the current page: no injected HTML, no serious axe-core finding in either theme, and no horizontal
+        overflow at phone width. With DROVER_UI_SHOTS=DIRECTORY, also saves screenshots there."""
+        page, size = self.browser, self.browser.size
+
+        def save(variant: str) -> None:
+            if directory := os.environ.get("DROVER_UI_SHOTS"):
+                os.makedirs(directory, exist_ok=True)
+                with open(f"{directory}/{name}-{variant}.png", "wb") as file:
+                    file.write(page.screenshot())
+
+        page.until("the page has loaded", lambda: not page.count("[aria-busy=true]"))
+        with self.subTest(page=name):
+            self.assertEqual(page.count("img[src=x]"), 0)
+            page.theme("dark")
+            save("dark")
+            findings = page.accessibility_findings("color-contrast", "link-in-text-block")
+            page.theme("light")
+            save("light")
+            findings += page.accessibility_findings()
+            page.resize(390, 800)
+            try:
+                save("phone")
+                page.until("the page fits a phone", lambda: page.script(FITS))
+            finally:
+                page.resize(*size)
+            self.assertFalse(findings, "\n".join(findings))
 
 
 def main() -> None:
