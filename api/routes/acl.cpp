@@ -59,6 +59,15 @@ void own_token(const ExchangePtr& exchange) {
             on->reply_json(model::json::encode(found.token()), meta_headers(found.meta()));
         });
 }
+void own_capabilities(const ExchangePtr& exchange) {
+    cluster::ACLCapabilitiesRequest request;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    request.set_variable_path(exchange->request.param_or("path", ""));
+    call_acl<cluster::ACLCapabilitiesResponse>(
+        exchange, "Access.Capabilities", std::move(request), [](const ExchangePtr& on, const auto& found) {
+            on->reply_json(model::json::encode(found), meta_headers(found.meta()));
+        });
+}
 void put_token(const ExchangePtr& exchange) {
     cluster::PutTokenRequest request;
     if (!read_body(exchange, *request.mutable_token())) return;
@@ -93,15 +102,25 @@ void delete_role(const ExchangePtr& exchange) {
 }
 
 constexpr Route kAccessRoutes[] = {
-    {"PUT", "/v1/acl/bootstrap", bootstrap},      {"GET", "/v1/acl/policies", list_policies},
-    {"GET", "/v1/acl/policy/self", own_policies}, {"GET", "/v1/acl/policy/*", get_policy},
-    {"PUT", "/v1/acl/policy/*", put_policy},      {"DELETE", "/v1/acl/policy/*", delete_policy},
-    {"GET", "/v1/acl/tokens", list_tokens},       {"PUT", "/v1/acl/token", put_token},
-    {"GET", "/v1/acl/token/self", own_token},     {"GET", "/v1/acl/token/*", get_token},
-    {"PUT", "/v1/acl/token/*", put_token},        {"DELETE", "/v1/acl/token/*", delete_token},
-    {"GET", "/v1/acl/roles", list_roles},         {"PUT", "/v1/acl/role", put_role},
-    {"GET", "/v1/acl/role/name/*", get_role},     {"GET", "/v1/acl/role/*", get_role},
-    {"PUT", "/v1/acl/role/*", put_role},          {"DELETE", "/v1/acl/role/*", delete_role},
+    {"PUT", "/v1/acl/bootstrap", bootstrap},
+    {"GET", "/v1/acl/policies", list_policies},
+    {"GET", "/v1/acl/policy/self", own_policies},
+    {"GET", "/v1/acl/policy/*", get_policy},
+    {"PUT", "/v1/acl/policy/*", put_policy},
+    {"DELETE", "/v1/acl/policy/*", delete_policy},
+    {"GET", "/v1/acl/tokens", list_tokens},
+    {"PUT", "/v1/acl/token", put_token},
+    {"GET", "/v1/acl/token/self", own_token},
+    {"GET", "/v1/acl/token/*", get_token},
+    {"PUT", "/v1/acl/token/*", put_token},
+    {"DELETE", "/v1/acl/token/*", delete_token},
+    {"GET", "/v1/acl/roles", list_roles},
+    {"PUT", "/v1/acl/role", put_role},
+    {"GET", "/v1/acl/role/name/*", get_role},
+    {"GET", "/v1/acl/role/*", get_role},
+    {"PUT", "/v1/acl/role/*", put_role},
+    {"DELETE", "/v1/acl/role/*", delete_role},
+    {"GET", "/v1/acl/capabilities", own_capabilities},
     {"*", "/v1/acl/**", not_supported},
 };
 

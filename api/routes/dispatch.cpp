@@ -3,7 +3,10 @@
 #include "api/routes/dispatch.h"
 
 #include "api/server/context.h"
+#include "base/clock.h"
 #include "base/strings.h"
+#include "model/next_launch.h"
+#include "model/status.h"
 #include "proto/cluster/dispatch.pb.h"
 
 namespace drover::api {
@@ -39,6 +42,25 @@ void force_periodic(const ExchangePtr& exchange) {
     request.set_job_id(exchange->args[0]);
     ask<cluster::PeriodicForceResponse>(exchange, "Dispatch.ForcePeriodic", std::move(request),
                                         answer_written<cluster::PeriodicForceResponse>);
+}
+
+void next_periodic(const ExchangePtr& exchange) {
+    cluster::JobGetRequest request;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    request.set_job_id(exchange->args[0]);
+    ask<cluster::JobGetResponse>(
+        exchange, "Job.Get", std::move(request), [](const ExchangePtr& on, auto& response) {
+            if (!response.has_job()) return on->fail(404, "job not found", meta_headers(response.meta()));
+            const auto& job = response.job();
+            if (!model::is_periodic(job)) return on->fail(400, "job has no periodic block");
+            cluster::PeriodicNextResponse next;
+            if (model::is_periodic_active(job) && !job.stop() && !model::is_parameterized(job)) {
+                const auto launch = model::next_launch(job.periodic(), unix_now());
+                if (!launch) return on->fail(launch.error());
+                next.set_next_launch(*launch);
+            }
+            on->reply_json(model::json::encode(next), meta_headers(response.meta()));
+        });
 }
 
 }  // namespace drover::api

@@ -380,6 +380,7 @@ constexpr Route kJobRoutes[] = {
     {"PUT", "/v1/job/**/dispatch", dispatch_job},
     {"PUT", "/v1/job/**/dispatch/payload", dispatch_payload},
     {"PUT", "/v1/job/**/periodic/force", force_periodic},
+    {"GET", "/v1/job/**/periodic/next", next_periodic},
     {"PUT", "/v1/job/**/stable", set_stable},
     {"PUT", "/v1/job/**/versions/*/tag", tag_version},
     {"DELETE", "/v1/job/**/versions/*/tag", tag_version},

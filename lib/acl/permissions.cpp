@@ -131,4 +131,14 @@ bool Permissions::may_use_variable(CapabilitySet wanted, std::string_view ns, st
     return rule && (rule->bits() & wanted) == wanted;
 }
 
+bool Permissions::may_use_any_variable(CapabilitySet wanted, std::string_view ns) const {
+    if (management_) return true;
+    const auto grants = [&](const auto& entry) {
+        const std::string_view key = entry.first;
+        return (entry.second.bits() & wanted) == wanted && glob_matches(key.substr(0, key.find('\0')), ns);
+    };
+    const auto& rules = named_[at(Scope::Variables)];
+    return std::ranges::any_of(rules.exact, grants) || std::ranges::any_of(rules.globs, grants);
+}
+
 }  // namespace drover::acl

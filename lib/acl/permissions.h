@@ -35,6 +35,9 @@ class Permissions {
     // Checks whether the token has any capability in the namespace.
     bool may_see_namespace(std::string_view name) const;
     bool may_use_variable(CapabilitySet wanted, std::string_view ns, std::string_view path) const;
+    // Checks whether a rule grants the capabilities for some path in the namespace. This is a hint for user
+    // interfaces: a more specific rule may still deny them.
+    bool may_use_any_variable(CapabilitySet wanted, std::string_view ns) const;
 
  private:
     struct Rule {

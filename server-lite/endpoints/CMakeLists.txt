@@ -3,6 +3,7 @@ drover_server_module(
   SRCS
     acl/acl_endpoint.cpp
     acl/acl_responses.cpp
+    acl/capabilities_endpoint.cpp
     acl/default_identities.cpp
     acl/identity_endpoint.cpp
     acl/login_endpoint.cpp

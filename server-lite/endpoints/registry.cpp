@@ -7,6 +7,7 @@ namespace drover::server {
 void register_acl_endpoints(Endpoints&);
 void register_admission_endpoints(Endpoints&);
 void register_alloc_endpoints(Endpoints&, const DutyRef<RollingRestart>&);
+void register_capabilities_endpoints(Endpoints&);
 void register_cluster_endpoints(Endpoints&, const Membership&, ServerMetrics&, const DutyRef<Leader>&);
 void register_csi_controller_endpoints(Endpoints&, const DutyRef<CsiCalls>&);
 void register_csi_endpoints(Endpoints&);
@@ -45,6 +46,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_acl_endpoints(e);
     register_admission_endpoints(e);
     register_alloc_endpoints(e, duty(&Leader::restarts));
+    register_capabilities_endpoints(e);
     register_cluster_endpoints(e, deps.membership, deps.metrics, deps.leader);
     register_csi_controller_endpoints(e, duty(&Leader::csi_calls));
     register_csi_endpoints(e);

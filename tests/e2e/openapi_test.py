@@ -133,6 +133,7 @@ class Responses(unittest.TestCase):
             self.ids["job_id"] = "periodic"
             self.agent.run_job(job("periodic", [task()], "batch", 0) | {"Periodic": {"Specs": ["@yearly"]}})
             self.call("PUT /v1/job/{job_id}/periodic/force")
+            self.call("GET /v1/job/{job_id}/periodic/next")
             self.assertIsNone(self.call("GET /v1/job/{job_id}/deployment"))
 
     def test_deployments(self) -> None:
@@ -310,6 +311,7 @@ class Responses(unittest.TestCase):
             with contextlib.closing(Provider()) as provider:
                 self.call_logins(provider)
             self.get("/.well-known/", "jwks.json", "openid-configuration")
+            self.call("GET /v1/acl/capabilities")
             self.get("/v1/acl/", "policies", "policy/self", "tokens", "token/self", "roles", "role/name/{name}",
                      "auth-methods", "binding-rules")
             for path in ("binding-rule/{rule_id}", "auth-method/{name}", "token/{accessor_id}", "role/{role_id}",
