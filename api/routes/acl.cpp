@@ -2,7 +2,9 @@
 // /v1/acl/*: policies, tokens and roles.
 #include "api/routes/acl.h"
 #include "api/server/router.h"
+#include "api/server/services.h"
 #include "base/strings.h"
+#include "proto/agent/config.pb.h"
 
 namespace drover::api {
 namespace {
@@ -64,7 +66,9 @@ void own_capabilities(const ExchangePtr& exchange) {
     if (!read_query(exchange, *request.mutable_query())) return;
     request.set_variable_path(exchange->request.param_or("path", ""));
     call_acl<cluster::ACLCapabilitiesResponse>(
-        exchange, "Access.Capabilities", std::move(request), [](const ExchangePtr& on, const auto& found) {
+        exchange, "Access.Capabilities", std::move(request), [](const ExchangePtr& on, auto found) {
+            const auto& config = on->services.options.agent.config;
+            found.set_region(on->request.param_or("region", config ? config()->region() : ""));
             on->reply_json(model::json::encode(found), meta_headers(found.meta()));
         });
 }
