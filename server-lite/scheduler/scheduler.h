@@ -7,6 +7,7 @@
 #include <functional>
 #include <span>
 
+#include "proto/model/queue.pb.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/scheduler/place.h"
 
@@ -35,6 +36,7 @@ struct ScheduleInput {
     bool contended = false;  // a plan before was refused: others want the same nodes at the same time
     int placements_max = INT_MAX;  // of one plan: a log entry has a largest size
     std::span<const Scheduler> schedulers = all_schedulers();
+    const model::QueueContext* queue = nullptr;  // for a batch job: the reservations to respect
 };
 
 struct Decision {
@@ -42,6 +44,7 @@ struct Decision {
     model::Evaluation eval;                    // as it will be when the plan is done in full
     std::optional<model::Evaluation> blocked;  // waits for room, for what could not be placed
     bool more = false;                         // placements_max was reached: to be asked again once this is done
+    std::optional<model::Forecast> forecast;   // if the queue wanted one, and nothing was placed
 };
 
 // When a scheduler throws, the evaluation fails with what it said, and nothing else is done.
