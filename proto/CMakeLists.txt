@@ -41,7 +41,7 @@ drover_protos(TARGET drover_proto FILES ${model} proto/cluster/cluster.proto pro
   proto/cluster/queue.proto proto/model/queue.proto
   proto/cluster/node_pools.proto proto/cluster/rollouts.proto proto/cluster/scaling.proto proto/cluster/job_versions.proto
   proto/cluster/volumes.proto proto/model/device_use.proto proto/cluster/job_statuses.proto proto/cluster/node_evals.proto proto/cluster/node_identities.proto
-  proto/cluster/admission.proto proto/model/admission.proto
+  proto/cluster/accounting.proto proto/cluster/admission.proto proto/model/admission.proto
   proto/cluster/csi.proto proto/cluster/enrollment.proto proto/csi/spec.proto)
 
 drover_protos(TARGET drover_proto_client FILES proto/client/csi.proto proto/client/secrets.proto proto/client/state.proto)
@@ -67,7 +67,7 @@ add_dependencies(drover_proto_vault drover_proto)
 # The log's commands and snapshots, of server-lite alone.
 drover_protos(TARGET drover_proto_raft FILES proto/raft/access.proto proto/raft/command.proto proto/raft/launch.proto proto/raft/login.proto proto/raft/namespace.proto proto/raft/request.proto proto/raft/signing.proto proto/raft/snapshot.proto
   proto/cluster/scheduling.proto
-  proto/raft/cluster_ca.proto proto/raft/feature_level.proto proto/raft/variable.proto)
+  proto/raft/accounting.proto proto/raft/cluster_ca.proto proto/raft/feature_level.proto proto/raft/variable.proto)
 target_link_libraries(drover_proto_raft PUBLIC drover_proto)
 add_dependencies(drover_proto_raft drover_proto)
 

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "server-lite/fsm/ledger.h"
 #include "server-lite/state/change.h"
 #include "server-lite/state/state.h"
 
@@ -95,6 +96,7 @@ class StateWriter {
     boost::unordered_flat_map<std::string, OnNode> nodes_;
     std::map<std::string, QuotaUse> quota_use_;  // by namespace
     std::map<JobId, model::JobSummary> summaries_;
+    Ledger ledger_;
 };
 
 }  // namespace drover::server

@@ -74,6 +74,12 @@ class PackedAlloc {
     mutable std::atomic<const model::Allocation*> parsed_ = nullptr;
 };
 
+// Allocated resources, as accounting charges them.
+struct UsageRate {
+    int64_t milligpus = 0;
+    int64_t millicores = 0;
+};
+
 // An allocation and a shared pointer to its job version. Only API responses embed the job in the allocation.
 struct AllocRecord {
     AllocRecord(std::string bytes, std::shared_ptr<const model::Job> of, bool is_handed_over)
@@ -85,6 +91,8 @@ struct AllocRecord {
     // The allocation is stopping, and its resources already belong to its replacement on the same node. The
     // client starts the replacement only after this one has ended.
     bool handed_over;
+    // What its account is being charged. Stored because it depends on the node, which can change or disappear.
+    UsageRate rate;
 };
 
 // Serializes `alloc`, and appends the already serialized fields in `rest`.

@@ -19,7 +19,8 @@ struct QuotaUse {
     int64_t allocs = 0;
     int64_t cores = 0;
     model::Comparable sum;
-    std::map<std::tuple<std::string, std::string, std::string>, int64_t> devices;  // by vendor, type and name
+    // By vendor, type and name. A whole device counts as kDeviceParts.
+    std::map<std::tuple<std::string, std::string, std::string>, int64_t> devices;
 
     QuotaUse() = default;
     explicit QuotaUse(const model::AllocatedResources& of_one);

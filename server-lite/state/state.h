@@ -120,13 +120,14 @@ struct State {
     Rows<JoinTokens> join_tokens;
     Rows<Machines> machines;
     Rows<AdmissionPolicies> admission_policies;
+    Rows<UsageAccounts> usage_accounts;
     auto all() {
         return std::tie(jobs, versions, submissions, summaries, evals, nodes, allocs, deployments,
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
                         access_policies, access_tokens, access_roles, access_bootstrap, signing_keys,
                         namespaces, quotas, auth_methods, binding_rules, one_time_tokens, periodic_launches,
                         scaling, volumes, csi_volumes, node_pools, cluster_ca, join_tokens, machines,
-                        admission_policies);
+                        admission_policies, usage_accounts);
     }
     template <class T>
     Rows<T>& of() {

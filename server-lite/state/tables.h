@@ -29,6 +29,7 @@
 #include "proto/model/quota.pb.h"
 #include "proto/model/scaling.pb.h"
 #include "proto/raft/access.pb.h"
+#include "proto/raft/accounting.pb.h"
 #include "proto/raft/cluster_ca.pb.h"
 #include "proto/raft/launch.pb.h"
 #include "proto/raft/request.pb.h"
@@ -77,7 +78,8 @@ enum class TableId {
     ClusterCa,
     JoinTokens,
     Machines,
-    AdmissionPolicies
+    AdmissionPolicies,
+    UsageAccounts
 };
 
 // Defaults for a table: no secondary indexes and no events.
@@ -321,12 +323,26 @@ struct AdmissionPolicies : TableOf<model::AdmissionPolicy, TableId::AdmissionPol
     static std::string key(const Row& policy) { return policy.name(); }
 };
 
+// Resource usage by namespace and job; see accounting.h. A namespace's total sorts before its jobs.
+struct UsageAccounts : TableOf<cmd::UsageAccount, TableId::UsageAccounts> {
+    static std::string key(const Row& account) { return job_key(account.namespace_(), account.job_id()); }
+    // Idle jobs sort by namespace and last use. Other accounts have one of the two values below.
+    enum Group : size_t { ByActivity };
+    static constexpr std::string_view kTotals = "total", kActiveJobs = "active";
+    static std::array<std::string, 1> groups(const Row& account) {
+        if (account.job_id().empty()) return {std::string(kTotals)};
+        if (account.millicores() > 0) return {std::string(kActiveJobs)};
+        return {ordered_key(account.namespace_(), static_cast<uint64_t>(account.settled_at()))};
+    }
+};
+
 // All tables of the state, in the order of their TableId values.
 using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
                           ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies,
                           AccessTokens, AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas,
                           AuthMethods, BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes,
-                          CsiVolumes, NodePools, ClusterCa, JoinTokens, Machines, AdmissionPolicies>;
+                          CsiVolumes, NodePools, ClusterCa, JoinTokens, Machines, AdmissionPolicies,
+                          UsageAccounts>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for each table declaration T.

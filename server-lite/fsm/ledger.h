@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+// Updates the usage accounts (state/accounting.h) as allocations take and release resources. Pure.
+#pragma once
+#include <map>
+#include <string>
+
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+class StateWriter;
+
+// Beyond this number, a namespace's longest-idle jobs remain only in its total.
+inline constexpr int64_t kIdleJobAccountsMax = 10'000;
+inline constexpr size_t kDeletedNamespaceAccountsMax = 1000;
+
+// Collects the changes of one command, so that each account is written once.
+class Ledger {
+ public:
+    // Notes that `after` replaces `before`, either of which may be null, and sets `after->rate`. `parsed` is
+    // `after` with its resources, or null.
+    void note(const State& state, const AllocRecord* before, AllocRecord* after,
+              const model::Allocation* parsed);
+    void commit(StateWriter& writer);
+
+ private:
+    void add(const AllocRecord& record, int sign);
+
+    std::map<std::string, std::map<std::string, UsageRate>> changes_;  // by namespace and job
+};
+
+// Starts charging the allocations that were placed before the cluster had accounting.
+void start_accounting(StateWriter& writer);
+
+// Removes the job accounts of deleted namespaces. Their totals stay.
+void prune_accounts(StateWriter& writer);
+
+}  // namespace drover::server
