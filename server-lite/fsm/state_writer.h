@@ -41,6 +41,7 @@ class StateWriter {
     void set_job_stable(const std::string& ns, const std::string& id, uint64_t version, bool stable = true);
     void put_job_version(model::Job job);  // one that exists, with another mark
     void remove_job(const std::string& ns, const std::string& id);
+    void put_dependencies(const JobId& id, const std::vector<model::DependencyStatus>& dependencies);
 
     // Stamps indexes and times; a completed evaluation without failures cancels the job's blocked ones.
     void put_eval(model::Evaluation eval);
@@ -76,6 +77,10 @@ class StateWriter {
     // Of a job that another is the pattern of, in the summary of that; empty: it did not exist, or does not
     // any more.
     void count_child(const model::Job& child, std::string_view before, std::string_view after);
+    // Resolves the dependencies on jobs that this command has ended.
+    void resolve_dependencies();
+    // Returns true if the job will now never run.
+    bool resolve_dependency(const model::Job& job, const std::string& on, std::string_view outcome);
     void forget_purged(const JobId& id);
     void remove_services(ServiceRegistrations::Group group, std::string_view of);
     std::string job_status(const model::Job& job) const;

@@ -142,6 +142,8 @@ struct State {
     Table<UsagePtr> usage;                             // by node id
     Table<std::shared_ptr<const QuotaUse>> quota_use;  // by namespace
 
+    Table<std::monostate> dependents;  // derived from the summaries; see dependencies.h
+
     uint64_t table(TableId id) const { return table_index[static_cast<size_t>(id)]; }
 
     JobPtr job(std::string_view ns, std::string_view id) const;

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+// Dependencies between jobs. Their progress is stored in the dependent job's summary, so it outlives the jobs
+// that it refers to. fsm/dependencies.cpp updates it.
+#pragma once
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+// Returns why dependencies keep the job from being scheduled, or an empty string if they do not.
+std::string dependency_hold(const State& state, const model::Job& job);
+// Returns the jobs, in all namespaces, that will be scheduled once their dependencies are met.
+std::vector<JobPtr> jobs_awaiting_dependencies(const State& state);
+// Returns when the job was submitted or its last dependency was met, whichever is later.
+int64_t eligible_time(const State& state, const model::Job& job);
+
+// Returns how a job has ended, or an empty string if it has not.
+std::string_view job_outcome(const State& state, const JobId& id);
+// Returns the dependencies' statuses for a job that is about to be registered. Fails on unknown jobs and cycles.
+Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& state, const model::Job& job,
+                                                                  int64_t now);
+
+// Add a summary's waiting dependencies to State::dependents, and remove them.
+void index_dependencies(State& state, const model::JobSummary& summary);
+void unindex_dependencies(State& state, const model::JobSummary& summary);
+// Returns the IDs of the jobs that wait for this one.
+std::vector<std::string> dependents_of(const State& state, const JobId& id);
+
+}  // namespace drover::server
