@@ -111,10 +111,12 @@ struct HostView {
     };
     std::vector<Entry> entries;
     std::vector<Symlink> symlinks;
-    std::string task_image = {};  // a directory of the allocation that supplies entries, if any
+    // The directory of the allocation that supplies entries, if any: the task directory, or an image_dir in
+    // it. Tasks can replace anything below it.
+    std::string task_writable_dir = {};
 
-    bool in_task_image(const std::string& source) const {
-        return !task_image.empty() && source.starts_with(task_image + "/");
+    bool is_task_writable(const std::string& source) const {
+        return !task_writable_dir.empty() && source.starts_with(task_writable_dir + "/");
     }
 };
 // Those of `wanted` (this machine's path -> the task's) that exist. A symlink stays one where the task has its target

@@ -34,7 +34,7 @@ namespace {
 constexpr int64_t kRuntimeNs = 30 * kSecond;
 constexpr int64_t kExecEndsNs = 5 * kSecond;
 constexpr int64_t kTrialNs = kMinute;     // it may be a JVM on a machine that just booted
-constexpr char kPinnedImage[] = "image";  // in the bundle
+constexpr char kPinnedSources[] = "image";  // in the bundle
 
 // The task's id in the letters a runtime takes; unique because each task has a runtime root of its own.
 std::string container_id(const std::string& task_id) {
@@ -302,7 +302,7 @@ Result<std::vector<std::string>> ContainerDriver::hidden_paths(const sdk::TaskCo
 Result<sdk::StartedTask> ContainerDriver::start_task(const sdk::TaskConfig& task) {
     DROVER_TRY(auto started, ProcessDriver::start_task(task));
     // The container has its own mounts now. After a failure here, cleanup() tries again.
-    static_cast<void>(sdk::unmount_memory_dir(join_path(bundle_dir(task.id), kPinnedImage)));
+    static_cast<void>(sdk::unmount_memory_dir(join_path(bundle_dir(task.id), kPinnedSources)));
     return started;
 }
 
@@ -340,7 +340,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     }
 
     DROVER_CHECK(make_dirs(dir, 0700));  // trusted path: driver state
-    DROVER_CHECK(pin_task_image(host, join_path(dir, kPinnedImage), bundle)
+    DROVER_CHECK(pis_task_writable(host, join_path(dir, kPinnedSources), bundle)
                      .context(isolation.image_dir.empty() ? "task directory" : "image_dir"));
     if (bundle.id_map) {
         bundle.root = walkable_root(dir);
@@ -366,7 +366,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
         DROVER_CHECK(add_etc_file(dir, "hosts", hosts_file(*network->hosts), bundle));
     }
     if (!bundle.id_map && isolation.readonly_rootfs && isolation.image_dir.empty() &&
-        host.task_image.empty() && has_all_places(host, bundle.mounts))
+        host.task_writable_dir.empty() && has_all_places(host, bundle.mounts))
         bundle.root = shared_root(state_dir() + "/." + name() + "-roots", host);
     DROVER_CHECK(make_root(bundle.root, host, kMountPoints));
     if (bundle.id_map)
@@ -452,7 +452,7 @@ Status ContainerDriver::cleanup(const std::string& task_id) {
         if (deleted.exit_code != 0)
             log::warn(name(), "the runtime's delete failed", {{"task", task_id}, {"output", trim(deleted.both())}});
     }
-    DROVER_CHECK(sdk::unmount_memory_dir(join_path(dir, kPinnedImage)));
+    DROVER_CHECK(sdk::unmount_memory_dir(join_path(dir, kPinnedSources)));
     DROVER_CHECK(remove_run_dir(walkable_root(dir)));
     // The runtime of an exec that was cut off ends with the container, and may write its pid file until then.
     Status removed = remove_tree(dir);  // trusted path: driver state

@@ -36,7 +36,7 @@ std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& hos
                                        const std::vector<std::string>& hidden) {
     std::vector<std::string> paths;
     for (const HostView::Entry& entry : host.entries) {
-        if (host.in_task_image(entry.source)) continue;
+        if (host.is_task_writable(entry.source)) continue;
         for (std::string suffix : hidden_below(entry.source, hidden)) {
             if (bundle.id_map) suffix = reachable_suffix(entry.source, suffix);
             const std::string path =
@@ -47,10 +47,10 @@ std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& hos
     return paths;
 }
 
-Status pin_task_image(const HostView& host, const std::string& dir, Bundle& bundle) {
+Status pis_task_writable(const HostView& host, const std::string& dir, Bundle& bundle) {
     PinnedFiles pins(dir);
     const auto pin = [&](std::string& source) -> Status {
-        if (!host.in_task_image(source)) return {};
+        if (!host.is_task_writable(source)) return {};
         DROVER_TRY(auto file, find_resolved(source));
         DROVER_TRY(source, pins.add(std::move(file)));
         return {};

@@ -11,9 +11,9 @@ namespace drover::drivers::oci {
 std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& host,
                                        const std::vector<std::string>& hidden);
 
-// Protects mounts from an image that lies inside the allocation directory, where a task could replace a
+// Protects mounts of files that lie inside the allocation directory, where a task could replace a
 // mount's source with a symlink. Each such source is bind-mounted into `dir`, and the bundle uses that path
 // instead (see PinnedFiles).
-Status pin_task_image(const HostView& host, const std::string& dir, Bundle& bundle);
+Status pis_task_writable(const HostView& host, const std::string& dir, Bundle& bundle);
 
 }  // namespace drover::drivers::oci

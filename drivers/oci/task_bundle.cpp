@@ -149,7 +149,7 @@ Result<HostView> task_root(const sdk::TaskConfig& task, const IsolationTaskConfi
     if (auto alloc = real_path(task.alloc_dir);
         alloc && starts_with(*path + "/", join_path(*alloc, task.name + "/local/"))) {
         DROVER_TRY(HostView view, image_view(*path));
-        view.task_image = *path;
+        view.task_writable_dir = *path;
         return view;
     }
     for (const std::string& base : plugin.image_paths)
@@ -222,7 +222,7 @@ std::vector<ViewEntry> view_of(const Bundle& bundle, const HostView& host) {
         view.push_back({it->destination, it->lower});
     for (const HostView::Symlink& link : host.symlinks)
         view.push_back({.task_path = link.destination, .host_path = link.source, .link_target = link.target});
-    for (ViewEntry& entry : view) entry.untrusted_parents = host.in_task_image(entry.host_path);
+    for (ViewEntry& entry : view) entry.untrusted_parents = host.is_task_writable(entry.host_path);
     return view;
 }
 

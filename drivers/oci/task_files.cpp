@@ -111,7 +111,7 @@ Status add_task_files(const std::string& task_dir, const std::vector<std::string
     std::erase_if(names, [](const auto& name) { return name == "private" || is_standard_directory(name); });
     if (names.empty()) return {};
     RootMerger merger(root, hidden);
-    root.task_image = dir.path();
+    root.task_writable_dir = dir.path();
     for (const auto& name : names) DROVER_CHECK(merger.add(dir, name, "/" + name));
     std::ranges::stable_sort(root.entries, {},
                              [](const auto& entry) { return path_depth(entry.destination); });
