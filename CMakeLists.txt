@@ -18,6 +18,7 @@ if(NOT PROJECT_IS_TOP_LEVEL)  # fetched by a plugin's project
   drover_assign_unity_groups(${PROJECT_SOURCE_DIR})
   return()
 endif()
+add_subdirectory(lib/cdi)
 add_subdirectory(lib/crypto)
 add_subdirectory(lib/template)
 add_subdirectory(lib/model)
