@@ -8,11 +8,12 @@ drover_room(NAME drivers_common ROOM drivers DEPS base cgroup plugin-sdk
     common/run_dir.cpp
     common/users.cpp
 )
-drover_room(NAME drivers_oci ROOM drivers DEPS base cgroup plugin-sdk SUBS drivers_common
+drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_common
   SRCS
     oci/bundle.cpp
     oci/bundle_files.cpp
     oci/capabilities.cpp
+    oci/cdi_edits.cpp
     oci/container_driver.cpp
     oci/root_guards.cpp
     oci/seccomp.cpp

@@ -90,6 +90,27 @@ std::string rlimit_name(int resource) {
     return "";
 }
 
+bool gets_unlimited_memlock(const sdk::TaskConfig& task) {
+    const auto pins_memory = [](const sdk::DeviceNode& node) {
+        return node.task_path.starts_with("/dev/infiniband/") || node.task_path.starts_with("/dev/vfio/");
+    };
+    if (std::ranges::none_of(task.devices, pins_memory)) return false;
+    // A runtime that may not raise the limit would fail the task, so try it on this process's hard limit.
+    static const bool permitted = [] {
+        rlimit original{};
+        if (::getrlimit(RLIMIT_MEMLOCK, &original) != 0) return false;
+        const rlimit raised{original.rlim_cur, RLIM_INFINITY};
+        return ::setrlimit(RLIMIT_MEMLOCK, &raised) == 0 && ::setrlimit(RLIMIT_MEMLOCK, &original) == 0;
+    }();
+    return permitted;
+}
+
+int64_t shared_memory_bytes(const sdk::Resources& resources) {
+    constexpr int64_t kMinimumMb = 64;  // the default of container runtimes
+    if (resources.memory_max_mb < 0) return int64_t{::sysconf(_SC_PHYS_PAGES)} * ::sysconf(_SC_PAGESIZE);
+    return std::max({kMinimumMb, resources.memory_mb, resources.memory_max_mb}) << 20;
+}
+
 bool matches_any(const std::vector<std::string>& patterns, const std::string& text) {
     return std::any_of(patterns.begin(), patterns.end(), [&](const std::string& pattern) {
         return ::fnmatch(pattern.c_str(), text.c_str(), 0) == 0;

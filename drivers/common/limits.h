@@ -26,6 +26,13 @@ Result<std::vector<sdk::ProcessRlimit>> parse_ulimits(const std::map<std::string
 // "RLIMIT_NOFILE" for RLIMIT_NOFILE.
 std::string rlimit_name(int resource);
 
+// Returns true if the task has an RDMA or VFIO device, whose buffers count against RLIMIT_MEMLOCK, and this
+// host permits lifting that limit. Locked memory still counts against the task's memory limit.
+bool gets_unlimited_memlock(const sdk::TaskConfig& task);
+
+// Returns a size for /dev/shm that leaves the task's memory limit as the only bound.
+int64_t shared_memory_bytes(const sdk::Resources& resources);
+
 // Whether one of the operator's patterns, with `*`, is about this.
 bool matches_any(const std::vector<std::string>& patterns, const std::string& text);
 

@@ -5,9 +5,10 @@ set(pause_file ${CMAKE_CURRENT_BINARY_DIR}/drover-pause)
 set_source_files_properties(pause_image.cpp PROPERTIES
   OBJECT_DEPENDS ${pause_file} COMPILE_DEFINITIONS DROVER_PAUSE_FILE="${pause_file}")
 
-drover_room(NAME drivers_docker ROOM drivers DEPS base cgroup http plugin-sdk LIBS drover_drivers_common
+drover_room(NAME drivers_docker ROOM drivers DEPS base cdi cgroup http plugin-sdk LIBS drover_drivers_common
   drover_drivers_oci
   SRCS
+    container_devices.cpp
     container_mounts.cpp
     container_spec.cpp
     docker_config.cpp

@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
+#include "drivers/docker/container_devices.h"
 #include "drivers/oci/capabilities.h"
 
 namespace drover::drivers {
@@ -270,7 +271,8 @@ Status add_runtime(const sdk::TaskConfig& task, const DockerTaskConfig& config,
     };
     std::string runtime = config.runtime;
     auto gpus = task.device_env.find("NVIDIA_VISIBLE_DEVICES");
-    const bool wants_gpus = gpus != task.device_env.end() && !gpus->second.empty() && gpus->second != "void";
+    const bool wants_gpus = gpus != task.device_env.end() && !gpus->second.empty() &&
+                            gpus->second != "void" && !gets_gpus_through_cdi(task, facts);
     if (wants_gpus && !runtime.empty() && runtime != plugin.nvidia_runtime)
         return invalid(fmt::format("runtime: the task has NVIDIA devices, which need \"{}\", found \"{}\"",
                                    plugin.nvidia_runtime, runtime));
@@ -405,6 +407,7 @@ Result<json> container_spec(const sdk::TaskConfig& task, const DockerTaskConfig&
     if (!config.group_add.empty()) host["GroupAdd"] = config.group_add;
     if (!config.volume_driver.empty()) host["VolumeDriver"] = config.volume_driver;
     body["HostConfig"] = std::move(host);
+    DROVER_CHECK(add_device_support(task, facts, body));
     return body;
 }
 

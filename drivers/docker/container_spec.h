@@ -8,6 +8,7 @@
 #include <nlohmann/json_fwd.hpp>
 
 #include "base/result.h"
+#include "cdi/spec.h"
 #include "drivers/common/alloc_files.h"
 #include "drivers/docker/docker_config.h"
 #include "drover/types.h"
@@ -33,6 +34,8 @@ struct ContainerFacts {
     std::string resolv_conf, hosts;     // files to mount over the container's, made by the driver
     // If set, receives the bind sources that tasks could replace; missing ones are created as directories.
     PinnedFiles* pins = nullptr;
+    bool daemon_supports_cdi = false;
+    cdi::Edits cdi_edits = {};  // for the driver to apply if the daemon does not support CDI
 };
 
 // `<task>-<alloc id>` in the letters docker takes.

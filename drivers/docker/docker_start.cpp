@@ -11,6 +11,8 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
+#include "cdi/registry.h"
+#include "drivers/docker/container_devices.h"
 #include "drivers/docker/container_spec.h"
 #include "drivers/docker/docker_driver.h"
 #include "drover/resolv_conf.h"
@@ -225,9 +227,14 @@ Result<std::string> DockerDriver::make_container(Core& core, const sdk::TaskConf
         DROVER_TRY(const std::string gateway, host_gateway(*core.engine, config, facts.network_container));
         DROVER_CHECK(write_network_files(task, config, gateway, dir, facts));
     }
-    if (!config.runtime.empty() || task.device_env.count("NVIDIA_VISIBLE_DEVICES")) {
+    if (!config.runtime.empty() || !task.cdi_devices.empty() ||
+        task.device_env.count("NVIDIA_VISIBLE_DEVICES")) {
         DROVER_TRY(DaemonInfo daemon, core.engine->info());
         facts.runtimes = daemon.runtimes;
+        facts.daemon_supports_cdi = daemon.supports_cdi;
+    }
+    if (!facts.daemon_supports_cdi) {
+        DROVER_TRY(facts.cdi_edits, cdi::load_edits(docker_cdi_devices(task, facts)));
     }
     const DockerPluginConfig plugin = this->config();
     PinnedFiles pins(dir + kPinnedMounts);

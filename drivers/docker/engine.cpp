@@ -147,6 +147,7 @@ Result<DaemonInfo> Engine::info() {
     info.os_type = text_at(answer, "OSType");
     info.default_runtime = text_at(answer, "DefaultRuntime");
     info.cpus = int_at(answer, "NCPU");
+    if (const json* dirs = find(answer, "CDISpecDirs")) info.supports_cdi = !dirs->empty();
     if (const json* runtimes = find(answer, "Runtimes"); runtimes && runtimes->is_object())
         for (const auto& [name, unused] : runtimes->items()) info.runtimes.push_back(name);
     if (const json* options = find(answer, "SecurityOptions"))

@@ -30,6 +30,7 @@ struct DaemonInfo {
     std::vector<std::string> runtimes;
     int64_t cpus = 0;
     bool maps_users = false;  // userns-remap, or rootless
+    bool supports_cdi = false;
 };
 
 struct ContainerInfo {

@@ -62,7 +62,9 @@ json all_mounts(const Bundle& bundle) {
     // The machine's shared memory goes with its ipc namespace. Message queues are the namespace's wherever they are
     // mounted, and not every machine has them mounted.
     if (bundle.private_ipc)
-        out.push_back(mount("/dev/shm", "tmpfs", "shm", {"nosuid", "noexec", "nodev", "mode=1777", "size=65536k"}));
+        out.push_back(mount(
+            "/dev/shm", "tmpfs", "shm",
+            {"nosuid", "noexec", "nodev", "mode=1777", fmt::format("size={}k", bundle.shm_bytes >> 10)}));
     else
         out.push_back(bind_mount("/dev/shm", "/dev/shm", {"nosuid", "noexec", "nodev"}));
     out.push_back(mount("/dev/mqueue", "mqueue", "mqueue", {"nosuid", "noexec", "nodev"}));
@@ -75,7 +77,9 @@ json all_mounts(const Bundle& bundle) {
                             {"nosuid", "nodev", "lowerdir=" + overlay_path(overlay.lower),
                              "upperdir=" + overlay_path(overlay.layer + "/upper"),
                              "workdir=" + overlay_path(overlay.layer + "/work")}));
-    for (const BindMount& bind : bundle.mounts) out.push_back(bind_mount(bind.destination, bind.source, bind.options));
+    for (const BindMount& bind : bundle.mounts)
+        out.push_back(bind.type.empty() ? bind_mount(bind.destination, bind.source, bind.options)
+                                        : mount(bind.destination, bind.type, bind.source, bind.options));
     return out;
 }
 
@@ -99,6 +103,7 @@ json linux_part(const Bundle& bundle) {
                            {"fileMode", device.mode},
                            {"uid", device.uid},
                            {"gid", device.gid}});
+        if (device.type == 'p' || device.access.empty()) continue;
         rules.push_back({{"allow", true},
                          {"type", std::string(1, device.type)},
                          {"major", device.major},
@@ -174,6 +179,11 @@ std::string config_json(const Bundle& bundle) {
                    {"mounts", all_mounts(bundle)},
                    {"linux", linux_part(bundle)}};
     if (!bundle.hostname.empty()) config["hostname"] = bundle.hostname;
+    for (const cdi::Hook& hook : bundle.hooks) {
+        json entry = {{"path", hook.path}, {"args", hook.args}, {"env", hook.env}};
+        if (hook.timeout_s) entry["timeout"] = *hook.timeout_s;
+        config["hooks"][hook.stage].push_back(std::move(entry));
+    }
     // Arguments and environment may hold any bytes; JSON may not.
     return config.dump(2, ' ', false, json::error_handler_t::replace) + "\n";
 }

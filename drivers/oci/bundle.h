@@ -14,6 +14,7 @@
 
 #include "base/directory.h"
 #include "base/result.h"
+#include "cdi/spec.h"
 
 namespace drover::drivers::oci {
 
@@ -21,6 +22,7 @@ struct BindMount {
     std::string source;                // on this machine
     std::string destination;           // in the container
     std::vector<std::string> options;  // beside rbind: "ro", "nosuid", "rprivate", ...
+    std::string type = {};             // if set, a new file system of this type is mounted instead
     friend bool operator==(const BindMount&, const BindMount&) = default;
 };
 
@@ -77,6 +79,7 @@ struct Bundle {
     std::vector<std::string> held_capabilities;  // those that the process starts with
     bool private_pid = true;
     bool private_ipc = true;
+    int64_t shm_bytes = 64 << 20;  // the size of a private /dev/shm
     std::string hostname;  // not empty: a uts namespace with it
     bool writable_root = false;      // the directory `root` itself
     std::vector<Overlay> overlays;   // below the mounts
@@ -84,6 +87,7 @@ struct Bundle {
     // In the container. The runtime applies both after the mounts, and skips missing paths.
     std::vector<std::string> masked_paths, readonly_paths;
     std::vector<Device> devices;
+    std::vector<cdi::Hook> hooks;
     std::vector<Rlimit> rlimits;
     bool no_new_privileges = false;
     std::string seccomp;          // OCI's linux.seccomp as JSON text; empty: unconfined

@@ -16,12 +16,14 @@
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "base/uuid.h"
+#include "cdi/registry.h"
 #include "cgroup/controllers.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
 #include "drivers/common/run_dir.h"
 #include "drivers/common/users.h"
 #include "drivers/oci/bundle_files.h"
+#include "drivers/oci/cdi_edits.h"
 #include "drivers/oci/root_guards.h"
 #include "drivers/oci/seccomp.h"
 #include "drivers/oci/task_files.h"
@@ -35,6 +37,8 @@ constexpr int64_t kRuntimeNs = 30 * kSecond;
 constexpr int64_t kExecEndsNs = 5 * kSecond;
 constexpr int64_t kTrialNs = kMinute;     // it may be a JVM on a machine that just booted
 constexpr char kPinnedSources[] = "image";  // in the bundle
+constexpr char kSetupLayers[] = "setup";
+constexpr char kPoststopMarker[] = "poststop";  // exists if the container has poststop hooks
 
 // The task's id in the letters a runtime takes; unique because each task has a runtime root of its own.
 std::string container_id(const std::string& task_id) {
@@ -96,7 +100,8 @@ Status make_place(const std::string& root, const BindMount& mount) {
     const std::string path = std::filesystem::path(mount.destination).lexically_normal();
     DROVER_TRY(const auto dir, Directory::open(root));
     if (dir.exists(path.substr(0, path.find('/', 1)))) return {};
-    return make_mount_point(dir, path, Directory::open(mount.source + "/").has_value());
+    return make_mount_point(dir, path,
+                            !mount.type.empty() || Directory::open(mount.source + "/").has_value());
 }
 
 // The read-only roots of one view are all the same: one for all tasks, which stays. Making and removing its directories
@@ -302,7 +307,8 @@ Result<std::vector<std::string>> ContainerDriver::hidden_paths(const sdk::TaskCo
 Result<sdk::StartedTask> ContainerDriver::start_task(const sdk::TaskConfig& task) {
     DROVER_TRY(auto started, ProcessDriver::start_task(task));
     // The container has its own mounts now. After a failure here, cleanup() tries again.
-    static_cast<void>(sdk::unmount_memory_dir(join_path(bundle_dir(task.id), kPinnedSources)));
+    for (const char* mount : {kPinnedSources, kSetupLayers})
+        static_cast<void>(sdk::unmount_memory_dir(join_path(bundle_dir(task.id), mount)));
     return started;
 }
 
@@ -321,6 +327,9 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_TRY(const auto hidden, hidden_paths(task));
     if (isolation.image_dir.empty()) DROVER_CHECK(add_task_files(task.task_dir(), hidden, host));
     DROVER_TRY(Bundle bundle, task_bundle(task, isolation, plugin, host, dir));
+    DROVER_TRY(const auto edits, cdi::load_edits(task.cdi_devices));
+    DROVER_CHECK(apply_cdi_edits(edits, host, bundle));
+    const bool edits_root = !edits.mounts.empty() || !bundle.hooks.empty();
     const std::vector<ViewEntry> view = view_of(bundle, host);
     DROVER_CHECK(check_work_dir(bundle.work_dir, view));
     DROVER_TRY(bundle.args, command_line(view, bundle));
@@ -353,7 +362,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     }
     if (!bundle.overlays.empty()) {
         DROVER_CHECK(make_layers(bundle.overlays));
-        DROVER_CHECK(check_layers(dir));
+        if (bundle.writable_root) DROVER_CHECK(check_layers(dir));
     }
     const auto& network = task.network_isolation;
     const bool own_network = network && network->mode == sdk::NetworkMode::Group;
@@ -365,7 +374,7 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     if (network && network->hosts && !network->hosts->address.empty()) {
         DROVER_CHECK(add_etc_file(dir, "hosts", hosts_file(*network->hosts), bundle));
     }
-    if (!bundle.id_map && isolation.readonly_rootfs && isolation.image_dir.empty() &&
+    if (!bundle.id_map && !edits_root && isolation.readonly_rootfs && isolation.image_dir.empty() &&
         host.task_writable_dir.empty() && has_all_places(host, bundle.mounts))
         bundle.root = shared_root(state_dir() + "/." + name() + "-roots", host);
     DROVER_CHECK(make_root(bundle.root, host, kMountPoints));
@@ -443,7 +452,9 @@ Status ContainerDriver::cleanup(const std::string& task_id) {
     // Where the task's group is gone, so are its processes and the container's group, and with them its mounts: all
     // that the runtime's own delete would see to, which costs as much as half a start.
     auto group = cgroup::Cgroup::open(task_cgroup(task_id));
-    if (path_exists(join_path(dir, "state")) && (!group || group->exists())) {  // trusted path: driver state
+    // trusted path: driver state
+    const bool needs_delete = !group || group->exists() || path_exists(join_path(dir, kPoststopMarker));
+    if (needs_delete && path_exists(join_path(dir, "state"))) {  // trusted path: driver state
         DROVER_TRY(std::string runtime_path, runtime());
         // Takes the container's process, its cgroups in every hierarchy and its state. "Does not exist" is fine too.
         DROVER_TRY(auto deleted, run_command({runtime_path, "--root", join_path(dir, "state"), "delete", "--force",
@@ -452,7 +463,8 @@ Status ContainerDriver::cleanup(const std::string& task_id) {
         if (deleted.exit_code != 0)
             log::warn(name(), "the runtime's delete failed", {{"task", task_id}, {"output", trim(deleted.both())}});
     }
-    DROVER_CHECK(sdk::unmount_memory_dir(join_path(dir, kPinnedSources)));
+    for (const char* mount : {kPinnedSources, kSetupLayers})
+        DROVER_CHECK(sdk::unmount_memory_dir(join_path(dir, mount)));
     DROVER_CHECK(remove_run_dir(walkable_root(dir)));
     // The runtime of an exec that was cut off ends with the container, and may write its pid file until then.
     Status removed = remove_tree(dir);  // trusted path: driver state

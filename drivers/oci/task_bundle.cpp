@@ -3,6 +3,7 @@
 
 #include <limits.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
@@ -47,22 +48,6 @@ Result<std::vector<std::string>> propagation(const std::string& mode) {
     if (mode == "bidirectional") return std::vector<std::string>{"rshared"};
     return make_error(Code::InvalidArgument,
                       "propagation_mode: expected private, host-to-task or bidirectional, found \"{}\"", mode);
-}
-
-Result<Device> device_node(const sdk::DeviceNode& node) {
-    struct stat info {};
-    // trusted path: from the agent
-    if (::stat(node.host_path.c_str(), &info) != 0) return Error::from_errno("device " + node.host_path);
-    if (!S_ISCHR(info.st_mode) && !S_ISBLK(info.st_mode))
-        return make_error(Code::InvalidArgument, "device {}: is no device node", node.host_path);
-    return Device{.path = node.task_path,
-                       .type = S_ISBLK(info.st_mode) ? 'b' : 'c',
-                       .major = major(info.st_rdev),
-                       .minor = minor(info.st_rdev),
-                       .mode = info.st_mode & 0777,
-                       .uid = info.st_uid,
-                       .gid = info.st_gid,
-                       .access = node.cgroup_permissions.empty() ? "rwm" : node.cgroup_permissions};
 }
 
 // What the root is made of: read-only, or with a layer above each directory that takes what the task writes.
@@ -138,6 +123,22 @@ Status add_confinement(const IsolationTaskConfig& config, const IsolationPluginC
 
 }  // namespace
 
+Result<Device> device_node(const sdk::DeviceNode& node) {
+    struct stat info {};
+    // trusted path: from the agent
+    if (::stat(node.host_path.c_str(), &info) != 0) return Error::from_errno("device " + node.host_path);
+    if (!S_ISCHR(info.st_mode) && !S_ISBLK(info.st_mode))
+        return make_error(Code::InvalidArgument, "device {}: is no device node", node.host_path);
+    return Device{.path = node.task_path,
+                  .type = S_ISBLK(info.st_mode) ? 'b' : 'c',
+                  .major = major(info.st_rdev),
+                  .minor = minor(info.st_rdev),
+                  .mode = info.st_mode & 0777,
+                  .uid = info.st_uid,
+                  .gid = info.st_gid,
+                  .access = node.cgroup_permissions.empty() ? "rwm" : node.cgroup_permissions};
+}
+
 Result<HostView> task_root(const sdk::TaskConfig& task, const IsolationTaskConfig& config,
                            const IsolationPluginConfig& plugin) {
     if (config.image_dir.empty())
@@ -207,6 +208,10 @@ Result<Bundle> task_bundle(const sdk::TaskConfig& task, const IsolationTaskConfi
     if (!task.env.contains("PATH")) bundle.env.push_back(std::string("PATH=") + kDefaultPath);
 
     DROVER_CHECK(add_confinement(config, plugin, bundle));
+    bundle.shm_bytes = shared_memory_bytes(task.resources);
+    if (gets_unlimited_memlock(task) &&
+        std::ranges::count(bundle.rlimits, "RLIMIT_MEMLOCK", &Rlimit::type) == 0)
+        bundle.rlimits.push_back({"RLIMIT_MEMLOCK", RLIM_INFINITY, RLIM_INFINITY});
     const auto& network = task.network_isolation;
     if (network && network->mode == sdk::NetworkMode::Group && network->hosts)
         bundle.hostname = network->hosts->hostname;
@@ -217,7 +222,7 @@ std::vector<ViewEntry> view_of(const Bundle& bundle, const HostView& host) {
     std::vector<ViewEntry> view;
     // Later mounts cover earlier ones.
     for (auto it = bundle.mounts.rbegin(); it != bundle.mounts.rend(); ++it)
-        view.push_back({it->destination, it->source});
+        if (it->type.empty()) view.push_back({it->destination, it->source});
     for (auto it = bundle.overlays.rbegin(); it != bundle.overlays.rend(); ++it)
         view.push_back({it->destination, it->lower});
     for (const HostView::Symlink& link : host.symlinks)

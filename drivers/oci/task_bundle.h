@@ -19,6 +19,9 @@ Result<HostView> task_root(const sdk::TaskConfig& task, const IsolationTaskConfi
 Result<Bundle> task_bundle(const sdk::TaskConfig& task, const IsolationTaskConfig& config,
                            const IsolationPluginConfig& plugin, const HostView& host, const std::string& dir);
 
+// Reads the type, numbers, mode and owner of a device node on the host.
+Result<Device> device_node(const sdk::DeviceNode& node);
+
 // What the task sees where, for find_command().
 std::vector<ViewEntry> view_of(const Bundle& bundle, const HostView& host);
 // Of the root alone.
