@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "devices/amd/amd_device.h"
 
+#include "devices/model_sizes.h"
 #include "devices/sysfs.h"
 #include "drover/units.h"
 
@@ -60,6 +61,11 @@ std::optional<AmdDevice::Card> AmdDevice::read_card(const std::string& node) con
     out.dir = fmt::format("{}/sys/class/drm/{}/device/", root_, out.render_node);
     out.memory_mb =
         std::clamp<int64_t>(sysfs::number(out.dir + "mem_info_vram_total").value_or(0) >> 20, 0, 4 << 20);
+    out.pci_location = bdf;
+    out.render_minor = value("drm_render_minor");
+    out.compute_units = value("simd_count") / std::max<uint64_t>(1, value("simd_per_cu"));
+    auto bank = sysfs::pairs(fmt::format("{}{}/{}/mem_banks/0/properties", root_, kComputeNodes, node), ' ');
+    out.bank_mb = std::clamp<int64_t>(parse_int(bank["size_in_bytes"]).value_or(0) >> 20, 0, 4 << 20);
     const auto info = (smi_ ? smi_->query(bdf) : std::nullopt).value_or(AmdSmi::GpuInfo());
     for (const auto& name : {out.architecture, sysfs::text(out.dir + "product_name"), info.name})
         if (!name.empty()) out.name = name;
@@ -71,6 +77,25 @@ std::optional<AmdDevice::Card> AmdDevice::read_card(const std::string& node) con
     return out;
 }
 
+// Turns the topology nodes of one physical card into partitions. Only the first node has the card's PCI
+// address, name, sensors and error counters.
+void AmdDevice::make_partitions(std::vector<Card>& nodes) {
+    std::ranges::sort(nodes, {}, &Card::render_minor);
+    const Card whole = nodes.front();
+    const int64_t equal_share = whole.memory_mb / std::ssize(nodes);
+    for (Card& node : nodes) {
+        node.is_partition = true;
+        if (!whole.device.healthy) node.device = whole.device;
+        node.device.id = fmt::format("{}-p{}", whole.device.id, node.render_minor - whole.render_minor);
+        node.device.pci_bus_id = whole.device.pci_bus_id;
+        node.name = fmt::format("{} {}CU", whole.name, node.compute_units);
+        node.dir = whole.dir;
+        // Several partitions can share one memory bank.
+        node.memory_mb = node.bank_mb > 0 ? node.bank_mb : equal_share;
+        if (equal_share > 0) node.memory_mb = std::min(node.memory_mb, equal_share);
+    }
+}
+
 Status AmdDevice::scan() {
     if (cards_.empty() && !path_exists(root_ + kComputeNodes))
         return make_error(Code::NotFound, "no AMD driver: there is no {}", kComputeNodes);
@@ -79,11 +104,29 @@ Status AmdDevice::scan() {
         card.device.healthy = false;
         card.device.health_description = "the kernel does not list it any more";
     }
-    const auto& ignored = config_.ignored_gpu_ids;
+    // The kernel reports a partition's index as the PCI function, which is the lowest three bits.
+    std::map<uint64_t, std::vector<Card>> by_slot;
     for (const auto& node : sysfs::names(root_ + kComputeNodes))
-        if (const auto card = read_card(node);
-            card && std::ranges::find(ignored, card->device.id) == ignored.end())
-            cards_[card->device.id] = *card;
+        if (const auto card = read_card(node)) by_slot[card->pci_location >> 3].push_back(*card);
+    for (auto& [slot, nodes] : by_slot) {
+        // SR-IOV functions share a slot too, but each has its own ID and memory.
+        if (nodes.size() > 1 &&
+            (nodes[0].device.id == nodes[1].device.id || std::ranges::count(nodes, 0, &Card::memory_mb) > 0))
+            make_partitions(nodes);
+        // Forget the devices from before the card was repartitioned.
+        std::erase_if(cards_, [&now = nodes.front()](const auto& old) {
+            return old.second.device.pci_bus_id == now.device.pci_bus_id && old.second.name != now.name;
+        });
+        for (const Card& card : nodes) {
+            const auto ignores = [&id = card.device.id](const std::string& ignored) {
+                return id == ignored || id.starts_with(ignored + "-p");
+            };
+            if (std::ranges::none_of(config_.ignored_gpu_ids, ignores)) cards_[card.device.id] = card;
+        }
+    }
+    ModelSizes sizes;
+    for (const auto& [id, card] : cards_) sizes.add(card.name, card.memory_mb);
+    for (auto& [id, card] : cards_) card.group = sizes.group_name(card.name, card.memory_mb);
     return {};
 }
 
@@ -91,12 +134,14 @@ Result<std::vector<sdk::DeviceGroup>> AmdDevice::fingerprint() {
     const std::lock_guard lock(mutex_);
     DROVER_CHECK(scan());
     std::map<std::string, sdk::DeviceGroup> groups;
+    std::map<std::string, int64_t> smallest_mb;
     for (const auto& [id, card] : cards_) {
-        auto& group = groups[card.name];
-        const int64_t shared = config_.share_memory ? card.memory_mb : 0;
-        group.sharing.memory_mb = group.devices.empty() ? shared : std::min(shared, group.sharing.memory_mb);
+        auto& group = groups[card.group];
+        auto& memory_mb = smallest_mb.try_emplace(card.group, card.memory_mb).first->second;
+        memory_mb = std::min(memory_mb, card.memory_mb);
+        group.sharing.memory_mb = config_.share_memory ? memory_mb : 0;
         group.attributes["architecture"] = {card.architecture, ""};
-        if (card.memory_mb > 0) group.attributes["memory"] = sdk::with_unit(card.memory_mb, sdk::unit::kMiB);
+        if (memory_mb > 0) group.attributes["memory"] = sdk::with_unit(memory_mb, sdk::unit::kMiB);
         group.devices.push_back(card.device);
     }
     return amd_groups(std::move(groups));
@@ -116,8 +161,10 @@ Result<sdk::DeviceReservation> AmdDevice::reserve(const std::vector<std::string>
         out.devices.push_back({path, root_ + path, "rw"});
     }
     // ROCm accepts UUIDs or indexes, but indexes depend on the device files that a task sees. Cards without a
-    // UUID are therefore selected only through their device files.
-    if (std::ranges::all_of(device_ids, [](const std::string& id) { return id.starts_with("GPU-"); }))
+    // UUID, and partitions, which share one, are therefore selected only through their device files.
+    if (std::ranges::all_of(device_ids, [this](const std::string& id) {
+            return id.starts_with("GPU-") && !cards_.at(id).is_partition;
+        }))
         out.env["ROCR_VISIBLE_DEVICES"] = join(device_ids, ",");
     return out;
 }
@@ -128,14 +175,16 @@ Result<std::vector<sdk::DeviceGroupStats>> AmdDevice::stats() {
     std::map<std::string, sdk::DeviceGroupStats> groups;
     for (const auto& [id, card] : cards_) {
         if (!card.device.healthy) continue;
-        auto& out = groups[card.name].instances[id];
+        auto& out = groups[card.group].instances[id];
         const auto add = [&out, &dir = card.dir](const char* name, const std::string& file, int64_t per,
                                                  const char* unit) {
             if (const auto value = sysfs::number(dir + file))
                 out.stats.values[name] = {*value / per, {}, unit, ""};
         };
-        add("Memory state", "mem_info_vram_used", 1 << 20, "MiB");
-        add("GPU utilization", "gpu_busy_percent", 1, "%");
+        if (!card.is_partition) {
+            add("Memory state", "mem_info_vram_used", 1 << 20, "MiB");
+            add("GPU utilization", "gpu_busy_percent", 1, "%");
+        }
         for (const auto& sensor : sysfs::names(card.dir + "hwmon")) {
             add("Temperature", fmt::format("hwmon/{}/temp1_input", sensor), 1000, "C");
             add("Power usage", fmt::format("hwmon/{}/power1_average", sensor), 1'000'000, "W");

@@ -33,8 +33,14 @@ class AmdDevice final : public sdk::DevicePlugin {
         sdk::Device device;
         std::string name, render_node, dir, architecture;
         int64_t memory_mb = 0;
+        std::string group;
+        // Of the topology node, which may be one of several partitions of a physical card.
+        uint64_t pci_location = 0, render_minor = 0, compute_units = 0;
+        int64_t bank_mb = 0;
+        bool is_partition = false;
     };
     std::optional<Card> read_card(const std::string& node) const;
+    static void make_partitions(std::vector<Card>& nodes);
     Status scan();  // requires mutex_
 
     const std::string root_;
