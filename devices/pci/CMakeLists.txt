@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_plugin(NAME drover-device-pci ROOM devices DEPS base plugin-sdk
+drover_plugin(NAME drover-device-pci ROOM devices DEPS base cdi plugin-sdk
   SRCS
     main.cpp
     pci_device.cpp
     rules.cpp
 )
-drover_test(NAME device_pci DEPS base plugin-sdk
+drover_test(NAME device_pci DEPS base cdi plugin-sdk
   SRCS
     pci_device.cpp
     pci_device_test.cpp

@@ -3,7 +3,9 @@
 
 #include <set>
 
+#include "base/files.h"
 #include "base/strings.h"
+#include "cdi/registry.h"
 
 namespace drover::devices {
 
@@ -69,6 +71,14 @@ Result<std::vector<sdk::DeviceGroup>> PciDevice::fingerprint() {
     return groups;
 }
 
+std::vector<std::string> PciDevice::foreign_nodes(const RuleMatch& own) const {
+    std::vector<std::string> out;
+    for (const auto& [key, match] : found_)
+        for (const auto& path : match.nodes)
+            if (std::ranges::count(own.nodes, path) == 0) out.push_back(path);
+    return out;
+}
+
 Result<sdk::DeviceReservation> PciDevice::reserve(const std::vector<std::string>& device_ids) {
     const std::lock_guard lock(mutex_);
     scan();
@@ -84,7 +94,20 @@ Result<sdk::DeviceReservation> PciDevice::reserve(const std::vector<std::string>
         std::ranges::replace_if(
             type, [](unsigned char c) { return !std::isalnum(c); }, '_');
         out.env["DROVER_DEVICES_" + type] = join(device_ids, ",");
-        for (const auto& path : match.nodes)
+        out.list_variables = {"DROVER_DEVICES_" + type};
+        if (const auto& kind = config_.rules[found->first.first].cdi_kind; !kind.empty()) {
+            DROVER_TRY(auto name,
+                       cdi::Registry::load(root_).find(kind, id, match.nodes, foreign_nodes(match)));
+            out.cdi_devices.push_back(std::move(name));
+        }
+        auto paths = match.nodes;
+        // All RDMA adapters share the connection manager, which is therefore below none of them in sysfs.
+        const std::string rdma_cm = "/dev/infiniband/rdma_cm";
+        const auto is_rdma = [](const std::string& path) {
+            return path.starts_with("/dev/infiniband/uverbs");
+        };
+        if (std::ranges::any_of(paths, is_rdma) && path_exists(root_ + rdma_cm)) paths.push_back(rdma_cm);
+        for (const auto& path : paths)
             if (const sdk::DeviceNode node{path, root_ + path, "rw"};
                 std::ranges::count(out.devices, node) == 0)
                 out.devices.push_back(node);

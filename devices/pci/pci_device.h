@@ -26,6 +26,8 @@ class PciDevice final : public sdk::DevicePlugin {
 
  private:
     void scan();  // requires mutex_
+    // Returns the device files that belong only to other devices. Requires mutex_.
+    std::vector<std::string> foreign_nodes(const RuleMatch& own) const;
 
     const std::string root_;
     std::mutex mutex_;

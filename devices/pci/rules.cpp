@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "base/pci_address.h"
+#include "cdi/spec.h"
 #include "devices/sysfs.h"
 
 namespace drover::devices {
@@ -97,6 +98,7 @@ const sdk::Schema<PciConfig>& pci_schema() {
                                  .optional("driver", &R::driver)
                                  .optional("paths", &R::paths)
                                  .optional("replicas", &R::replicas)
+                                 .optional("cdi_kind", &R::cdi_kind)
                                  .optional("attributes", &R::attributes);
     static const auto schema = sdk::Schema<PciConfig>().blocks("rule", &PciConfig::rules, rule);
     return schema;
@@ -126,6 +128,7 @@ Status check_rule(const PciRule& rule) {
     for (const auto& path : rule.paths)
         if (!path.starts_with("/dev/") || path.find("..") != path.npos)
             return make_error(Code::InvalidArgument, "paths: expected one below /dev, found {:?}", path);
+    if (!rule.cdi_kind.empty()) DROVER_CHECK(cdi::check_kind(rule.cdi_kind).context("cdi_kind"));
     if (rule.replicas < 1 || rule.replicas > sdk::DeviceSharing::kReplicasMax)
         return make_error(Code::InvalidArgument, "replicas: expected 1 to {}, found {}",
                           sdk::DeviceSharing::kReplicasMax, rule.replicas);

@@ -13,6 +13,7 @@ struct PciRule {
     std::vector<std::string> paths;  // selects character devices instead, such as "/dev/ttyUSB*"
     int64_t replicas = 1;
     sdk::StringMap attributes;
+    std::string cdi_kind;  // "vendor/class" of the CDI specification to apply, if any
 };
 struct PciConfig {
     std::vector<PciRule> rules;
