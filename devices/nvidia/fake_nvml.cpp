@@ -220,6 +220,20 @@ int nvmlDeviceGetComputeRunningProcesses_v3(void* d, unsigned* count, nvml::Proc
                            std::stoull(item.substr(item.find(':') + 1)) << 20, 0, 0};
     return kSuccess;
 }
+int nvmlDeviceGetGpuFabricInfo(void* d, nvml::FabricInfo* out) {
+    *out = {};
+    number(d, "cluster", &out->cluster_uuid[15]);
+    number(d, "clique", &out->clique);
+    return number(d, "fabric_state", &out->state);
+}
+int nvmlDeviceGetRemappedRows(void* d, unsigned*, unsigned*, unsigned*, unsigned* failed) {
+    return number(d, "remap_failed", failed);
+}
+int nvmlDeviceGetFieldValues(void* d, int, nvml::FieldValue* out) {
+    out->status =
+        out->field == nvml::kRecoveryActionField ? number(d, "recovery", &out->value) : kNotSupported;
+    return kSuccess;
+}
 int nvmlEventSetCreate(void** set) {
     const std::lock_guard lock(mutex);
     watched.clear();

@@ -3,8 +3,16 @@
 
 #include <thread>
 
+#include "base/clock.h"
+#include "base/files.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "devices/nvidia/gpu_nodes.h"
+
 namespace drover::devices {
 namespace {
+
+constexpr std::string_view kWatchLog = "nvidia-gpu";
 
 // Gives the same group name to GPUs that NVLink connects, directly or through switches (union-find).
 void name_link_groups(std::vector<GpuScan::Entry>& gpus) {
@@ -14,7 +22,7 @@ void name_link_groups(std::vector<GpuScan::Entry>& gpus) {
         return address;
     };
     for (const auto& entry : gpus)
-        for (const auto& end : entry.gpu.nvlinks) {
+        for (const auto& [end, count] : entry.gpu.nvlinks) {
             const auto a = root(entry.gpu.pci_bus_id), b = root(end);
             if (a != b) joined[std::max(a, b)] = std::min(a, b);
         }
@@ -26,7 +34,39 @@ void name_link_groups(std::vector<GpuScan::Entry>& gpus) {
                     .first->second;
 }
 
+void find_direct_links(std::vector<GpuScan::Entry>& gpus) {
+    for (auto& entry : gpus)
+        for (const auto& peer : gpus)
+            if (const auto link = entry.gpu.nvlinks.find(peer.gpu.pci_bus_id);
+                link != entry.gpu.nvlinks.end() && !peer.gpu.mig && &peer != &entry)
+                entry.links[peer.gpu.uuid] = link->second;
+}
+
+// Describes a GPU that has never responded, and so has no UUID or model name.
+Gpu unidentified_gpu(unsigned index) {
+    Gpu gpu;
+    gpu.uuid = fmt::format("index-{}", index);
+    gpu.name = "unknown";
+    return gpu;
+}
+
 }  // namespace
+
+Status GpuWatch::configure(XidPolicy policy) {
+    DROVER_CHECK(policy.validate());
+    const char* state_dir = std::getenv("DROVER_TASK_STATE_DIR");  // not set by Nomad
+    const auto dir = state_dir && *state_dir ? join_path(state_dir, ".nvidia-faults")
+                                             : root_ + "/run/drover-nvidia-faults";
+    DROVER_TRY(const auto boot_id, read_file(root_ + "/proc/sys/kernel/random/boot_id", 1024));
+    const std::lock_guard lock(faults_mutex_);
+    policy_ = std::move(policy);
+    return faults_.open(dir, std::string(trim(boot_id))).context("load recorded GPU faults");
+}
+
+Status GpuWatch::clear_fault(const std::string& uuid) {
+    const std::lock_guard lock(faults_mutex_);
+    return faults_.clear(uuid);
+}
 
 Result<GpuScan> GpuWatch::scan(std::chrono::milliseconds timeout) {
     std::unique_lock lock(mutex_);
@@ -66,26 +106,80 @@ Result<GpuScan> GpuWatch::query_driver() {
         auto found = nvml_->at(i);
         if (!found) found = nvml_->at(i);  // Retry once, because marking a GPU unhealthy stops its tasks.
         if (found) known_[i] = std::move(*found);
+        if (!known_.contains(i)) known_[i] = {unidentified_gpu(i)};
         for (const Gpu& gpu : known_[i]) {
             if (const auto [first, fresh] = positions.emplace(gpu.uuid, out.gpus.size()); !fresh)
-                out.gpus[first->second].problem = "the driver gives this UUID to more than one GPU";
+                out.gpus[first->second].current = {Severity::Fatal,
+                                                   "the driver gives this UUID to more than one GPU"};
             else
-                out.gpus.push_back({gpu, found ? "" : found.error().message(), ""});
+                out.gpus.push_back(
+                    {gpu, found ? current_health(gpu) : GpuHealth{Severity::Fatal, found.error().message()}});
         }
     }
-    for (const auto& fault : nvml_->faults())
-        for (const auto& [gpu, problem, link_group] : out.gpus)
-            if (gpu.pci_bus_id == fault.pci_bus_id &&
-                (!gpu.mig || !fault.gpu_instance || gpu.mig->gpu == fault.gpu_instance))
-                faulted_.emplace(gpu.uuid, fault.what);
-    for (auto& [gpu, problem, link_group] : out.gpus) {
-        if (const auto fault = faulted_.find(gpu.uuid); fault != faulted_.end())
-            problem = fault->second;
-        else if (problem.empty() && gpu.uncorrected_errors > 0)
-            problem = "its memory has ECC errors that could not be corrected; reset it";
-    }
+    check_uvm(out);
     name_link_groups(out.gpus);
+    find_direct_links(out.gpus);
+    apply_faults(nvml_->faults(), out);
+    log_changes(out);
     return out;
+}
+
+void GpuWatch::apply_faults(const std::vector<GpuFault>& events, GpuScan& scan) {
+    const auto check = [](const Status& status) {
+        if (!status)
+            log::warn(kWatchLog, "cannot update the recorded GPU faults",
+                      {{"error", status.error().message()}});
+    };
+    const std::lock_guard lock(faults_mutex_);
+    for (auto& entry : scan.gpus) {
+        const Gpu& gpu = entry.gpu;
+        if (gpu.recovery == Gpu::Recovery::None &&
+            faults_.xids(gpu.uuid).contains(FaultStore::kResetRequested))
+            check(faults_.clear(gpu.uuid));
+        for (const auto& event : events) {
+            if (gpu.pci_bus_id != event.pci_bus_id ||
+                (gpu.mig && event.gpu_instance && gpu.mig->gpu != event.gpu_instance))
+                continue;
+            log::warn(kWatchLog, "GPU reported an error",
+                      {{"gpu", gpu.uuid}, {"xid", std::to_string(event.xid)}});
+            if (event.xid > 0 && policy_.severity(event.xid) != Severity::None)
+                faults_.add(gpu.uuid, event.xid);
+        }
+        if (awaits_reset(gpu)) faults_.add(gpu.uuid, FaultStore::kResetRequested);
+        for (const int64_t xid : faults_.xids(gpu.uuid))
+            if (xid != FaultStore::kResetRequested)
+                entry.recorded.escalate(
+                    {policy_.severity(xid),
+                     fmt::format(
+                         "the driver has reported Xid {}; reset the GPU, then run `drover node device clear`",
+                         xid)});
+    }
+    check(faults_.flush());
+}
+
+void GpuWatch::check_uvm(GpuScan& scan) {
+    if (scan.gpus.empty()) return;
+    auto ready = create_uvm_nodes(root_);
+    if (!ready && mono_now() >= next_modprobe_ns_) {
+        next_modprobe_ns_ = mono_now() + kMinute;
+        load_uvm_module(root_);
+        ready = create_uvm_nodes(root_);
+    }
+    if (ready) return;
+    const auto reason = fmt::format("CUDA needs /dev/nvidia-uvm ({}); run `nvidia-modprobe -u -c=0`",
+                                    ready.error().message());
+    for (auto& entry : scan.gpus) entry.current.escalate({Severity::Drain, reason});
+}
+
+void GpuWatch::log_changes(const GpuScan& scan) {
+    for (const auto& entry : scan.gpus) {
+        const auto health = entry.health();
+        if (std::exchange(logged_[entry.gpu.uuid], health.reason) == health.reason) continue;
+        if (health.healthy())
+            log::info(kWatchLog, "GPU is healthy again", {{"gpu", entry.gpu.uuid}});
+        else
+            log::warn(kWatchLog, "GPU is unhealthy", {{"gpu", entry.gpu.uuid}, {"reason", health.reason}});
+    }
 }
 
 }  // namespace drover::devices

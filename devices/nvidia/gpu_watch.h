@@ -5,6 +5,8 @@
 #include <future>
 #include <mutex>
 
+#include "devices/nvidia/fault_store.h"
+#include "devices/nvidia/gpu_health.h"
 #include "devices/nvidia/nvml.h"
 
 namespace drover::devices {
@@ -12,21 +14,41 @@ namespace drover::devices {
 struct GpuScan {
     struct Entry {
         Gpu gpu;
-        std::string problem;     // why the GPU is unhealthy, or empty
-        std::string link_group;  // shared by all GPUs connected through NVLink
+        GpuHealth current;                           // what the driver reports now
+        GpuHealth recorded = {};                     // from earlier Xid errors
+        std::string link_group = {};                 // shared by all GPUs connected through NVLink
+        std::map<std::string, uint32_t> links = {};  // see sdk::Device
+
+        GpuHealth health() const { return current.severity > recorded.severity ? current : recorded; }
     };
     std::shared_ptr<const Nvml> nvml;
     std::string driver_version;
     std::vector<Entry> gpus;
+    std::vector<Gpu> ignored = {};  // moved out of `gpus` by the plugin's configuration
 };
 
 class GpuWatch : public std::enable_shared_from_this<GpuWatch> {
  public:
+    // `root` is prepended to host paths, so that tests can supply fake ones.
+    explicit GpuWatch(std::string root = "") : root_(std::move(root)) {}
+
+    // Sets the policy, which also applies to recorded faults, and loads those.
+    Status configure(XidPolicy policy);
+    Status clear_fault(const std::string& uuid);
+
     // Concurrent callers share the scan in progress, so a hung driver blocks only one thread.
     Result<GpuScan> scan(std::chrono::milliseconds timeout);
 
  private:
     Result<GpuScan> query_driver();
+    void apply_faults(const std::vector<GpuFault>& events, GpuScan& scan);
+    void check_uvm(GpuScan& scan);
+    void log_changes(const GpuScan& scan);
+
+    const std::string root_;
+    std::mutex faults_mutex_;  // guards the next two; never held during a call to the driver
+    XidPolicy policy_;
+    FaultStore faults_;
 
     std::mutex mutex_;
     std::shared_future<Result<GpuScan>> pending_;
@@ -34,7 +56,8 @@ class GpuWatch : public std::enable_shared_from_this<GpuWatch> {
     std::shared_ptr<const Nvml> nvml_;  // reset when the driver fails
     // The last successful query for each NVML index, kept because a lost GPU can no longer be queried.
     std::map<unsigned, std::vector<Gpu>> known_;
-    std::map<std::string, std::string> faulted_;  // fault descriptions by GPU UUID
+    std::map<std::string, std::string> logged_;  // the last health description, by UUID
+    int64_t next_modprobe_ns_ = 0;
 };
 
 }  // namespace drover::devices

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "devices/nvidia/nvidia_device.h"
 
-#include "base/files.h"
 #include "base/strings.h"
+#include "devices/model_sizes.h"
 #include "devices/nvidia/gpu_nodes.h"
+#include "devices/nvidia/mps.h"
 #include "drover/units.h"
 
 namespace drover::devices {
 namespace {
 
 constexpr char kVendor[] = "nvidia", kType[] = "gpu";
+constexpr std::chrono::seconds kScanTimeout(30);  // after which the driver counts as hung
 
 const sdk::Schema<NvidiaConfig>& schema() {
     using C = NvidiaConfig;
@@ -20,7 +22,12 @@ const sdk::Schema<NvidiaConfig>& schema() {
                                 .optional("share_memory", &C::share_memory)
                                 .optional("replicas", &C::replicas)
                                 .optional("shared_gpu_ids", &C::shared_gpu_ids)
-                                .optional("mps_pipe_directory", &C::mps_pipe_directory);
+                                .optional("mps_pipe_directory", &C::mps_pipe_directory)
+                                .optional("mps_shm_directory", &C::mps_shm_directory)
+                                .optional("cdi", &C::cdi)
+                                .optional("ignored_xids", &C::ignored_xids)
+                                .optional("drain_xids", &C::drain_xids)
+                                .optional("fatal_xids", &C::fatal_xids);
     return out;
 }
 
@@ -80,9 +87,25 @@ bool has_replicas(const Gpu& gpu, const NvidiaConfig& config) {
     return config.replicas > 1 && (ids.empty() || std::ranges::find(ids, gpu.uuid) != ids.end());
 }
 
-// Jobs can tell the two kinds apart.
-std::string group_name(const Gpu& gpu, const NvidiaConfig& config) {
-    return has_replicas(gpu, config) ? gpu.name + " shared" : gpu.name;
+std::string group_name(const Gpu& gpu, const GpuScan& scan, const NvidiaConfig& config) {
+    ModelSizes sizes;
+    for (const auto& entry : scan.gpus) sizes.add(entry.gpu.name, entry.gpu.memory_mib.value_or(0));
+    return sizes.group_name(gpu.name, gpu.memory_mib.value_or(0)) +
+           (has_replicas(gpu, config) ? " shared" : "");
+}
+
+// Returns the multi-node NVLink domain of the node's GPUs, or "" unless there is exactly one.
+std::string nvlink_domain(const GpuScan& scan) {
+    std::set<std::string> domains;
+    for (const auto& entry : scan.gpus) domains.insert(entry.gpu.nvlink_domain);
+    domains.erase("");
+    return domains.size() == 1 ? *domains.begin() : "";
+}
+
+Result<GpuScan::Entry> find_gpu(const GpuScan& scan, const std::string& id) {
+    for (const auto& entry : scan.gpus)
+        if (entry.gpu.uuid == id) return entry;
+    return make_error(Code::NotFound, "there is no GPU {:?}", id);
 }
 
 sdk::DeviceSharing sharing_of(const Gpu& gpu, const NvidiaConfig& config) {
@@ -125,6 +148,10 @@ Status NvidiaDevice::set_config(std::string_view msgpack) {
     if (!config.mps_pipe_directory.empty() && !config.mps_pipe_directory.starts_with('/'))
         return make_error(Code::InvalidArgument, "mps_pipe_directory: expected an absolute path, found {:?}",
                           config.mps_pipe_directory);
+    if (!config.mps_shm_directory.starts_with('/'))
+        return make_error(Code::InvalidArgument, "mps_shm_directory: expected an absolute path, found {:?}",
+                          config.mps_shm_directory);
+    DROVER_CHECK(watch_->configure({config.ignored_xids, config.drain_xids, config.fatal_xids}));
     std::lock_guard lock(mutex_);
     config_ = std::move(config);
     last_look_.reset();  // it left out what was ignored then
@@ -140,10 +167,12 @@ Result<GpuScan> NvidiaDevice::look() {
     const auto now = config();
     if (!now.enabled)
         return make_error(Code::NotFound, "switched off by its configuration (enabled = false)");
-    auto seen = watch_->scan(patience_);
+    auto seen = watch_->scan(kScanTimeout);
     if (seen)
-        std::erase_if(seen->gpus, [&ignored = now.ignored_gpu_ids](const GpuScan::Entry& one) {
-            return std::ranges::find(ignored, one.gpu.uuid) != ignored.end();
+        std::erase_if(seen->gpus, [&](const GpuScan::Entry& one) {
+            const bool ignored = std::ranges::count(now.ignored_gpu_ids, one.gpu.uuid) > 0;
+            if (ignored) seen->ignored.push_back(one.gpu);
+            return ignored;
         });
     const std::lock_guard lock(mutex_);
     last_look_ = seen ? std::optional(*seen) : std::nullopt;
@@ -154,21 +183,29 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
     DROVER_TRY(const GpuScan seen, look());
     const auto now = config();
     std::vector<sdk::DeviceGroup> groups;
-    for (const auto& [gpu, problem, link_group] : seen.gpus) {
-        sdk::DeviceGroup& group = group_of(groups, group_name(gpu, now));
-        const auto sharing = sharing_of(gpu, now);
-        // GPUs of one name are alike, but for what an administrator sets: the first one's counts.
-        if (group.devices.empty()) {
+    std::map<std::string, int64_t> smallest_mib;
+    for (const auto& entry : seen.gpus) {
+        const Gpu& gpu = entry.gpu;
+        sdk::DeviceGroup& group = group_of(groups, group_name(gpu, seen, now));
+        // GPUs of a group differ only in their settings. ECC takes some memory, so the smallest describes
+        // all.
+        const int64_t memory_mib = gpu.memory_mib.value_or(std::numeric_limits<int64_t>::max());
+        if (group.devices.empty() || memory_mib < smallest_mib[group.name]) {
+            smallest_mib[group.name] = memory_mib;
             group.attributes = attributes(gpu, seen.driver_version);
-            group.sharing = sharing;
+            group.sharing = sharing_of(gpu, now);
         }
-        group.sharing.memory_mb = std::min(group.sharing.memory_mb, sharing.memory_mb);  // ECC takes some
+        const auto health = entry.health();
         group.devices.push_back({.id = gpu.uuid,
-                                 .healthy = problem.empty(),
-                                 .health_description = problem,
+                                 .healthy = health.healthy(),
+                                 .health_description = health.reason,
                                  .pci_bus_id = gpu.pci_bus_id,
-                                 .link_group = link_group});
+                                 .link_group = entry.link_group,
+                                 .links = entry.links,
+                                 .draining = health.severity == Severity::Drain});
     }
+    if (const auto domain = nvlink_domain(seen); !domain.empty())
+        for (auto& group : groups) group.attributes["nvlink_domain"] = {domain, ""};
     return groups;
 }
 
@@ -176,18 +213,19 @@ Result<sdk::DeviceReservation> NvidiaDevice::reserve(const std::vector<std::stri
     DROVER_TRY(const GpuScan seen, look());
     std::vector<Gpu> wanted;
     for (const std::string& id : device_ids) {
-        auto found = std::find_if(seen.gpus.begin(), seen.gpus.end(),
-                                  [&](const GpuScan::Entry& one) { return one.gpu.uuid == id; });
-        if (found == seen.gpus.end()) return make_error(Code::NotFound, "there is no GPU \"{}\"", id);
-        if (!found->problem.empty())
-            return make_error(Code::FailedPrecondition, "{}: {}", id, found->problem);
-        wanted.push_back(found->gpu);
+        DROVER_TRY(const auto found, find_gpu(seen, id));
+        if (const auto health = found.health(); !health.healthy())
+            return make_error(Code::FailedPrecondition, "{}: {}", id, health.reason);
+        wanted.push_back(found.gpu);
     }
     sdk::DeviceReservation out;
     // The first is for NVIDIA's container runtime, the second for CUDA itself, also in a task without a
     // container.
     out.env["NVIDIA_VISIBLE_DEVICES"] = out.env["CUDA_VISIBLE_DEVICES"] = join(device_ids, ",");
-    out.devices = gpu_nodes(wanted);
+    out.devices = gpu_nodes(wanted, root_);
+    auto all = seen.ignored;
+    for (const auto& entry : seen.gpus) all.push_back(entry.gpu);
+    if (config().cdi) out.cdi_devices = gpu_cdi_names(wanted, all, root_);
     return out;
 }
 
@@ -197,25 +235,19 @@ Result<sdk::DeviceReservation> NvidiaDevice::reserve_share(const std::vector<std
     // For programs that keep to a limit by themselves.
     out.env["DROVER_GPU_SHARE"] = fmt::format("{:.4f}", share.part);
     if (share.memory_mb > 0) out.env["DROVER_GPU_MEMORY_MB"] = std::to_string(share.memory_mb);
-    const auto pipes = config().mps_pipe_directory;
-    if (pipes.empty()) return out;
-    if (!path_exists(pipes + "/control"))
-        return make_error(Code::FailedPrecondition,
-                          "no MPS daemon listens in {}: start nvidia-cuda-mps-control -d with "
-                          "CUDA_MPS_PIPE_DIRECTORY set to it",
-                          pipes);
-    out.env["CUDA_MPS_PIPE_DIRECTORY"] = pipes;
-    out.env["CUDA_MPS_ACTIVE_THREAD_PERCENTAGE"] =
-        std::to_string(std::max(1, static_cast<int>(share.part * 100)));
-    if (share.memory_mb > 0) {
-        std::vector<std::string> limits;
-        for (size_t i = 0; i < device_ids.size(); ++i)
-            limits.push_back(fmt::format("{}={}M", i, share.memory_mb));
-        out.env["CUDA_MPS_PINNED_DEVICE_MEM_LIMIT"] = join(limits, ",");
-    }
-    auto& mount = out.mounts.emplace_back();
-    mount.task_path = mount.host_path = pipes;
+    if (const auto now = config(); !now.mps_pipe_directory.empty())
+        DROVER_CHECK(
+            add_mps_client({now.mps_pipe_directory, now.mps_shm_directory}, device_ids.size(), share, out));
     return out;
+}
+
+Status NvidiaDevice::clear_fault(const std::string& device_id) {
+    DROVER_TRY(const GpuScan seen, look());
+    DROVER_TRY(const auto found, find_gpu(seen, device_id));
+    if (!found.current.healthy())
+        return make_error(Code::FailedPrecondition, "{} is still unhealthy: {}", device_id,
+                          found.current.reason);
+    return watch_->clear_fault(device_id);
 }
 
 Result<std::vector<sdk::DeviceGroupStats>> NvidiaDevice::stats() {
@@ -229,10 +261,11 @@ Result<std::vector<sdk::DeviceGroupStats>> NvidiaDevice::stats() {
     }
     std::vector<sdk::DeviceGroupStats> groups;
     const auto settings = config();
-    for (const auto& [gpu, problem, link_group] : seen->gpus) {
-        if (!problem.empty()) continue;
+    for (const auto& entry : seen->gpus) {
+        if (entry.health().severity == Severity::Fatal) continue;
+        const Gpu& gpu = entry.gpu;
         if (auto now = seen->nvml->usage(gpu))
-            group_of(groups, group_name(gpu, settings)).instances[gpu.uuid] = figures(gpu, *now);
+            group_of(groups, group_name(gpu, *seen, settings)).instances[gpu.uuid] = figures(gpu, *now);
     }
     return groups;
 }

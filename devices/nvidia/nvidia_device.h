@@ -22,13 +22,15 @@ struct NvidiaConfig {
     int64_t replicas = 1;                     // so many other tasks may have one
     std::vector<std::string> shared_gpu_ids;  // those that have replicas; empty: all
     std::string mps_pipe_directory;  // of the MPS daemon that holds tasks to their shares; empty: none does
+    std::string mps_shm_directory = "/dev/shm";
+    bool cdi = true;
+    std::vector<int64_t> ignored_xids, drain_xids, fatal_xids;
 };
 
 class NvidiaDevice final : public sdk::DevicePlugin {
  public:
-    // `patience`: how long a look at the GPUs may take before the driver counts as hung.
-    explicit NvidiaDevice(std::chrono::milliseconds patience = std::chrono::seconds(30))
-        : patience_(patience) {}
+    // `root` is prepended to host paths, so that tests can supply fake ones.
+    explicit NvidiaDevice(std::string root = "") : root_(std::move(root)) {}
 
     std::string name() const override { return "nvidia-gpu"; }
     std::string version() const override { return "1.2.0"; }
@@ -40,13 +42,14 @@ class NvidiaDevice final : public sdk::DevicePlugin {
     Result<sdk::DeviceReservation> reserve_share(const std::vector<std::string>& device_ids,
                                                  const sdk::DeviceShare& share) override;
     Result<std::vector<sdk::DeviceGroupStats>> stats() override;
+    Status clear_fault(const std::string& device_id) override;
 
  private:
     NvidiaConfig config() const;
     Result<GpuScan> look();  // without those that are ignored
 
-    const std::chrono::milliseconds patience_;
-    const std::shared_ptr<GpuWatch> watch_ = std::make_shared<GpuWatch>();
+    const std::string root_;
+    const std::shared_ptr<GpuWatch> watch_ = std::make_shared<GpuWatch>(root_);
     mutable std::mutex mutex_;
     NvidiaConfig config_;
     std::optional<GpuScan> last_look_;  // while the driver works

@@ -3,9 +3,9 @@
 #include "devices/nvidia/nvml.h"
 
 #include <dlfcn.h>
+#include <unistd.h>
 
 #include <mutex>
-#include <set>
 
 #include "base/strings.h"
 #include "devices/nvidia/nvml_types.h"
@@ -19,8 +19,7 @@ constexpr unsigned kCorrected = 0, kSinceLoaded = 0, kL1 = 0, kL2 = 1, kDeviceMe
 constexpr size_t kTextBytes = 96;  // the longest name and UUID
 constexpr unsigned kUncorrected = 1, kGpusMax = 256, kLinksMax = 36, kMigMax = 64, kProcessesMax = 512;
 constexpr int kEventsAtOnce = 256;
-// A bad kernel, a bad address, a process that was killed: the GPU goes on working for the next program.
-constexpr unsigned long long kProgramsXids[] = {13, 31, 43, 45, 68, 109};
+constexpr int64_t kDoubleBitXid = 48;
 
 using Device = void*;
 using nvml::Memory, nvml::PciInfo, nvml::Utilization;
@@ -98,6 +97,10 @@ struct Nvml::Library {
     int (*link_state)(Device, unsigned link, unsigned* active) = nullptr;
     int (*link_end)(Device, unsigned link, PciInfo*) = nullptr;
     int (*processes)(Device, unsigned* count, nvml::Process*) = nullptr;
+    int (*fabric)(Device, nvml::FabricInfo*) = nullptr;
+    int (*remapped_rows)(Device, unsigned* corrected, unsigned* uncorrected, unsigned* pending,
+                         unsigned* failed) = nullptr;
+    int (*fields)(Device, int count, nvml::FieldValue*) = nullptr;
     int (*events_create)(void**) = nullptr;
     int (*events_free)(void*) = nullptr;
     int (*events_register)(Device, unsigned long long types, void* set) = nullptr;
@@ -150,17 +153,19 @@ struct Nvml::Library {
         if (events_register(device, nvml::kXidEvent | nvml::kDoubleBitEvent, events) != kSuccess)
             events_register(device, nvml::kXidEvent, events);
     }
-    std::vector<std::string> links(Device device) const {
-        std::set<std::string> ends;
+    std::map<std::string, uint32_t> links(Device device) const {
+        std::map<std::string, uint32_t> ends;
         for (unsigned link = 0; link_state && link_end && link < kLinksMax; ++link) {
             unsigned active = 0;
             PciInfo end{};
             if (link_state(device, link, &active) == kSuccess && active &&
                 link_end(device, link, &end) == kSuccess)
-                ends.insert(address_text(end));
+                ++ends[address_text(end)];
         }
-        return {ends.begin(), ends.end()};
+        return ends;
     }
+    void read_fabric(Device device, Gpu& gpu) const;
+    void read_repair_state(Device device, Gpu& gpu) const;
     Result<Gpu> whole(Device device) const;
     Result<std::vector<Gpu>> instances(Device device, const Gpu& whole) const;
 };
@@ -192,6 +197,9 @@ bool Nvml::Library::load_all() {
     load("nvmlDeviceGetNvLinkState", link_state);
     load("nvmlDeviceGetNvLinkRemotePciInfo_v2", link_end);
     load("nvmlDeviceGetComputeRunningProcesses_v3", processes);
+    load("nvmlDeviceGetGpuFabricInfo", fabric);
+    load("nvmlDeviceGetRemappedRows", remapped_rows);
+    load("nvmlDeviceGetFieldValues", fields);
     load("nvmlEventSetCreate", events_create);
     load("nvmlEventSetFree", events_free);
     load("nvmlDeviceRegisterEvents", events_register);
@@ -238,6 +246,32 @@ Result<unsigned> Nvml::count() const {
     return count;
 }
 
+void Nvml::Library::read_fabric(Device device, Gpu& gpu) const {
+    nvml::FabricInfo info{};
+    if (!fabric || fabric(device, &info) != kSuccess || info.state == 0) return;
+    if (info.state != nvml::kFabricCompleted) {
+        gpu.fabric_error = "registration has not completed";
+    } else if (info.status != kSuccess) {
+        if (info.status != kNotSupported) gpu.fabric_error = error_string(info.status);
+    } else if (std::ranges::count(info.cluster_uuid, 0) < std::ssize(info.cluster_uuid)) {
+        // A fabric inside one machine has the nil UUID.
+        for (const unsigned byte : info.cluster_uuid) gpu.nvlink_domain += fmt::format("{:02x}", byte);
+        for (const size_t dash : {8, 13, 18, 23}) gpu.nvlink_domain.insert(dash, "-");
+        gpu.nvlink_domain += fmt::format(".{}", info.clique);
+    }
+}
+
+void Nvml::Library::read_repair_state(Device device, Gpu& gpu) const {
+    unsigned corrected = 0, uncorrected = 0, pending = 0, failed = 0;
+    if (remapped_rows && remapped_rows(device, &corrected, &uncorrected, &pending, &failed) == kSuccess) {
+        gpu.remap_failed = failed != 0;
+    }
+    nvml::FieldValue action{};
+    action.field = nvml::kRecoveryActionField;
+    if (fields && fields(device, 1, &action) == kSuccess && action.status == kSuccess)
+        gpu.recovery = static_cast<Gpu::Recovery>(action.value & 0xff);
+}
+
 Result<Gpu> Nvml::Library::whole(Device device) const {
     Gpu out;
     DROVER_TRY(out.uuid, text("UUID", uuid, device));
@@ -245,11 +279,18 @@ Result<Gpu> Nvml::Library::whole(Device device) const {
     PciInfo place{};
     if (pci && pci(device, &place) == kSuccess) out.pci_bus_id = address_text(place);
     out.nvlinks = links(device);
+    read_fabric(device, out);
+    read_repair_state(device, out);
     if (unsigned long long errors = 0;
         ecc_total && ecc_total(device, kUncorrected, kSinceLoaded, &errors) == kSuccess)
         out.uncorrected_errors = static_cast<int64_t>(errors);
     out.minor = number(minor, device);
-    if (auto all = memory_of(memory, device)) out.memory_mib = mib(all->total);
+    Memory own{};
+    const int memory_status = memory ? memory(device, &own) : kNotFound;
+    if (memory_status == kSuccess) out.memory_mib = mib(own.total);
+    // A GPU without its own memory, such as the GB10, uses the machine's.
+    if (memory_status == kNotSupported)
+        out.memory_mib = mib(::sysconf(_SC_PHYS_PAGES) * ::sysconf(_SC_PAGESIZE));
     if (auto all = memory_of(bar1, device)) out.bar1_mib = mib(all->total);
     out.power_limit_w = number(power_limit, device, 1000);
     out.cores_clock_mhz = clock(device, kGraphicsClock);
@@ -335,12 +376,11 @@ std::vector<GpuFault> Nvml::faults() const {
         nvml::Event event{};
         if (library_->events_wait(library_->events, &event, 0) != kSuccess) break;
         const bool xid = event.type == nvml::kXidEvent;
-        if (xid && std::ranges::find(kProgramsXids, event.data) != std::end(kProgramsXids)) continue;
         const std::lock_guard lock(library_->watched_mutex);
         const auto gpu = library_->watched.find(event.device);
         if (gpu == library_->watched.end()) continue;
-        auto& fault = out.emplace_back(GpuFault{gpu->second, {}, "an ECC error that could not be corrected"});
-        if (xid) fault.what = fmt::format("the driver has reported Xid {}", event.data);
+        auto& fault = out.emplace_back(GpuFault{gpu->second, {}, kDoubleBitXid});
+        if (xid) fault.xid = static_cast<int64_t>(event.data);
         if (xid && event.gpu_instance != nvml::kWholeGpu) fault.gpu_instance = event.gpu_instance;
     }
     return out;

@@ -16,6 +16,8 @@ namespace drover::devices {
 
 // A GPU, or one MIG instance of it. What the driver does not tell about this model is absent.
 struct Gpu {
+    // The recovery action that the driver requests, with NVML's numbers.
+    enum class Recovery { None = 0, Reset = 1, Reboot = 2, DrainPeers = 3, DrainAndReset = 4 };
     struct Instance {
         int64_t gpu = 0, compute = 0;
         friend bool operator==(const Instance&, const Instance&) = default;
@@ -31,7 +33,12 @@ struct Gpu {
         pci_mb_per_s;
     std::optional<double> compute_capability;  // 9.0
     std::optional<bool> display, persistence;
-    std::vector<std::string> nvlinks = {};  // the PCI addresses of the GPUs and switches at their other ends
+    // The number of active NVLinks to each GPU or switch, by its PCI address.
+    std::map<std::string, uint32_t> nvlinks = {};
+    std::string nvlink_domain = {};  // "<cluster UUID>.<clique ID>" in a multi-node fabric
+    std::string fabric_error = {};   // why the GPU has not joined its fabric
+    bool remap_failed = false;       // of faulty memory rows
+    std::optional<Recovery> recovery = {};
     int64_t uncorrected_errors = 0;         // of its memory, since the driver was loaded or the GPU reset
     friend bool operator==(const Gpu&, const Gpu&) = default;
 };
@@ -43,11 +50,11 @@ struct GpuUsage {
     std::map<int64_t, int64_t> process_mib;             // by pid
 };
 
-// The driver has told of an error that is the GPU's, not that of a program on it.
+// An error event from the driver.
 struct GpuFault {
     std::string pci_bus_id;
     std::optional<int64_t> gpu_instance;  // empty: all of the GPU
-    std::string what;
+    int64_t xid = 0;
 };
 
 class Nvml {

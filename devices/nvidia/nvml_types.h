@@ -25,6 +25,19 @@ struct Process {
     unsigned long long memory_bytes;
     unsigned gpu_instance, compute_instance;
 };
+struct FabricInfo {
+    unsigned char cluster_uuid[16];
+    int status;  // valid once the state is kFabricCompleted
+    unsigned clique;
+    unsigned char state;  // 0: the GPU is not part of a fabric
+};
+struct FieldValue {
+    unsigned field, scope;
+    long long timestamp, latency_us;
+    int type, status;
+    unsigned long long value;  // a union; narrower types use its low bytes
+};
+constexpr unsigned kFabricCompleted = 3, kRecoveryActionField = 230;
 constexpr unsigned long long kDoubleBitEvent = 0x2, kXidEvent = 0x8;
 constexpr unsigned kWholeGpu = 0xffffffff;  // in place of an instance
 

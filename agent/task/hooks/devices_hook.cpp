@@ -31,10 +31,29 @@ void append_unique(std::vector<T>& list, const std::vector<T>& more) {
         if (std::ranges::count(list, item) == 0) list.push_back(item);
 }
 
+// MPS memory limits ("0=1024M") refer to GPUs by their position in CUDA_VISIBLE_DEVICES. Renumbers those of
+// `added` for the list that results from appending its GPUs to those of `earlier`.
+void renumber_mps_limits(const sdk::StringMap& earlier, sdk::StringMap& added) {
+    const std::string visible = "CUDA_VISIBLE_DEVICES";
+    const auto limits = added.find("CUDA_MPS_PINNED_DEVICE_MEM_LIMIT");
+    if (limits == added.end() || !earlier.contains(visible) || !added.contains(visible)) return;
+    const auto own = split(added.at(visible), ',');
+    auto all = split(earlier.at(visible), ','), items = split(limits->second, ',');
+    append_unique(all, own);
+    for (auto& item : items) {
+        const size_t equals = item.find('=');
+        if (const auto index = parse_uint(item.substr(0, equals)); index && *index < own.size())
+            item.replace(0, equals, std::to_string(std::ranges::find(all, own[*index]) - all.begin()));
+    }
+    limits->second = join(items, ",");
+}
+
 }  // namespace
 
 void TaskContext::add_devices(const sdk::DeviceReservation& reserved) {
-    for (auto [key, value] : reserved.env) {
+    auto added = reserved.env;
+    renumber_mps_limits(devices.env, added);
+    for (auto& [key, value] : added) {
         // The suffix covers plugins written for Nomad, which cannot declare their lists.
         const bool is_list =
             key.ends_with("_VISIBLE_DEVICES") || std::ranges::count(reserved.list_variables, key) > 0;
