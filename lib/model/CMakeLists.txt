@@ -12,6 +12,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     feature_level.cpp
     field_path.cpp
     filter.cpp
+    gangs.cpp
     implied.cpp
     integration_env.cpp
     job_compare.cpp

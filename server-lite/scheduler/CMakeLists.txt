@@ -8,6 +8,7 @@ drover_server_module(LIBS re2
     feasible.cpp
     fit.cpp
     gang_ranks.cpp
+    gang_topology.cpp
     generic.cpp
     handover.cpp
     hardware.cpp

@@ -39,6 +39,7 @@ struct PlaceRequest {
     std::string preferred_node;           // tried first (sticky disks)
     std::string only_node;                // system jobs
     std::string name = {};                // of the allocation: its volumes may depend on it
+    std::string held_node = {};           // where a gang member's predecessor holds capacity for it
 };
 
 struct PlaceOption {
@@ -64,6 +65,13 @@ class Placer {
     void restored(const AllocRecord& record);  // a stop was withdrawn
     void placed(const model::Allocation& alloc);
     void withdrawn(const model::Allocation& alloc);  // a placement was
+
+    // place_domain.cpp: topology domains
+    // Limits select() to `members`, which are indexes into nodes(). The other nodes are filtered with
+    // `reason`. An empty reason lifts the limit.
+    void confine(const std::vector<size_t>& members, std::string reason);
+    // Estimates how many allocations like `request` fit on nodes()[at], up to `limit`.
+    int64_t capacity(const PlaceRequest& request, size_t at, int64_t limit, bool preempting);
 
     // Whether the node has room for it now.
     bool fits(const PlaceRequest& request, const model::Node& node);
@@ -152,6 +160,8 @@ class Placer {
     bool preempts_ = false;
     std::shared_ptr<const NodeCache> node_cache_;
     std::vector<NodePtr> nodes_;
+    std::vector<bool> in_domain_;  // per node; see confine()
+    std::string outside_domain_;
     // Of nodes_, then of others that take nothing new and have some of the job's allocations.
     std::vector<Column> columns_;
     std::vector<std::pair<std::string_view, size_t>> by_id_;  // the columns, in the order of their nodes' ids

@@ -20,6 +20,9 @@ inline constexpr std::string_view kRescheduled = "alloc was rescheduled because 
 inline constexpr std::string_view kInPlace = "alloc updating in-place";
 inline constexpr std::string_view kReconnected = "alloc not needed due to disconnected client reconnect";
 inline constexpr std::string_view kNodeTainted = "alloc not needed as node is tainted";
+inline constexpr std::string_view kGangRestarted = "alloc is being restarted with its gang";
+inline constexpr std::string_view kGangRequeued = "alloc was requeued because its gang is incomplete";
+inline constexpr std::string_view kGangFailed = "alloc was stopped because its gang failed";
 }  // namespace why
 
 inline constexpr int64_t kRescheduleWindow = kSecond;  // what is due this soon is due now

@@ -80,6 +80,8 @@ struct Work {
     std::map<std::string, int64_t> queued;
     std::map<std::string, model::DesiredUpdates> desired;
     std::string deployment_id;  // that is being rolled out
+    std::vector<std::string> notes = {};       // for PlanAnnotations
+    std::set<std::string> awaited_evals = {};  // delayed evaluations that a gang still needs
 };
 // `steer` may change each request before the placer gets it.
 using Steer = std::function<void(Placer&, PlaceRequest&)>;

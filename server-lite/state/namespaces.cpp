@@ -21,7 +21,7 @@ void QuotaUse::add(const QuotaUse& other, int by) {
 }
 
 bool takes_quota(const AllocRecord& record) {
-    return !record.brief.terminal();
+    return !record.brief.terminal() || held_for_replacement(record);
 }
 
 Rows<Namespaces> initial_namespaces() {

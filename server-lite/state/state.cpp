@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/state.h"
 
+#include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/state/scores.h"
 
@@ -101,7 +102,13 @@ std::string version_key(std::string_view ns, std::string_view id, uint64_t versi
 }
 
 bool holds_resources(const AllocRecord& record) {
-    return !record.brief.client_terminal && !record.handed_over;
+    return (!record.brief.client_terminal && !record.handed_over) || held_for_replacement(record);
+}
+
+bool held_for_replacement(const AllocRecord& record) {
+    const auto& alloc = record.brief;
+    return !alloc.over && !alloc.server_terminal && alloc.client_status == model::kAllocClientFailed &&
+           record.job && model::recovers_together(*record.job, record.alloc.task_group());
 }
 
 bool is_placement(const AllocRecord* before, const AllocRecord* after) {

@@ -70,6 +70,9 @@ using UsagePtr = std::shared_ptr<const NodeUsage>;
 // Whether an allocation holds its resources: until the client says that it has ended, unless handed over. The
 // one definition for scheduler and plan applier.
 bool holds_resources(const AllocRecord& record);
+// Returns true for a failed member of a gang that recovers together. It holds its resources and quota until
+// the scheduler replaces or stops it.
+bool held_for_replacement(const AllocRecord& record);
 // Whether a change of an allocation is one of what is desired on its node, and not only of what its client
 // said.
 bool is_placement(const AllocRecord* before, const AllocRecord* after);
