@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/scores.h"
 
+#include <algorithm>
 #include <array>
+#include <bit>
 
 namespace drover::server {
 
@@ -14,16 +16,22 @@ void add_score(model::AllocationMetric& metric, const std::string& node_id, doub
 
 void add_score_part(model::AllocationMetric& metric, ScorePart part, double value) {
     auto& packed = *metric.mutable_packed_scores();
-    *packed.mutable_parts()->rbegin() |= 1u << static_cast<unsigned>(part);
+    auto& parts = *packed.mutable_parts()->rbegin();
+    const uint32_t later = parts >> static_cast<unsigned>(part);
+    parts |= 1U << static_cast<unsigned>(part);
     packed.add_values(value);
+    if (later == 0) return;
+    // Values are stored in ScorePart order.
+    const auto end = packed.mutable_values()->end();
+    std::rotate(end - 1 - std::popcount(later), end - 1, end);
 }
 
 void unpack_scores(model::AllocationMetric& metric) {
     static constexpr std::array kNames = {
-        "binpack",   "devices",           "device-locality",         "device-packing", "device-otherwise",
-        "numa",      "job-anti-affinity", "node-reschedule-penalty", "node-affinity",  "allocation-spread",
-        "preemption"};
-    static_assert(kNames.size() == static_cast<size_t>(ScorePart::Preemption) + 1);
+        "binpack",    "devices",           "device-locality",         "device-packing", "device-otherwise",
+        "numa",       "job-anti-affinity", "node-reschedule-penalty", "node-affinity",  "allocation-spread",
+        "preemption", "gpu-fragmentation"};
+    static_assert(kNames.size() == static_cast<size_t>(ScorePart::GpuFragmentation) + 1);
     const auto& packed = metric.packed_scores();
     auto value = packed.values().begin();
     const auto next = [&] { return value == packed.values().end() ? 0 : *value++; };

@@ -19,11 +19,11 @@ enum class ScorePart {
     ReschedulePenalty,
     NodeAffinity,
     Spread,
-    Preemption
+    Preemption,
+    GpuFragmentation
 };
 
-// Records a node's final score in `metric`. Then call add_score_part() for each component of that score, in
-// ScorePart order.
+// Records a node's final score in `metric`. Then call add_score_part() for each component of that score.
 void add_score(model::AllocationMetric& metric, const std::string& node_id, double score);
 void add_score_part(model::AllocationMetric& metric, ScorePart part, double value);
 // Expands the packed scores into score_meta_data, the form that the API uses. Allocations from older drover

@@ -79,6 +79,8 @@ bool is_placement(const AllocRecord* before, const AllocRecord* after);
 void add_usage(NodeUsage& usage, const model::Allocation& alloc);
 void subtract_usage(NodeUsage& usage, const model::Allocation& alloc);
 
+struct RequestClass;  // see request_mix.h
+
 struct State {
     uint64_t index = 0;  // of the last applied entry: what everybody sees and waits for
     // By how much it is more than in the log: a restored state may come from a longer one, and indexes
@@ -140,6 +142,8 @@ struct State {
     const Rows<T>& of() const {
         return const_cast<State*>(this)->of<T>();
     }
+
+    Table<std::shared_ptr<const RequestClass>> request_mix;  // derived from the allocations
 
     // Both follow from the allocations.
     Table<UsagePtr> usage;                             // by node id
