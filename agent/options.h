@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The options with which the daemon starts and stops the client agent.
 #pragma once
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -17,6 +18,7 @@ class Client;
 namespace drover::model {
 class MapValue;
 class Node;
+class NodeReport;
 }  // namespace drover::model
 namespace drover::ports {
 class TaskSockets;
@@ -64,6 +66,8 @@ struct ClientOptions {
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults;  // by cluster name
     std::shared_ptr<ports::TaskSockets> sockets;                       // serves the Task API
     std::shared_ptr<const http::Client> peers;                         // for requests to other agents
+    // Adds the agent's expiring certificates to a report for the leader. May be null.
+    std::function<void(model::NodeReport&)> report_certificates;
 };
 
 // How the agent shuts down.

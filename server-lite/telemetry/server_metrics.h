@@ -48,6 +48,7 @@ class ServerMetrics {
     void observe(Latency latency, int64_t ns);
     void add(Count count, uint64_t more = 1) { counts_[static_cast<size_t>(count)] += more; }
     void set_last_backup(int64_t unix_ns) { last_backup_ = unix_ns; }
+    int64_t last_backup() const { return last_backup_; }
 
     void write(cluster::MetricsResponse& out) const;
 
