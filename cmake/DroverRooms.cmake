@@ -31,14 +31,17 @@ set(DROVER_COLD_TARGETS
   drover_agent_templates drover_agent_vault drover_agent_volumes drover_cli drover_daemon drover_daemon_config
   drover_doctor drover_fingerprint drover_sdk_testing drover_server_backup drover_server_keyring drover_server_membership)
 
-# The precompiled headers. STD for pure rooms; FULL adds Asio, protobuf and the model's messages. The generated code has
-# its own: FULL contains what is made there.
-foreach(pch IN ITEMS pch_std pch_full pch_std_cold pch_full_cold pch_std_test pch_full_test)
+# The precompiled headers. STD for pure rooms; FULL adds Asio, protobuf and the model's messages; SERVER adds the
+# server's state. The generated code has its own: FULL contains what is made there.
+foreach(pch IN ITEMS pch_std pch_full pch_server pch_std_cold pch_full_cold pch_server_cold
+    pch_std_test pch_full_test pch_server_test)
   string(REGEX REPLACE "_(cold|test)$" "" header ${pch})
   add_library(drover_${pch} STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/${header}.cpp)
   target_link_libraries(drover_${pch} PUBLIC drover_flags)
   if(header STREQUAL "pch_full")
     target_link_libraries(drover_${pch} PUBLIC drover_proto_headers)
+  elseif(header STREQUAL "pch_server")
+    target_link_libraries(drover_${pch} PUBLIC drover_proto_headers drover_proto_raft)
   endif()
   if(pch MATCHES "_cold$")
     target_compile_options(drover_${pch} PRIVATE -Oz)
@@ -68,7 +71,7 @@ function(drover_check_arrows room deps)
   endforeach()
 endfunction()
 
-# drover_room(NAME agent_host ROOM agent PCH STD|FULL|NONE SRCS a.cpp b.cpp DEPS base model LIBS PkgConfig::SQLITE3)
+# drover_room(NAME agent_host ROOM agent PCH STD|FULL|SERVER|NONE SRCS a.cpp b.cpp DEPS base model LIBS PkgConfig::SQLITE3)
 # NAME is the target (drover_<NAME>); ROOM defaults to NAME with '_' kept and is looked up in the table.
 # DEPS are rooms by their main target; SUBS are sibling targets of the same room.
 function(drover_room)
@@ -97,11 +100,12 @@ function(drover_use_pch target kind)
   elseif(target MATCHES "_test$")
     set(variant _test)
   endif()
-  if(kind STREQUAL "FULL")
+  if(kind MATCHES "^(FULL|SERVER)$")
     target_link_libraries(${target} ${ARGN} drover_proto_headers drover_proto drover_asio)
-    target_precompile_headers(${target} REUSE_FROM drover_pch_full${variant})
-  elseif(kind STREQUAL "STD")
-    target_precompile_headers(${target} REUSE_FROM drover_pch_std${variant})
+  endif()
+  if(NOT kind STREQUAL "NONE")
+    string(TOLOWER ${kind} header)
+    target_precompile_headers(${target} REUSE_FROM drover_pch_${header}${variant})
   endif()
 endfunction()
 

@@ -48,7 +48,11 @@ if(DROVER_SANITIZE)
 endif()
 # What the tests of a sanitizer's preset find in their environment.
 set(DROVER_SANITIZER_ENVIRONMENT "")
-if(DROVER_SANITIZE MATCHES thread)
+if(DROVER_SANITIZE STREQUAL "address,undefined" AND NOT DROVER_FUZZ AND CMAKE_CXX_COMPILER_ID MATCHES "Clang")
+  # The most frequent checks compile faster as traps. A failure is reported as SIGILL, with a stack trace.
+  target_compile_options(drover_flags_generated INTERFACE -fsanitize-trap=null,alignment,pointer-overflow)
+  set(DROVER_SANITIZER_ENVIRONMENT ASAN_OPTIONS=handle_sigill=1)
+elseif(DROVER_SANITIZE MATCHES thread)
   set(DROVER_SANITIZER_ENVIRONMENT
       "TSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/tsan.supp ignore_interceptors_accesses=1")
 endif()

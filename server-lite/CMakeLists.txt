@@ -8,7 +8,11 @@ list(FILTER libraries EXCLUDE REGEX "^\\.")
 # cmake/modules.txt allows.
 function(drover_server_module)
   cmake_path(GET CMAKE_CURRENT_SOURCE_DIR FILENAME name)
-  drover_room(NAME server_${name} ROOM server-lite PCH FULL DEPS ${libraries} LIBS drover_proto_raft ${ARGN})
+  set(pch FULL)
+  if(name STREQUAL "state" OR "./state" IN_LIST DROVER_ALLOWED_server-lite/${name})
+    set(pch SERVER)
+  endif()
+  drover_room(NAME server_${name} ROOM server-lite PCH ${pch} DEPS ${libraries} LIBS drover_proto_raft ${ARGN})
   foreach(module IN LISTS modules)
     if("./${module}" IN_LIST DROVER_ALLOWED_server-lite/${name})
       target_link_libraries(drover_server_${name} PUBLIC drover_server_${module})
@@ -20,21 +24,21 @@ foreach(module IN LISTS modules)
   add_subdirectory(${module})
 endforeach()
 
-drover_room(NAME server-lite PCH FULL SUBS server_endpoints
+drover_room(NAME server-lite PCH SERVER SUBS server_endpoints
   SRCS
     core.cpp
     joinable_server.cpp
     server.cpp
     unused_cluster.cpp
 )
-drover_room(NAME simulation ROOM server-lite PCH FULL DEPS base proto model ports server-lite
+drover_room(NAME simulation ROOM server-lite PCH SERVER DEPS base proto model ports server-lite
   SRCS
     runtime/simulated_runtime.cpp
     sim/machine.cpp
     sim/servers.cpp
 )
 
-drover_test(NAME server_leader PCH FULL DEPS server-lite simulation jobspec
+drover_test(NAME server_leader PCH SERVER DEPS server-lite simulation jobspec
   SRCS
     core_test.cpp
     endpoints/node/node_claim_test.cpp
@@ -47,7 +51,7 @@ drover_test(NAME server_leader PCH FULL DEPS server-lite simulation jobspec
     rpc/rpc_router_test.cpp
     runtime/suspend_detector_test.cpp
 )
-drover_test(NAME server_parts PCH FULL DEPS server-lite simulation
+drover_test(NAME server_parts PCH SERVER DEPS server-lite simulation
   SRCS
     auth/login/claims_test.cpp
     broker/eval_broker_test.cpp
@@ -77,10 +81,10 @@ drover_test(NAME server_parts PCH FULL DEPS server-lite simulation
     state/table_test.cpp
     state/tables_test.cpp
 )
-drover_fuzz(NAME alloc_record PCH FULL SRCS state/alloc_record_fuzz.cpp DEPS server-lite)
-drover_fuzz(NAME server_input PCH FULL SRCS input_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/server_input)
-drover_fuzz(NAME snapshot_archive PCH FULL SRCS backup/archive_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/snapshot_archive)
-drover_test(NAME server_backup PCH FULL DEPS server-lite simulation jobspec
+drover_fuzz(NAME alloc_record PCH SERVER SRCS state/alloc_record_fuzz.cpp DEPS server-lite)
+drover_fuzz(NAME server_input PCH SERVER SRCS input_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/server_input)
+drover_fuzz(NAME snapshot_archive PCH SERVER SRCS backup/archive_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/snapshot_archive)
+drover_test(NAME server_backup PCH SERVER DEPS server-lite simulation jobspec
   SRCS
     backup/archive_test.cpp
     backup/data_key_test.cpp
@@ -88,29 +92,29 @@ drover_test(NAME server_backup PCH FULL DEPS server-lite simulation jobspec
     backup/schedule_test.cpp
     backup/transfers_test.cpp
 )
-drover_test(NAME server_handover PCH FULL DEPS server-lite SRCS scheduler/handover_test.cpp)
-drover_test(NAME server_access PCH FULL DEPS server-lite SRCS auth/token_resolver_test.cpp)
+drover_test(NAME server_handover PCH SERVER DEPS server-lite SRCS scheduler/handover_test.cpp)
+drover_test(NAME server_access PCH SERVER DEPS server-lite SRCS auth/token_resolver_test.cpp)
 drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing
   SRCS
     log/etcd/etcd_faults_test.cpp
     log/etcd/etcd_log_test.cpp
 )
-drover_test(NAME server_replicas PCH FULL DEPS server-lite simulation jobspec
+drover_test(NAME server_replicas PCH SERVER DEPS server-lite simulation jobspec
   SRCS
     leader/peer_manager_test.cpp
     leader/replicas_test.cpp
 )
-drover_test(NAME server_admission PCH FULL DEPS server-lite SRCS endpoints/job/admission_test.cpp)
-drover_test(NAME server_node_access PCH FULL DEPS server-lite simulation jobspec
+drover_test(NAME server_admission PCH SERVER DEPS server-lite SRCS endpoints/job/admission_test.cpp)
+drover_test(NAME server_node_access PCH SERVER DEPS server-lite simulation jobspec
   SRCS
     endpoints/node/enrollment_test.cpp
     endpoints/node/node_admission_test.cpp
     fsm/apply_node_pools_test.cpp
 )
-drover_test(NAME server_tls PCH FULL DEPS server-lite simulation jobspec tls SRCS rpc/cluster_tls_test.cpp)
+drover_test(NAME server_tls PCH SERVER DEPS server-lite simulation jobspec tls SRCS rpc/cluster_tls_test.cpp)
 drover_test(NAME gossip PCH FULL DEPS server-lite SRCS membership/gossip/pool_test.cpp)
 drover_test(NAME gossip_simulation LABEL sim PCH FULL DEPS server-lite SRCS membership/gossip/simulation_test.cpp)
-drover_test(NAME scheduler_golden LABEL golden PCH FULL DEPS server-lite
+drover_test(NAME scheduler_golden LABEL golden PCH SERVER DEPS server-lite
   SRCS
     ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp
     scheduler/golden_test.cpp

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_test(NAME server PCH FULL DEPS server-lite simulation jobspec
+drover_test(NAME server PCH SERVER DEPS server-lite simulation jobspec
   SRCS
     server_canaries_test.cpp
     server_deployments_test.cpp
