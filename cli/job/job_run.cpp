@@ -164,6 +164,8 @@ std::string dry_run_text(Invocation& in, const cluster::JobPlanResponse& plan, c
                            format_time(plan.next_periodic_launch()),
                            format_duration(plan.next_periodic_launch() / kSecond * kSecond - now));
     }
+    if (in.on("explain"))
+        for (const auto& note : plan.annotations().notes()) out += fmt::format("- {}\n", note);
     return out;
 }
 

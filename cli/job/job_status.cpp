@@ -41,6 +41,7 @@ class JobStatus {
     void show_summary(const JobFacts& facts);
     void show_evaluations(const JobFacts& facts);
     void show_failures(const JobFacts& facts);
+    void show_notes(const JobFacts& facts);
     void show_deployment(const JobFacts& facts);
     void show_reschedules(const JobFacts& facts);
     void title(std::string_view text) { in_.io.line("\n" + in_.io.bold(text)); }
@@ -232,6 +233,17 @@ void JobStatus::show_failures(const JobFacts& facts) {
         in_.io.line(fmt::format("\nThe job is {}", waits_for(*latest)));
 }
 
+// Shows the scheduler's latest decision about the job's gangs and arrays.
+void JobStatus::show_notes(const JobFacts& facts) {
+    const model::Evaluation* latest = nullptr;
+    for (const auto& eval : facts.evals)
+        if (eval.has_plan_annotations() && (!latest || eval.snapshot_index() > latest->snapshot_index()))
+            latest = &eval;
+    if (!latest || latest->plan_annotations().notes().empty()) return;
+    title("Scheduling");
+    for (const auto& note : latest->plan_annotations().notes()) in_.io.line(note);
+}
+
 void JobStatus::show_deployment(const JobFacts& facts) {
     if (facts.deployment.id().empty()) return;
     title("Latest Deployment");
@@ -277,6 +289,7 @@ int JobStatus::show(const JobName& name) {
             show_children(facts);
         } else {
             show_summary(facts);
+            show_notes(facts);
             show_evaluations(facts);
             show_failures(facts);
             show_reschedules(facts);

@@ -33,6 +33,7 @@ bool is_allowlisted(const std::string& name, ErrorTexts errors) {
         "DelayFunction HealthCheck Spec Specs TimeZone DestPath RelativeDest User File Files ConfigPaths "
         "DataDir PluginDir AllocDir StateDir CgroupParent LogLevel LogFile MaxKillTimeout "
         "PciBusID PciSwitch LinkGroup Memory "
+        "Recovery RequiredTopology PreferredTopology "
         "NetworkInterface Timestamp StartedAt FinishedAt LastRestart Since StableSince UpdateTime "
         "WaitUntil RequireProgressBy LastContact Address Alias Family @timestamp @level @module @message "
         "alloc_id eval_id node_id job_id namespace task driver plugin type @caller AgentID Topic OS version");

@@ -30,6 +30,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     time_zone.cpp
     validate.cpp
     validate_connect.cpp
+    validate_gang.cpp
     validate_group.cpp
     validate_network.cpp
     validate_task.cpp

@@ -56,8 +56,9 @@ const Names& skipped() {
 // one item deleted and one added.
 const std::map<std::string_view, const char*>& keys() {
     static const std::map<std::string_view, const char*> table{
-        {"Service", "name"}, {"ServiceCheck", "name"},     {"Template", "dest_path"},   {"Action", "name"},
-        {"Secret", "name"},  {"WorkloadIdentity", "name"}, {"RequestedDevice", "name"}};
+        {"Service", "name"},         {"ServiceCheck", "name"}, {"Template", "dest_path"},
+        {"Action", "name"},          {"Secret", "name"},       {"WorkloadIdentity", "name"},
+        {"RequestedDevice", "name"}, {"GangPolicy", "name"}};
     return table;
 }
 
@@ -66,6 +67,7 @@ std::string block_name(const FieldDescriptor* field, const Descriptor* type) {
     static const std::map<std::string_view, const char*> by_field{
         {"NetworkResource.reserved_ports", "Static Port"},
         {"NetworkResource.dynamic_ports", "Dynamic Port"},
+        {"Job.gangs", "Gang"},
         {"Service.connect", "ConsulConnect"},
         {"ConsulSidecarService.proxy", "ConsulProxy"},
         {"ConsulProxy.upstreams", "ConsulUpstreams"},

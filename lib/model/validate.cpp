@@ -33,7 +33,6 @@ std::string format_warnings(const std::vector<std::string>& warnings) {
 namespace {
 
 constexpr int64_t kKeptRunsMax = 1000;
-constexpr int64_t kGangMax = 10'000;  // allocations: they travel in one entry of the log
 
 void check_multiregion(const Job& job, Findings& findings) {
     const auto& strategy = job.multiregion().strategy();
@@ -46,19 +45,6 @@ void check_multiregion(const Job& job, Findings& findings) {
         if (region.name().empty() || !seen.insert(region.name()).second)
             findings.add("multiregion has the region \"{}\" twice, or one without a name", region.name());
         if (region.count() < 0) findings.add("multiregion region \"{}\" has a negative count", region.name());
-    }
-}
-
-void check_gangs(const Job& job, Findings& findings) {
-    std::map<std::string, int64_t> sizes;
-    for (const auto& group : job.task_groups())
-        if (!group.gang().empty()) sizes[group.gang()] += std::clamp<int64_t>(group.count(), 0, INT32_MAX);
-    for (const auto& [name, size] : sizes) {
-        if (runs_on_every_node(job.type()))
-            findings.add("gang \"{}\": gangs are for service and batch jobs, this is a {} job", name,
-                         job.type());
-        if (size > kGangMax)
-            findings.add("gang \"{}\" has {} allocations, at most {} are allowed", name, size, kGangMax);
     }
 }
 
@@ -187,7 +173,7 @@ void check_parameterized(const Job& job, Findings& findings) {
 
 void check_extras(const Job& job, Findings& findings) {
     check_multiregion(job, findings);
-    check_gangs(job, findings);
+    findings.append(check_gangs(job));
     if (job.periodic().keep_runs() < 0 || job.periodic().keep_runs() > kKeptRunsMax)
         findings.add("periodic keep_runs is {}: 0 to {} is expected", job.periodic().keep_runs(),
                      kKeptRunsMax);

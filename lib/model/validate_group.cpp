@@ -215,6 +215,14 @@ void check_policies(const Job& job, const TaskGroup& group, Findings& findings) 
             findings.append(check_migrate(group.migrate()));
     }
     if (group.has_disconnect()) findings.append(check_disconnect(job, group.disconnect()));
+    if (group.has_max_concurrent()) {
+        if (job.type() != kJobTypeBatch)
+            findings.add("max_concurrent is for batch jobs, this is a {} job", job.type());
+        if (group.max_concurrent() < 1)
+            findings.add("max_concurrent is {}, expected at least 1", group.max_concurrent());
+        if (!group.gang().empty())
+            findings.add("max_concurrent cannot be used in a gang, whose members all run at once");
+    }
     if (group.has_max_run_duration()) {
         if (!runs_to_completion(job.type())) findings.add("max_run_duration is for batch and sysbatch jobs");
         if (group.max_run_duration() <= 0) findings.add("max_run_duration must be more than 0");

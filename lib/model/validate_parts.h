@@ -26,6 +26,7 @@ Findings check_constraint(const Constraint& constraint, Level level);
 Findings check_affinity(const Affinity& affinity, Level level);
 Findings check_spread(const Spread& spread);
 
+Findings check_gangs(const Job& job);
 Findings check_group(const Job& job, const TaskGroup& group);
 // Services with ports that the group does not have.
 void warn_ports(const TaskGroup& group, std::vector<std::string>& warnings);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/broker/client_updates.h"
 
+#include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/replica/replica.h"
@@ -16,14 +17,21 @@ std::string_view trigger_of(const State& state, const AllocRecord& record, const
     const bool is_back = known.client_status == model::kAllocClientUnknown;
     const bool fails = update.client_status() == model::kAllocClientFailed &&
                        known.client_status != model::kAllocClientFailed;
-    const auto job = is_back || fails ? state.job(known.ns, known.job_id) : nullptr;
+    const bool ends = !known.client_terminal && model::client_terminal(update) &&
+                      record.job->type() == model::kJobTypeBatch;
+    const auto job = is_back || fails || ends ? state.job(known.ns, known.job_id) : nullptr;
     if (!job) return {};
     if (is_back) return model::kTriggerReconnect;
-    if (job->stop() || known.server_terminal || !record.alloc->followup_eval_id().empty()) return {};
+    if (job->stop() || known.server_terminal) return {};
+    const auto name = record.alloc.task_group();
+    // Even without reschedule attempts, the scheduler must release what the gang holds.
+    if (fails && model::recovers_together(*record.job, name)) return model::kTriggerRetryFailedAlloc;
+    const auto* group = model::find_group(*job, name);
+    if (ends && group && group->has_max_concurrent()) return model::kTriggerArrayProgress;
+    if (!fails || !record.alloc->followup_eval_id().empty()) return {};
     auto failed = *record.alloc;
     failed.set_client_status(update.client_status());
     *failed.mutable_task_states() = update.task_states();
-    const auto* group = model::find_group(*job, failed.task_group());
     return group && reschedule_time(failed, *group, now) ? model::kTriggerRetryFailedAlloc : "";
 }
 

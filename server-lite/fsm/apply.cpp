@@ -48,6 +48,7 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command) {
         }
         if (command.is_launched()) keep_schedule(w, existing.get(), job);
         w.put_job(std::move(job), command.versions_kept());
+        if (existing) keep_array_progress(w, *existing);
     }
     if (command.has_eval()) {
         auto eval = command.eval();

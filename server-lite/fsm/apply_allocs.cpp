@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies scheduler plans, and allocation updates from clients.
+#include "model/gangs.h"
+#include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 
@@ -29,7 +31,7 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     // otherwise rerun the finished work.
     if (finished_before_moving(*found->alloc)) return;
     const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
-    if (evicts && model::terminal(*found->alloc)) return;  // already stopping or finished
+    if (evicts && found->brief.terminal() && !held_for_replacement(*found)) return;  // stopping or finished
     change_alloc(w, found, [&](model::Allocation& alloc) {
         alloc.set_desired_status(stop.desired_status());
         alloc.set_desired_description(stop.description());
@@ -47,7 +49,9 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
 
 void place_alloc(StateWriter& w, model::Allocation& alloc, const JobPtr& job) {
     const auto previous = w.state().alloc(alloc.previous_allocation());
-    if (previous && model::runs_to_completion(job->type()) && finished_before_moving(*previous->alloc))
+    // A gang that restarts needs all its members, including those that have finished.
+    if (previous && model::runs_to_completion(job->type()) && finished_before_moving(*previous->alloc) &&
+        !model::recovers_together(*job, alloc.task_group()))
         return;
     alloc.set_create_index(w.index());
     alloc.set_modify_index(w.index());
@@ -182,6 +186,24 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
     put_evals(w, plan.evals());
     put_evals(w, plan.final_evals());
     return {};
+}
+
+void keep_array_progress(StateWriter& w, const model::Job& before) {
+    const auto job = w.state().job(before.namespace_(), before.id());
+    const auto limit = &model::TaskGroup::max_concurrent;
+    if (std::ranges::equal(before.task_groups(), job->task_groups(), {}, limit, limit)) return;
+    const auto unlimited = [](model::Job of) {
+        for (auto& group : *of.mutable_task_groups()) group.clear_max_concurrent();
+        return of;
+    };
+    if (model::spec_changed(unlimited(before), unlimited(*job))) return;
+    model::Allocation patch;
+    patch.set_modify_index(w.index());
+    for (const auto& record : w.state().job_allocs(before.namespace_(), before.id()))
+        if (record->job->job_modify_index() == before.job_modify_index())
+            w.put_alloc(
+                patch, job, record->handed_over,
+                record->alloc.bytes_without(alloc_fields({model::Allocation::kModifyIndexFieldNumber})));
 }
 
 Status client_update(StateWriter& w, cmd::AllocClientUpdate& command) {

@@ -14,6 +14,9 @@ void transition(StateWriter& w, const std::string& alloc_id, const model::Desire
 
 // apply_allocs.cpp
 Status apply_plan(StateWriter& w, cmd::Plan& plan);
+// Moves the allocations of `before` to the job's new version if only `max_concurrent` has changed. A new
+// version would otherwise run the finished ones again.
+void keep_array_progress(StateWriter& w, const model::Job& before);
 Status client_update(StateWriter& w, cmd::AllocClientUpdate& command);
 
 // apply_volumes.cpp

@@ -87,7 +87,7 @@ ParsedRecord::ParsedRecord(std::string_view bytes) : record(std::make_shared<Sna
         alloc = std::make_shared<AllocRecord>(std::move(*of.mutable_alloc()), nullptr, of.handed_over());
         if (!alloc->brief.readable)
             status = make_error(Code::DataLoss, "an allocation cannot be read");
-        else if (!alloc->brief.client_terminal)
+        else if (!alloc->brief.over)  // a failed gang member may hold resources too
             with_resources =
                 std::make_unique<model::Allocation>(alloc->alloc.without(kAllocMetrics | kAllocTasks));
     }

@@ -2,12 +2,14 @@
 drover_server_module(LIBS re2
   SRCS
     alloc_names.cpp
+    array.cpp
     assign.cpp
     device_match.cpp
     disconnect.cpp
     feasible.cpp
     fit.cpp
     gang_ranks.cpp
+    gang_recovery.cpp
     gang_topology.cpp
     generic.cpp
     handover.cpp
@@ -18,6 +20,7 @@ drover_server_module(LIBS re2
     node_cache.cpp
     node_ranking.cpp
     place.cpp
+    place_domain.cpp
     place_explain.cpp
     place_plan.cpp
     place_rank.cpp

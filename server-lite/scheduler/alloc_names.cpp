@@ -5,6 +5,11 @@
 
 namespace drover::server {
 
+void sort_by_index(std::vector<AllocPtr>& records) {
+    std::ranges::stable_sort(records, {},
+                             [](const AllocPtr& one) { return model::alloc_index(one->brief.name); });
+}
+
 AllocNames::AllocNames(const std::string& job, const std::string& group, int64_t count)
     : prefix_(fmt::format("{}.{}", job, group)), count_(count) {}
 
@@ -14,9 +19,22 @@ void AllocNames::take(const std::string& name) {
 
 bool AllocNames::take_if_free(const std::string& name) {
     const auto index = model::alloc_index(name);
-    if (index < 0 || index >= count_ || used_.contains(index)) return false;
+    if (!is_free(index)) return false;
     used_[index] = 1;
     return true;
+}
+
+bool AllocNames::finish(std::string_view name) {
+    const auto index = model::alloc_index(name);
+    if (!is_free(index)) return false;
+    finished_.resize(static_cast<size_t>(count_));
+    finished_[static_cast<size_t>(index)] = true;
+    return true;
+}
+
+bool AllocNames::is_free(int64_t index) const {
+    return index >= 0 && index < count_ && (finished_.empty() || !finished_[static_cast<size_t>(index)]) &&
+           !used_.contains(index);
 }
 
 void AllocNames::free(const std::string& name) {
@@ -28,7 +46,7 @@ void AllocNames::free(const std::string& name) {
 
 std::string AllocNames::next() {
     for (; free_from_ < count_; ++free_from_)
-        if (!used_.contains(free_from_)) return assign(free_from_);
+        if (is_free(free_from_)) return assign(free_from_);
     return assign(wrapped_++ % std::max<int64_t>(1, count_));
 }
 

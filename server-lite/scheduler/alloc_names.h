@@ -10,11 +10,15 @@
 
 namespace drover::server {
 
+void sort_by_index(std::vector<AllocPtr>& records);
+
 class AllocNames {
  public:
     AllocNames(const std::string& job, const std::string& group, int64_t count);
     void take(const std::string& name);
     bool take_if_free(const std::string& name);
+    // Takes the name of a completed array element; cheaper than take(). Returns false if it was not free.
+    bool finish(std::string_view name);
     void free(const std::string& name);
     std::string next();  // returns the lowest free name; restarts at index 0 when all are taken
     // Returns names for canaries, without reserving them. The names of the allocations in `replaced` are used
@@ -25,6 +29,7 @@ class AllocNames {
 
  private:
     std::string name(int64_t index) const;
+    bool is_free(int64_t index) const;
     std::string assign(int64_t index);
 
     std::string prefix_;
@@ -32,6 +37,7 @@ class AllocNames {
     int64_t free_from_ = 0;  // all lower indexes are in use
     int64_t wrapped_ = 0;
     std::map<int64_t, int> used_;
+    std::vector<bool> finished_;  // by index; empty if there are none
 };
 
 }  // namespace drover::server

@@ -68,7 +68,7 @@ void assign_gang_ranks(Work& work, const std::string& gang) {
         if (dealt_with.contains(alloc.id()) || record->job->version() != work.job->version() || !node ||
             !node_ready(*node) || google::protobuf::util::MessageDifferencer::Equals(all, alloc.gang()))
             continue;
-        *(*plan.add_updates() = alloc).mutable_gang() = all;
+        *(*plan.add_updates() = record->alloc.whole()).mutable_gang() = all;
     }
 }
 

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/gang_topology.h"
 
-#include "model/gangs.h"
-#include "server-lite/scheduler/feasible.h"
+#include "model/status.h"
 
-namespace drover::server {
+namespace drover::server::detail {
 namespace {
 
 std::optional<std::string> topology_value(const std::string& attribute, const model::Node& node) {
@@ -13,11 +12,140 @@ std::optional<std::string> topology_value(const std::string& attribute, const mo
     return value && !value->empty() ? value : std::nullopt;
 }
 
+class DomainSearch {
+ public:
+    DomainSearch(Work& work, const model::GangPolicy& policy, const std::vector<const PlaceWish*>& wishes)
+        : placer_(*work.placer), policy_(policy) {
+        std::set<std::string_view> leaving;
+        for (const auto& stop : work.out.plan.stops()) leaving.insert(stop.alloc_id());
+        for (const auto* wish : wishes) {
+            auto& demand = demands_[wish->group->name()];
+            demand.group = wish->group;
+            demand.names.push_back(wish->name);
+            if (wish->previous) leaving.insert(wish->previous->brief.id);
+            if (wish->stop) vacated_.insert(wish->stop->alloc->brief.node_id);
+        }
+        for (const auto& record : work.state.job_allocs(work.job->namespace_(), work.job->id())) {
+            if (record->brief.terminal() || leaving.contains(record->brief.id)) continue;
+            const auto* group = model::find_group(*work.job, record->alloc.task_group());
+            const auto node = work.state.node(record->brief.node_id);
+            if (group && group->gang() == policy.name() && node) occupied_.push_back(node);
+        }
+    }
+
+    std::vector<GangDomain> run() {
+        std::vector<GangDomain> out;
+        const auto add_fitting = [&](const std::vector<Candidate>& candidates, bool may_preempt) {
+            for (const auto& one : candidates)
+                if (one.shortfall == 0) out.push_back({one.attribute, one.nodes, may_preempt});
+        };
+        const auto& required = policy_.required_topology();
+        measure(false);
+        for (const auto& level : policy_.preferred_topology()) add_fitting(candidates(level), false);
+        if (required.empty()) {
+            out.emplace_back();
+            return out;
+        }
+        auto widest = candidates(required);
+        add_fitting(widest, false);
+        if (std::ranges::any_of(demands_,
+                                [&](const auto& one) { return placer_.may_evict(*one.second.group); })) {
+            measure(true);
+            // The order stays that of the free capacity, so the domain that needs the fewest victims is
+            // first.
+            auto preempting = widest;
+            for (auto& one : preempting) count_capacity(one);
+            add_fitting(preempting, true);
+        }
+        out.push_back({required, widest.empty() ? std::vector<size_t>() : widest[0].nodes, true});
+        return out;
+    }
+
+ private:
+    struct Demand {
+        const model::TaskGroup* group = nullptr;
+        std::vector<std::string> names;  // of the allocations
+        std::vector<int64_t> capacity;   // per node
+    };
+    struct Candidate {
+        std::string attribute;
+        std::vector<size_t> nodes;
+        int64_t shortfall = 0, capacity = 0;  // in allocations
+        bool moves = true;                    // the gang does not hold capacity there
+    };
+    // The required level's value is part of the key, because racks in different blocks may share a name.
+    using Key = std::pair<std::string, std::string>;
+
+    std::optional<Key> key_of(const std::string& level, const model::Node& node) const {
+        const auto outer = topology_value(policy_.required_topology(), node),
+                   inner = topology_value(level, node);
+        if (!outer || !inner) return std::nullopt;
+        return Key(*outer, *inner);
+    }
+
+    void measure(bool preempting) {
+        for (auto& [name, demand] : demands_)
+            demand.capacity = placer_.capacity(*demand.group, demand.names, preempting);
+    }
+
+    // Counts each group as if it were alone, so only a trial placement proves that the gang fits.
+    void count_capacity(Candidate& candidate) const {
+        candidate.shortfall = candidate.capacity = 0;
+        for (const auto& [name, demand] : demands_) {
+            int64_t capacity = 0;
+            for (const size_t at : candidate.nodes) capacity += demand.capacity[at];
+            candidate.capacity += capacity;
+            candidate.shortfall += std::max<int64_t>(0, std::ssize(demand.names) - capacity);
+        }
+    }
+
+    // Returns the level's domains, best first.
+    std::vector<Candidate> candidates(const std::string& level) const {
+        std::set<Key> pinned;
+        for (const auto& node : occupied_)
+            if (const auto key = key_of(level, *node)) pinned.insert(*key);
+        if (level != policy_.required_topology() && !occupied_.empty() && pinned.size() != 1) return {};
+        std::map<Key, Candidate> domains;
+        const auto& nodes = placer_.nodes();
+        for (size_t at = 0; at < nodes.size(); ++at) {
+            const auto key = key_of(level, *nodes[at]);
+            if (!key || (!pinned.empty() && !pinned.contains(*key))) continue;
+            auto& domain = domains[*key];
+            domain.nodes.push_back(at);
+            if (vacated_.contains(nodes[at]->id())) domain.moves = false;
+        }
+        std::vector<Candidate> out;
+        for (auto& [key, domain] : domains) {
+            domain.attribute = level;
+            count_capacity(domain);
+            out.push_back(std::move(domain));
+        }
+        std::ranges::stable_sort(out, {}, [](const Candidate& one) {
+            // Among domains that are equally short, the largest is the most likely to fit later.
+            return std::tuple(one.shortfall, one.moves,
+                              one.shortfall == 0 ? one.capacity : -std::ssize(one.nodes));
+        });
+        return out;
+    }
+
+    Placer& placer_;
+    const model::GangPolicy& policy_;
+    std::map<std::string, Demand> demands_;  // by group
+    std::vector<NodePtr> occupied_;          // by members that keep running
+    std::set<std::string_view> vacated_;     // by members that are replaced
+};
+
 }  // namespace
 
-std::optional<std::string> required_domain(const model::Job& job, const model::TaskGroup& group,
-                                           const model::Node& node) {
-    return topology_value(model::gang_policy(job, group.gang()).required_topology(), node);
+std::vector<GangDomain> gang_domains(Work& work, const model::GangPolicy& policy,
+                                     const std::vector<const PlaceWish*>& wishes) {
+    if (policy.required_topology().empty() && policy.preferred_topology().empty()) return {GangDomain()};
+    for (const auto* wish : wishes)
+        if (wish->stop) work.placer->stopped(*wish->stop->alloc);
+    auto domains = DomainSearch(work, policy, wishes).run();
+    for (const auto* wish : wishes)
+        if (wish->stop) work.placer->restored(*wish->stop->alloc);
+    return domains;
 }
 
-}  // namespace drover::server
+}  // namespace drover::server::detail

@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Service and batch jobs: reconcile, then place what is wanted.
+#include "model/gangs.h"
 #include "model/status.h"
+#include "server-lite/scheduler/array.h"
 #include "server-lite/scheduler/gang_ranks.h"
+#include "server-lite/scheduler/gang_recovery.h"
+#include "server-lite/scheduler/gang_topology.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/scheduler.h"
 
@@ -20,6 +24,12 @@ std::set<std::string> penalty_nodes(const PlaceWish& wish) {
 
 bool makes_room(const PlaceWish& wish) {
     return wish.stop && holds_resources(*wish.stop->alloc);
+}
+
+// Whether the wish replaces a running allocation that has no reason to leave its node.
+bool restarts_in_place(const PlaceWish& wish) {
+    return wish.previous && !wish.previous->brief.terminal() &&
+           !wish.previous->alloc->desired_transition().migrate();
 }
 
 class Placements {
@@ -88,6 +98,10 @@ class Placements {
         PlaceRequest request{&group, penalty_nodes(wish), "", "", wish.name};
         if (wish.previous && (group.ephemeral_disk().sticky() || group.ephemeral_disk().migrate()))
             request.preferred_node = wish.previous->alloc->node_id();
+        const bool recovers = wish.previous && model::recovers_together(*work_.job, group.name());
+        if (recovers && holds_resources(*wish.previous) && !wish.previous->brief.server_terminal)
+            request.held_node = wish.previous->alloc->node_id();
+        if (recovers && restarts_in_place(wish)) request.preferred_node = request.held_node;
         if (steer_) steer_(placer, request);
         model::AllocationMetric metric;
         auto option = placer.select(request, metric);
@@ -109,6 +123,10 @@ class Placements {
             // What moved, was lost or updated did not fail: its successor has all attempts again.
             if (wish.reschedule)
                 *alloc.mutable_reschedule_tracker() = next_tracker(*wish.previous->alloc, group, work_.now);
+            // Except in a gang, whose members could otherwise renew each other's attempts for ever.
+            else if (recovers && wish.previous->job->version() == work_.job->version() &&
+                     wish.previous->alloc->has_reschedule_tracker())
+                *alloc.mutable_reschedule_tracker() = wish.previous->alloc->reschedule_tracker();
         }
         if (wish.stop) plan_stop(work_, *wish.stop->alloc, wish.stop->description, wish.stop->client_status);
         placer.placed(alloc);
@@ -120,27 +138,61 @@ class Placements {
         return true;
     }
 
-    // All of them, or none: then nothing is stopped or preempted for them either.
-    void place_gang(const std::string& gang, const std::vector<const PlaceWish*>& wishes) {
+    void place_gang(const std::string& gang, std::vector<const PlaceWish*> wishes) {
+        const auto& policy = model::gang_policy(*work_.job, gang);
+        // Members that stay on their nodes go first, so that no other member takes their capacity.
+        if (policy.recovery() == model::kRecoveryTogether)
+            std::ranges::stable_partition(wishes, [&](const PlaceWish* wish) {
+                return restarts_in_place(*wish) &&
+                       !is_cut_off(work_.state.node(wish->previous->brief.node_id).get());
+            });
+        size_t placed = 0;
+        std::string within;
+        for (const auto& domain : gang_domains(work_, policy, wishes)) {
+            within = domain.attribute.empty() ? "" : " within one " + domain.attribute;
+            work_.placer->confine(domain.nodes, within.empty() ? "" : "gang " + gang + within);
+            placed = try_gang(wishes, domain.may_preempt);
+            if (placed == wishes.size()) break;
+        }
+        work_.placer->confine({}, "");
+        if (placed < wishes.size()) return explain_gang(gang, wishes, placed, within);
+        plan_.set_all_at_once(true);  // nor may the applier take a part
+        assign_gang_ranks(work_, gang);
+        if (policy.name().empty()) return;
+        if (const auto& preferred = policy.preferred_topology();
+            !preferred.empty() && !within.ends_with(preferred[0]))
+            within += fmt::format("; no single {} had enough capacity", preferred[0]);
+        work_.notes.push_back(fmt::format("Gang {:?}: {} {} placed{}.", gang, placed,
+                                          placed == 1 ? "member" : "members", within));
+    }
+
+    // Places all members or none: then nothing is stopped or preempted for them either. Returns how many fit.
+    size_t try_gang(const std::vector<const PlaceWish*>& wishes, bool may_preempt) {
+        for (const auto* wish : wishes) {  // forgets the failure in the previous domain
+            work_.failed.erase(wish->group->name());
+            work_.queued.erase(wish->group->name());
+        }
         const int placements = plan_.placements_size(), stops = plan_.stops_size(),
                   olds = plan_.as_before_size();
-        const auto failed =
-            std::ranges::find_if(wishes, [this](const PlaceWish* wish) { return !place(*wish); });
-        if (failed == wishes.end()) {
-            plan_.set_all_at_once(true);  // nor may the applier take a part
-            assign_gang_ranks(work_, gang);
-            return;
-        }
+        size_t placed = 0;
+        while (placed < wishes.size() && place(*wishes[placed]) &&
+               (may_preempt || plan_.placements().rbegin()->preempted_allocations().empty()))
+            ++placed;
+        if (placed == wishes.size()) return placed;
         for (; plan_.placements_size() > placements; plan_.mutable_placements()->RemoveLast())
             work_.placer->withdrawn(*plan_.placements().rbegin());
         for (; plan_.stops_size() > stops; plan_.mutable_stops()->RemoveLast())
             work_.placer->restored(*work_.state.alloc(plan_.stops().rbegin()->alloc_id()));
         while (plan_.as_before_size() > olds) plan_.mutable_as_before()->RemoveLast();
         older_ = nullptr;
+        return placed;
+    }
 
-        const auto& lacking = (*failed)->group->name();
+    void explain_gang(const std::string& gang, const std::vector<const PlaceWish*>& wishes, size_t placed,
+                      std::string_view within) {
+        const auto& lacking = wishes[placed]->group->name();
         for (const auto* wish : wishes)
-            if (wish != *failed) add_failure(work_, wish->group->name(), {});
+            if (wish != wishes[placed]) add_failure(work_, wish->group->name(), {});
         std::set<std::string> told;
         for (const auto* wish : wishes) {
             if (!told.insert(wish->group->name()).second) continue;
@@ -149,8 +201,8 @@ class Placements {
                 *metric.mutable_quota_exhausted() = work_.failed.at(lacking).quota_exhausted();
             auto& shortage = *metric.add_shortages();
             shortage.set_what(fmt::format("gang {}", gang));
-            shortage.add_found(fmt::format("room for {} of its {} allocations, then none for group {}",
-                                           failed - wishes.begin(), wishes.size(), lacking));
+            shortage.add_found(fmt::format("room for {} of its {} allocations{}, then none for group {}",
+                                           placed, wishes.size(), within, lacking));
         }
     }
 
@@ -177,6 +229,11 @@ void schedule_generic(Work& work, const Steer& steer) {
                              return work.placer->staying(group, records);
                          }};
     auto wanted = reconcile(input, work.seeded);
+    std::vector<IncompleteGang> incomplete;
+    if (work.placer) {
+        incomplete = recover_gangs(work, wanted);
+        limit_arrays(work, wanted);
+    }
     work.desired = std::move(wanted.desired);
     add_deployment(work, std::move(wanted.deployment));
     for (const auto& stop : wanted.stop) plan_stop(work, *stop.alloc, stop.description, stop.client_status);
@@ -185,6 +242,7 @@ void schedule_generic(Work& work, const Steer& steer) {
     for (const auto& record : wanted.reconnected) work.out.plan.add_reconnected(record->alloc->id());
     add_follow_ups(work, std::move(wanted.later));
     Placements(work, steer).run(std::move(wanted.place));
+    for (const auto& gang : incomplete) follow_up_gang(work, gang);
 }
 
 }  // namespace drover::server::detail

@@ -70,8 +70,10 @@ class Placer {
     // Limits select() to `members`, which are indexes into nodes(). The other nodes are filtered with
     // `reason`. An empty reason lifts the limit.
     void confine(const std::vector<size_t>& members, std::string reason);
-    // Estimates how many allocations like `request` fit on nodes()[at], up to `limit`.
-    int64_t capacity(const PlaceRequest& request, size_t at, int64_t limit, bool preempting);
+    // Estimates for each of nodes() how many of the group's allocations with these names fit on it.
+    std::vector<int64_t> capacity(const model::TaskGroup& group, const std::vector<std::string>& names,
+                                  bool preempting);
+    bool may_evict(const model::TaskGroup& group);
 
     // Whether the node has room for it now.
     bool fits(const PlaceRequest& request, const model::Node& node);

@@ -59,6 +59,10 @@ void Placer::rank_all(GroupView& v) {
             rank(at, {false, reason});
             continue;
         }
+        if (!outside_domain_.empty() && !in_domain_[at]) {
+            rank(at, {false, outside_domain_});
+            continue;
+        }
         for (size_t i = 0; i < values.size(); ++i) values[i] = v.spreads[i].value_of(node);
         const auto [kind, fresh] = kinds.try_emplace(values, kinds.size());
         if (fresh) r.values.push_back(values);

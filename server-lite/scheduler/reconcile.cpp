@@ -4,15 +4,11 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/alloc_names.h"
+#include "server-lite/scheduler/array.h"
 #include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {
 namespace {
-
-bool ran_successfully(const model::Allocation& alloc) {
-    return alloc.client_status() == model::kAllocClientComplete &&
-           alloc.desired_description() != why::kReconnected;
-}
 
 class Reconciler {
  public:
@@ -25,7 +21,10 @@ class Reconciler {
         std::map<std::string, AllocSet> groups;
         const auto& eval = in_.eval;
         for (const auto& record : in_.state.job_allocs(eval.namespace_(), eval.job_id()))
-            groups[record->alloc->task_group()].emplace(record->alloc->id(), record);
+            if (batch_ && !in_.job->stop() && is_finished_element(*in_.job, *record))
+                finished_[record->alloc.task_group()].push_back(record->brief.name);
+            else
+                groups[record->alloc->task_group()].emplace(record->alloc->id(), record);
         if (!in_.job || in_.job->stop()) {
             for (const auto& [name, allocs] : groups) stop_all(name, allocs);
             out_.deployment = rollout_.finish(false);
@@ -44,11 +43,6 @@ class Reconciler {
     }
 
  private:
-    bool down(const model::Allocation& alloc) const {
-        auto node = in_.state.node(alloc.node_id());
-        return !node || node->status() == model::kNodeStatusDown;
-    }
-
     void stop(const AllocPtr& record, std::string_view description, std::string client_status = "") {
         in_.leaves(*record);
         out_.stop.push_back({record, description, std::move(client_status)});
@@ -61,7 +55,8 @@ class Reconciler {
     }
 
     void stop_unneeded(const AllocPtr& record, model::DesiredUpdates& desired) {
-        const bool lost = !model::client_terminal(*record->alloc) && down(*record->alloc);
+        const bool lost =
+            !model::client_terminal(*record->alloc) && is_gone(in_.state, record->alloc->node_id());
         stop(record, lost ? why::kLost : why::kNotNeeded, lost ? std::string(model::kAllocClientLost) : "");
         desired.set_stop(desired.stop() + 1);
     }
@@ -78,7 +73,7 @@ class Reconciler {
     struct Group {
         const model::TaskGroup& group;
         const AllocSet& allocs;
-        int64_t count;
+        int64_t count;  // without the finished elements of an array
         AllocNames names;
         Sorted sorted = {};
         Sorted canaries = {};  // that nobody has promoted: they are there beside the count
@@ -241,6 +236,11 @@ class Reconciler {
         for (const auto* set : {&s.keep, &s.migrate, &s.again, &s.lost, &s.away, &s.absent})
             for (const auto& [id, record] : *set) out.names.take(record->alloc->name());
         auto& desired = out_.desired[group.name()];
+        for (const auto name : finished_[group.name()])
+            if (out.names.finish(name)) {
+                --out.count;
+                desired.set_ignore(desired.ignore() + 1);
+            }
         if (rollout_.promoted(group.name())) stop_succeeded(s, out.names, desired);
         stop_excess(out.count, s, out.names, desired);
         for (const auto* migrating : {&s.migrate, &out.canaries.migrate})
@@ -279,7 +279,7 @@ class Reconciler {
         desired.set_reschedule_later(s.later.size() + canaries.later.size());
 
         std::vector<AllocPtr> destructive = compare_versions(group, s.keep, desired);
-        by_index(destructive);
+        sort_by_index(destructive);
         const int64_t tried = rollout_.canaries(group, !destructive.empty());
         if (tried > 0) place_canaries(of, tried, destructive, desired);
 
@@ -287,7 +287,11 @@ class Reconciler {
         const int64_t replaced = place_replacements(of, have, tried > 0, desired);
         const int64_t missing = std::max<int64_t>(0, count - have - replaced);
         const bool waits = tried > 0 || (rollout_.held() && rollout_.part_of(group.name()));
-        const int64_t fresh = waits ? 0 : missing;
+        int64_t fresh = waits ? 0 : missing;
+        if (group.has_max_concurrent() && fresh > group.max_concurrent()) {
+            out_.deferred[group.name()] = fresh - group.max_concurrent();
+            fresh = group.max_concurrent();
+        }
         for (int64_t i = 0; i < fresh; ++i)
             out_.place.push_back({names.next(), &group, nullptr, std::nullopt, false});
         desired.set_place(desired.place() + static_cast<uint64_t>(fresh));
@@ -412,18 +416,12 @@ class Reconciler {
                 in_place.push_back(record);
         }
         if (in_place.empty()) return destructive;
-        by_index(in_place);  // where not all may stay, the first do
+        sort_by_index(in_place);  // where not all may stay, the first do
         const AllocSet staying = in_.staying(group, in_place);
         for (const auto& record : in_place)
             (staying.contains(record->alloc->id()) ? out_.in_place : destructive).push_back(record);
         desired.set_in_place_update(desired.in_place_update() + staying.size());
         return destructive;
-    }
-
-    static void by_index(std::vector<AllocPtr>& records) {
-        std::stable_sort(records.begin(), records.end(), [](const AllocPtr& a, const AllocPtr& b) {
-            return model::alloc_index(a->alloc->name()) < model::alloc_index(b->alloc->name());
-        });
     }
 
     // Of failed, lost and missed ones, as many as the count allows. Answers how many are placed, or will be
@@ -486,6 +484,7 @@ class Reconciler {
     const ReconcileInput& in_;
     Rollout rollout_;
     bool batch_ = false;
+    std::map<std::string_view, std::vector<std::string_view>> finished_;  // names of array elements, by group
     Reconciled out_;
 };
 

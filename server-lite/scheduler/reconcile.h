@@ -45,7 +45,7 @@ struct PlaceWish {
 };
 
 struct LaterWish {  // an allocation is to be looked at again: after its delay, or when its node is given up
-    AllocPtr alloc;
+    AllocPtr alloc;  // null if the evaluation is for a whole gang
     int64_t at = 0;  // unix ns
     std::string_view trigger = "alloc-reschedule";
 };
@@ -73,12 +73,16 @@ struct Reconciled {
     std::vector<AllocPtr> disconnected;  // become unknown
     std::vector<AllocPtr> reconnected;   // were replaced, and stay after all
     std::map<std::string, model::DesiredUpdates> desired;
+    std::map<std::string, int64_t> deferred;  // by group: placements that wait for max_concurrent
     DeploymentPlan deployment;
 };
 
 // Stopped or preempted so that another takes its place, but there was no room for that one yet. What the
 // client says of it since does not matter: it also calls complete what it was told to kill.
 bool lacks_successor(const model::Allocation& alloc);
+
+// Returns true if the allocation is complete, and was not stopped as the duplicate of a reconnected one.
+bool ran_successfully(const model::Allocation& alloc);
 
 Reconciled reconcile(const ReconcileInput& input, Seeded& seeded);
 

@@ -23,11 +23,17 @@ int64_t delay_of(const model::RescheduleEvent& event, const model::ReschedulePol
 
 }  // namespace
 
+bool ran_successfully(const model::Allocation& alloc) {
+    return alloc.client_status() == model::kAllocClientComplete &&
+           alloc.desired_description() != why::kReconnected;
+}
+
 bool lacks_successor(const model::Allocation& alloc) {
     if (!model::server_terminal(alloc) || !alloc.next_allocation().empty()) return false;
     const auto& description = alloc.desired_description();
     return description == why::kMigrating || description == why::kLost || description == why::kUpdating ||
-           description == why::kRescheduled || alloc.desired_status() == model::kAllocDesiredEvict;
+           description == why::kRescheduled || description == why::kGangRequeued ||
+           description == why::kGangRestarted || alloc.desired_status() == model::kAllocDesiredEvict;
 }
 
 bool lacks_follow_up(const State& state, const model::Allocation& alloc, int64_t now) {

@@ -120,6 +120,7 @@ void add_follow_ups(Work& work, std::vector<LaterWish> later) {
             current->set_previous_eval(work.eval.id());
             current->set_wait_until(wish.at);
         }
+        if (!wish.alloc) continue;
         auto& followup = *work.out.plan.add_followups();
         followup.set_alloc_id(wish.alloc->alloc->id());
         followup.set_eval_id(current->id());
@@ -207,6 +208,7 @@ void cancel_obsolete_follow_ups(Work& work) {
         if (eval->status() == model::kEvalStatusPending && eval->wait_until() > work.now &&
             eval->id() != work.eval.id() && eval->triggered_by() != model::kTriggerFailedFollowUp)
             obsolete.emplace(eval->id(), eval);
+    for (const auto& id : work.awaited_evals) obsolete.erase(id);
     if (obsolete.empty()) return;
     std::set<std::string_view> stopping;
     for (const auto& stop : plan.stops()) stopping.insert(stop.alloc_id());
@@ -247,6 +249,8 @@ void finish(Work& work) {
             (*eval.mutable_queued_allocations())[group.name()] = work.queued[group.name()];
     for (const auto& [group, updates] : work.desired)
         (*eval.mutable_plan_annotations()->mutable_desired_tg_updates())[group] = updates;
+    if (eval.has_plan_annotations())
+        eval.mutable_plan_annotations()->mutable_notes()->Assign(work.notes.begin(), work.notes.end());
     *plan.mutable_annotations() = eval.plan_annotations();
     const bool waits = worth_waiting(work);
     if (was_blocked && waits) {

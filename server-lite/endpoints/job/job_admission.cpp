@@ -2,6 +2,7 @@
 #include "server-lite/endpoints/job/job_admission.h"
 
 #include "base/strings.h"
+#include "model/gangs.h"
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "model/validate.h"
@@ -136,6 +137,8 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     auto notes = model::job_warnings(job);
     add_exposed_identities(*replica.options.config, job);
     model::canonicalize(job, defaults_of(replica.config, state, job.namespace_()));
+    if (state::feature_level(state) >= 2)
+        model::set_default_gang_recovery(job, state.job(job.namespace_(), job.id()).get());
     note_unmet_requirements(state, job, Redactor(resolver, state, write.auth_token()).can_read_nodes(),
                             notes);
     warnings = notes.empty() ? "" : model::format_warnings(notes);
