@@ -25,7 +25,8 @@ std::string_view trigger_of(const State& state, const AllocRecord& record, const
     if (job->stop() || known.server_terminal) return {};
     const auto name = record.alloc.task_group();
     // Even without reschedule attempts, the scheduler must release what the gang holds.
-    if (fails && model::recovers_together(*record.job, name)) return model::kTriggerRetryFailedAlloc;
+    if (fails && (model::recovers_together(*record.job, name) || model::recovers_together(*job, name)))
+        return model::kTriggerRetryFailedAlloc;
     const auto* group = model::find_group(*job, name);
     if (ends && group && group->has_max_concurrent()) return model::kTriggerArrayProgress;
     if (!fails || !record.alloc->followup_eval_id().empty()) return {};

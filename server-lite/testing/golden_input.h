@@ -182,6 +182,15 @@ inline void fill_policies(model::TaskGroup& g, Args& args) {
     if (args.contains("reconcile")) g.mutable_disconnect()->set_reconcile(args["reconcile"]);
     if (args.contains("sticky_disk")) g.mutable_ephemeral_disk()->set_sticky(true);
     if (args.contains("gang")) g.set_gang(args["gang"]);
+    if (args.contains("max_concurrent")) g.set_max_concurrent(number(args, "max_concurrent", 1));
+}
+
+inline void fill_gang(model::GangPolicy& policy, Args& args) {
+    policy.set_name(args["gang"]);
+    policy.set_recovery(args["recovery"]);
+    policy.set_required_topology(args["require"]);
+    if (args.contains("prefer"))
+        for (const auto& level : split(args["prefer"], ',')) policy.add_preferred_topology(level);
 }
 
 inline model::Job job_of(const std::string& name, Args& args) {
@@ -211,6 +220,7 @@ inline model::Job job_of(const std::string& name, Args& args) {
     if (args.contains("spread")) g.add_spreads()->set_attribute(args["spread"]);
     fill_ports(g, t, args);
     fill_policies(g, args);
+    if (args.contains("recovery")) fill_gang(*j.add_gangs(), args);
     if (args.contains("scheduler")) j.set_scheduler(args["scheduler"]);
     if (args.contains("all_at_once")) j.set_all_at_once(true);
     if (args.contains("volume")) {

@@ -92,6 +92,7 @@ inline std::string describe(const State& state, const Decision& decision, int64_
                                                           format_duration(e.wait_until() - now)));
     for (const auto& [name, m] : by_name(decision.eval.failed_tg_allocs()))
         lines.push_back(placement_failure_text(name, m));
+    for (const auto& note : decision.eval.plan_annotations().notes()) lines.push_back(note);
     if (decision.plan.has_deployment())
         for (const auto& [name, group] : by_name(decision.plan.deployment().task_groups()))
             lines.push_back(fmt::format("deployment of version {}: {} of {}{}",
