@@ -42,6 +42,7 @@ drover_room(NAME cli PCH FULL
     namespace/namespace_commands.cpp
     namespace/quota_commands.cpp
     namespace/quota_text.cpp
+    namespace/usage_command.cpp
     node/node_access_commands.cpp
     node/node_config.cpp
     node/node_device_commands.cpp

@@ -65,6 +65,7 @@ std::vector<Command> snapshot_commands();
 std::vector<Command> tls_commands();
 std::vector<Command> top_commands();
 std::vector<Command> ui_commands();
+std::vector<Command> usage_commands();
 std::vector<Command> var_commands();
 std::vector<Command> var_lock_commands();
 std::vector<Command> volume_commands();
@@ -131,6 +132,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     tls_commands,
     top_commands,
     ui_commands,
+    usage_commands,
     var_commands,
     var_lock_commands,
     volume_commands,

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes for namespaces, quotas and quota usage.
+// Routes for namespaces, quotas and their usage.
 #include "api/server/context.h"
 #include "api/server/router.h"
+#include "base/clock.h"
+#include "base/strings.h"
+#include "proto/cluster/accounting.pb.h"
 #include "proto/cluster/namespaces.pb.h"
 
 namespace drover::api {
@@ -91,6 +94,37 @@ void delete_quota(const ExchangePtr& exchange) {
     delete_named(exchange, "Quotas.Delete");
 }
 
+Result<int64_t> parse_report_time(std::string_view name, const std::string& text) {
+    if (auto time = parse_rfc3339(text.find(':') == std::string::npos ? text + "T00:00:00Z" : text)) return time;
+    return make_error(Code::InvalidArgument, "invalid {} {:?}: expected YYYY-MM-DD or an RFC 3339 time", name, text);
+}
+
+Status read_report_options(const ExchangePtr& exchange, cluster::UsageReportRequest& request) {
+    const auto option = [&](std::string_view name) { return valid_utf8(std::string(exchange->request.param_or(name, ""))); };
+    const auto by = option("by");
+    if (!by.empty() && by != "namespace" && by != "job")
+        return make_error(Code::InvalidArgument, "cannot group by {:?}: expected namespace or job", by);
+    request.set_by_job(by == "job");
+    request.set_job_id(option("job"));
+    request.set_period(option("period"));
+    if (const auto text = option("start"); !text.empty()) {
+        DROVER_TRY(const auto start, parse_report_time("start", text));
+        request.set_start(start);
+    }
+    if (const auto text = option("end"); !text.empty()) {
+        DROVER_TRY(const auto end, parse_report_time("end", text));
+        request.set_end(end);
+    }
+    return {};
+}
+
+void get_usage_report(const ExchangePtr& exchange) {
+    cluster::UsageReportRequest request;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    if (const auto read = read_report_options(exchange, request); !read) return exchange->fail(400, read.error().message());
+    ask<cluster::UsageReport>(exchange, "Accounting.Report", std::move(request), answer_read<cluster::UsageReport>);
+}
+
 constexpr Route kNamespaceRoutes[] = {
     {"GET", "/v1/namespaces", list_namespaces},
     {"PUT", "/v1/namespaces", put_namespace},
@@ -105,6 +139,7 @@ constexpr Route kNamespaceRoutes[] = {
     {"GET", "/v1/quota/*", get_quota},
     {"PUT", "/v1/quota/*", put_quota},
     {"DELETE", "/v1/quota/*", delete_quota},
+    {"GET", "/v1/usage", get_usage_report},
 };
 
 }  // namespace

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `namespace` commands.
+#include <cmath>
+
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/framework/spec_file.h"
@@ -42,7 +44,7 @@ std::string comma_list(const google::protobuf::RepeatedPtrField<std::string>& na
 Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out) {
     const auto& input = in.args[0];
     if (input == "-" || path_exists(input)) {
-        if (in.given("description") || in.given("quota"))
+        if (in.given("description") || in.given("quota") || in.given("fair-share-weight"))
             in.io.warn_line("Flags are ignored when a file is specified!");
         if (in.on("json")) return read_spec_file(in, input, out);
         model::NamespaceFile file;
@@ -54,6 +56,13 @@ Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out
     out.set_name(input);
     if (in.given("description")) out.set_description(in.text("description"));
     if (in.given("quota")) out.set_quota(in.text("quota"));
+    if (in.given("fair-share-weight")) {
+        const auto text = in.text("fair-share-weight");
+        const auto weight = parse_double(text);
+        if (!weight || !std::isfinite(*weight))
+            return make_error(Code::InvalidArgument, "invalid -fair-share-weight {:?}: expected a number", text);
+        out.set_fair_share_weight(*weight);
+    }
     return {};
 }
 
@@ -111,6 +120,10 @@ int namespace_status(Invocation& in) {
                            {"Disabled Drivers", comma_list(capabilities.disabled_task_drivers())},
                            {"Enabled Network Modes", comma_list(capabilities.enabled_network_modes(), "*")},
                            {"Disabled Network Modes", comma_list(capabilities.disabled_network_modes())}}));
+    if (one->has_fair_share_weight()) {
+        in.io.line("\n" + in.io.bold("Fair Share"));
+        in.io.line(fmt::format("Weight = {}", one->fair_share_weight()));
+    }
     if (!one->meta().empty()) {
         const std::map<std::string, std::string> sorted(one->meta().begin(), one->meta().end());
         in.io.line("\n" + in.io.bold("Metadata"));
@@ -141,6 +154,7 @@ std::vector<Command> namespace_commands() {
                         "With a name, only the settings given as flags change.",
          .flags = {{"description", kText, "A description of the namespace."},
                    {"quota", kText, "The quota to attach; an empty value detaches it."},
+                   {"fair-share-weight", kText, "The share of a busy cluster, relative to other namespaces. Default: 1."},
                    {"json", kBool, "Parse the input as JSON instead of HCL."}},
          .args = one_argument("<input>"),
          .run = namespace_apply},

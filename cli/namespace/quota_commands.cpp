@@ -29,6 +29,11 @@ limit {
 
     # device "nvidia/gpu" { count = 1 }
   }
+
+  # Lent to other jobs while idle, and reclaimed by preempting them.
+  # guaranteed {
+  #   device "nvidia/gpu" { count = 1 }
+  # }
 }
 )";
 

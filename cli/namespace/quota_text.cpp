@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/namespace/quota_text.h"
 
+#include <cmath>
+
 #include "base/strings.h"
 
 namespace drover::cli {
@@ -11,7 +13,9 @@ std::string usage_cell(const std::string& used, int64_t allowed) {
     return fmt::format("{} / {}", used, allowed == 0 ? "inf" : std::to_string(std::max<int64_t>(0, allowed)));
 }
 
-Row limit_row(const model::QuotaLimit& limit, const model::QuotaResources* used) {
+using DeviceUsage = google::protobuf::Map<std::string, double>;
+
+Row limit_row(const model::QuotaLimit& limit, const model::QuotaResources* used, const DeviceUsage& exact) {
     const auto& allowed = limit.region_limit();
     const auto cell = [&](int64_t (model::QuotaResources::*of)() const) {
         return usage_cell(used ? std::to_string((used->*of)()) : "-", (allowed.*of)());
@@ -19,7 +23,8 @@ Row limit_row(const model::QuotaLimit& limit, const model::QuotaResources* used)
     std::vector<std::string> devices;
     for (int i = 0; i < allowed.devices_size(); ++i) {
         const auto& device = allowed.devices(i);
-        const auto count = used && i < used->devices_size() ? std::to_string(used->devices(i).count()) : "-";
+        auto count = used && i < used->devices_size() ? std::to_string(used->devices(i).count()) : "-";
+        if (exact.contains(device.name())) count = fmt::format("{:g}", exact.at(device.name()));
         devices.push_back(fmt::format("{} {} / {}", device.name(), count, device.count()));
     }
     return {limit.region(),
@@ -29,6 +34,22 @@ Row limit_row(const model::QuotaLimit& limit, const model::QuotaResources* used)
             cell(&model::QuotaResources::memory_max_mb),
             cell(&model::QuotaResources::allocations),
             join(devices, ", ")};
+}
+
+void add_guarantee_rows(const model::QuotaLimit& limit, const model::QuotaResources* used, const DeviceUsage& devices, std::vector<Row>& rows) {
+    const auto add = [&](const std::string& resource, auto guaranteed, auto in_use) {
+        if (guaranteed == 0) return;
+        const auto cell = [&](double amount) { return used ? fmt::format("{}", std::round(amount * 1000) / 1000) : "-"; };
+        const auto amount = static_cast<double>(in_use);
+        rows.push_back({limit.region(), resource, std::to_string(guaranteed), cell(amount),
+                        cell(std::max(0.0, amount - static_cast<double>(guaranteed)))});
+    };
+    const auto& amounts = used ? *used : model::QuotaResources::default_instance();
+    add("cpu", limit.guaranteed().cpu(), amounts.cpu());
+    add("cores", limit.guaranteed().cores(), amounts.cores());
+    add("memory", limit.guaranteed().memory_mb(), amounts.memory_mb());
+    for (const auto& device : limit.guaranteed().devices())
+        add(device.name(), device.count(), devices.contains(device.name()) ? devices.at(device.name()) : 0.0);
 }
 
 }  // namespace
@@ -55,6 +76,7 @@ int show_limits(Invocation& in, api::Client& client, const model::QuotaSpec& quo
     }
     const auto usages = usages_of(client, quota);
     std::vector<Row> rows;
+    std::vector<Row> guarantees = {{"Region", "Resource", "Guaranteed", "Used", "Borrowed"}};
     for (const auto& limit : quota.limits()) {
         const auto usage = usages.found.find(limit.region());
         const model::QuotaResources* used = nullptr;
@@ -62,12 +84,18 @@ int show_limits(Invocation& in, api::Client& client, const model::QuotaSpec& quo
             if (const auto of = usage->second.used().find(base64_encode(limit.hash()));
                 of != usage->second.used().end())
                 used = &of->second.region_limit();
-        rows.push_back(limit_row(limit, used));
+        const auto& devices = (used ? usage->second : model::QuotaUsage::default_instance()).devices();
+        rows.push_back(limit_row(limit, used, devices));
+        add_guarantee_rows(limit, used, devices, guarantees);
     }
     std::sort(rows.begin(), rows.end());
     rows.insert(rows.begin(), {"Region", "CPU Usage", "Core Usage", "Memory Usage", "Memory Max Usage",
                                "Allocation Usage", "Device Usage"});
     in.io.line(table(rows));
+    if (guarantees.size() > 1) {
+        in.io.line("\n" + in.io.bold("Quota Guarantees"));
+        in.io.line(table(guarantees));
+    }
     if (usages.failures.empty()) return kExitOk;
     in.io.error_line("\nLookup Failures");
     for (const auto& [region, why] : usages.failures)

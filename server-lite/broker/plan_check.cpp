@@ -5,6 +5,7 @@
 #include "model/volumes.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fit.h"
+#include "server-lite/scheduler/quota_guarantee.h"
 #include "server-lite/scheduler/quota_headroom.h"
 
 namespace drover::server {
@@ -52,8 +53,30 @@ std::string quota_refusal(const State& state, const cmd::Plan& plan) {
     for (const auto& stop : plan.stops())
         if (const auto record = state.alloc(stop.alloc_id())) room.release(*record);
     for (const auto& alloc : plan.placements()) room.add(alloc.allocated_resources());
-    const auto lacks = room.lacks();
+    const auto lacks = room.lacks({state, *job});
     return lacks.empty() ? "" : lacks.front();
+}
+
+// Since the plan was made, another may have reclaimed what a victim had borrowed, or added to a victim's gang.
+std::string preemption_refusal(const State& state, const cmd::Plan& plan) {
+    std::set<std::string_view> unchecked;
+    for (const auto& stop : plan.stops())
+        if (!stop.preempted_by().empty()) unchecked.insert(stop.alloc_id());
+    const auto job = unchecked.empty() ? nullptr : state.job(plan.namespace_(), plan.job_id());
+    if (!job) return {};
+    const Victims victims(state);
+    Guarantees guarantees(state, *job);
+    for (const auto& stop : plan.stops()) {
+        const auto record = unchecked.contains(stop.alloc_id()) ? state.alloc(stop.alloc_id()) : nullptr;
+        if (!record) continue;
+        const auto victim = victims.of(record);
+        if (guarantees.protects(*victim)) return "a preempted allocation is within its quota's guarantee";
+        for (const auto& member : victim->allocs) {
+            if (unchecked.erase(member->brief.id) == 0) return "a preempted gang has a new member";
+            guarantees.count(*member, -1);
+        }
+    }
+    return {};
 }
 
 }  // namespace
@@ -75,7 +98,8 @@ CheckedPlan check_plan(const State& state, cmd::Plan plan) {
 
     CheckedPlan checked;
     std::set<std::string> refused;
-    const auto over_quota = quota_refusal(state, plan);
+    auto over_quota = quota_refusal(state, plan);
+    if (over_quota.empty()) over_quota = preemption_refusal(state, plan);
     checked.over_quota = !over_quota.empty();
     for (const auto& [node_id, part] : parts) {
         auto reason = part.placed.empty() || over_quota.empty() ? refusal(state, node_id, part) : over_quota;

@@ -29,6 +29,7 @@ drover_server_module(
     node/node_eval_endpoint.cpp
     node/node_identity_endpoint.cpp
     node/pool_endpoint.cpp
+    operator/accounting_endpoint.cpp
     operator/admission_endpoint.cpp
     operator/cluster_endpoint.cpp
     operator/event_endpoint.cpp

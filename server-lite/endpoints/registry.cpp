@@ -4,6 +4,7 @@
 namespace drover::server {
 
 // Each of these functions is defined in the *_endpoint.cpp file of its service.
+void register_accounting_endpoints(Endpoints&);
 void register_acl_endpoints(Endpoints&);
 void register_admission_endpoints(Endpoints&);
 void register_alloc_endpoints(Endpoints&, const DutyRef<RollingRestart>&);
@@ -43,6 +44,7 @@ void register_worker_endpoints(Endpoints&, WorkerPool&, const DutyRef<RemoteWork
 
 void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     const auto duty = [&](auto member) { return duty_of(deps.leader, member); };
+    register_accounting_endpoints(e);
     register_acl_endpoints(e);
     register_admission_endpoints(e);
     register_alloc_endpoints(e, duty(&Leader::restarts));

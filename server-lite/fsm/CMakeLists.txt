@@ -17,6 +17,7 @@ drover_server_module(
     apply_variables.cpp
     apply_volumes.cpp
     fsm.cpp
+    ledger.cpp
     proposal_cache.cpp
     snapshot.cpp
     state_writer.cpp

@@ -301,6 +301,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kFeatureLevel:
             DROVER_CHECK(w.set_feature_level(command.feature_level()));
             migrate_node_pools(w);
+            start_accounting(w);
             return {};
         case Command::kServiceUpdate:
             return service_update(w, command.service_update());
@@ -316,6 +317,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return autopilot_set(w, command.autopilot_set());
         case Command::kRestore:  // fsm.cpp has put the state here, of which this is the first entry
             migrate_node_pools(w);
+            start_accounting(w);
             return {};
         case Command::kAccessChange:
             return access_change(w, command.access_change());

@@ -33,6 +33,7 @@ Status namespace_change(StateWriter& w, const cmd::NamespaceChange& change) {
     for (const auto& one : change.namespaces()) put_row<Namespaces>(w, one);
     for (const auto& name : change.removed_namespaces()) w.remove<Namespaces>(name);
     for (const auto& name : change.removed_quotas()) w.remove<Quotas>(name);
+    if (!change.removed_namespaces().empty()) prune_accounts(w);
     return {};
 }
 

@@ -61,6 +61,8 @@ class Writer {
             of.set_alloc(row->alloc.bytes());
             of.set_pool(position);
             of.set_handed_over(row->handed_over);
+            of.set_milligpus(row->rate.milligpus);
+            of.set_millicores(row->rate.millicores);
         } else {
             static_cast<typename T::Row&>(message) = *row;
         }
@@ -85,6 +87,7 @@ ParsedRecord::ParsedRecord(std::string_view bytes) : record(std::make_shared<Sna
     } else if (record->has_alloc()) {
         auto& of = *record->mutable_alloc();
         alloc = std::make_shared<AllocRecord>(std::move(*of.mutable_alloc()), nullptr, of.handed_over());
+        alloc->rate = {of.milligpus(), of.millicores()};
         if (!alloc->brief.readable)
             status = make_error(Code::DataLoss, "an allocation cannot be read");
         else if (!alloc->brief.over)  // a failed gang member may hold resources too
@@ -131,8 +134,9 @@ State StateReader::take(uint64_t changed_at) {
             auto alloc = record->alloc.whole();
             alloc.set_modify_index(changed_at);
             alloc.set_alloc_modify_index(changed_at);
-            state_.allocs.put(
-                std::make_shared<const AllocRecord>(packed_alloc(alloc), record->job, record->handed_over));
+            const auto raised = std::make_shared<AllocRecord>(packed_alloc(alloc), record->job, record->handed_over);
+            raised->rate = record->rate;
+            state_.allocs.put(raised);
         }
     }
     for (auto& [node_id, usage] : usages_) {

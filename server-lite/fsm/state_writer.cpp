@@ -174,6 +174,7 @@ void StateWriter::finish() {
     nodes_.clear();
     for (auto& [ns, use] : quota_use_) s_.quota_use.set(ns, freeze(std::move(use)));
     quota_use_.clear();
+    ledger_.commit(*this);
     for (const auto& id : stale_) refresh_status(id);
     stale_.clear();
     for (auto& [id, summary] : summaries_) {
@@ -298,8 +299,9 @@ void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* 
 void StateWriter::put_alloc(const model::Allocation& alloc, JobPtr job, bool handed_over,
                             std::string_view rest) {
     const auto record =
-        std::make_shared<const AllocRecord>(packed_alloc(alloc, rest), std::move(job), handed_over);
+        std::make_shared<AllocRecord>(packed_alloc(alloc, rest), std::move(job), handed_over);
     auto before = s_.allocs.put(record);
+    ledger_.note(s_, before.get(), record.get(), rest.empty() ? &alloc : nullptr);
     count_resources(before.get(), record.get(), rest.empty() ? &alloc : nullptr);
     const auto& brief = record->brief;
     if (is_placement(before.get(), record.get())) on_node(brief.node_id).placed.emplace_back(brief.id);
@@ -375,6 +377,7 @@ void StateWriter::count_deployment(const AllocRecord* before, const AllocRecord&
 void StateWriter::remove_alloc(const std::string& id) {
     const auto found = s_.alloc(id);
     if (!found) return;
+    ledger_.note(s_, found.get(), nullptr, nullptr);
     count_resources(found.get(), nullptr, nullptr);
     on_node(found->brief.node_id).placed.push_back(id);
     remove_services(ServiceRegistrations::ByAlloc, id);

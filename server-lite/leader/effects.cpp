@@ -64,8 +64,10 @@ Effects effects_of(const Changes& changes, StatePtr state) {
             } else if constexpr (std::is_same_v<T, Namespaces>) {
                 // The namespace may have switched to another quota, which would free capacity in the old one.
                 if (before) out.freed_quotas.insert(before->quota());
+                if (before && after && before->quota() != after->quota()) out.rules_changed = true;
             } else if constexpr (std::is_same_v<T, Quotas>) {
                 out.freed_quotas.insert(T::key(after ? *after : *before));
+                if (before && after) out.rules_changed = true;  // a guarantee affects who may preempt whom
             } else if constexpr (std::is_same_v<T, Deployments>) {
                 out.deployments.insert(after ? after->id() : before->id());
             } else if constexpr (std::is_same_v<T, Variables>) {

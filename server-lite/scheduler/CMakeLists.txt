@@ -21,11 +21,14 @@ drover_server_module(LIBS re2
     node_ranking.cpp
     place.cpp
     place_domain.cpp
+    place_evict.cpp
     place_explain.cpp
     place_plan.cpp
     place_rank.cpp
     place_select.cpp
     preempt.cpp
+    quota_dimension.cpp
+    quota_guarantee.cpp
     quota_headroom.cpp
     reconcile.cpp
     reschedule.cpp

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/quota_guarantee.h"
 #include "server-lite/scheduler/quota_headroom.h"
 #include "server-lite/scheduler/volume_match.h"
 #include "server-lite/state/state.h"
@@ -39,6 +40,7 @@ struct PlaceRequest {
     std::string preferred_node;           // tried first (sticky disks)
     std::string only_node;                // system jobs
     std::string name = {};                // of the allocation: its volumes may depend on it
+    GroupCounts rest_of_gang = {};        // the members that need quota after this one
     std::string held_node = {};           // where a gang member's predecessor holds capacity for it
 };
 
@@ -47,6 +49,7 @@ struct PlaceOption {
     model::AllocatedResources resources;
     VolumeMatch::Assigned volumes = {};
     std::vector<AllocPtr> victims = {};  // it fits only when these have left
+    bool reclaims = false;               // they have borrowed what its quota guarantees
 };
 
 class Placer {
@@ -87,6 +90,7 @@ class Placer {
     std::map<std::string, bool> class_eligibility() const;
     bool escaped() const;
     const std::string& quota() const { return quota_.name(); }  // of the job's namespace, if that has one
+    bool has_guarantee() const { return quota_.has_guarantee(); }
     size_t candidates() const { return nodes_.size(); }
     const std::vector<NodePtr>& nodes() const { return nodes_; }
 
@@ -120,17 +124,28 @@ class Placer {
     std::vector<Candidate> best(const PlaceRequest& request);
 
     // place_select.cpp: the choice
+    std::optional<PlaceOption> select_node(const PlaceRequest& request, model::AllocationMetric& metric);
     std::optional<PlaceOption> select_among_all(const PlaceRequest& request, model::AllocationMetric& metric);
     std::optional<PlaceOption> select_only(const PlaceRequest& request, model::AllocationMetric& metric);
     // What the node lacks after all; empty when `out` has what the allocation gets there.
     std::string take(const GroupView& group, const Column& column, const NodeUsage& usage,
                      std::optional<PlaceOption>& out);
-    Eviction eviction(const GroupView& group, const Column& column);
+    void note_score(const PlaceRequest& request, GroupView& group, const Column& column, const Scored& scored,
+                    model::AllocationMetric& metric) const;
+
+    // place_evict.cpp: preemption. `claim` is what the job may reclaim; see QuotaHeadroom::claim().
+    bool evicts() const { return preempts_ || has_guarantee(); }
+    QuotaDemand demand(const PlaceRequest& request, const PlaceOption* option = nullptr) const;
+    bool may_evict(const Victim& victim, const QuotaDimensions& claim, std::span<const VictimPtr> taken) const;
+    std::vector<AllocPtr> preemptible(const Column& column) const;  // by priority, even if that is disabled
+    std::vector<VictimPtr> victims_on(const Column& column, const QuotaDimensions& claim) const;
+    Eviction eviction(const PlaceRequest& request, const GroupView& group, const Column& column);
     std::optional<PlaceOption> evict(const PlaceRequest& request, const Column& column,
                                      model::AllocationMetric& metric);
     std::optional<PlaceOption> evict_somewhere(const PlaceRequest& request, model::AllocationMetric& metric);
-    void note_score(const PlaceRequest& request, GroupView& group, const Column& column, const Scored& scored,
-                    model::AllocationMetric& metric) const;
+    std::vector<AllocPtr> quota_victims(QuotaHeadroom headroom, const QuotaDemand& needed, const std::vector<AllocPtr>& chosen);
+    // Adds the victims that bring `option` within the quota, or returns the limits that it exceeds.
+    std::vector<std::string> fit_quota(const PlaceRequest& request, std::optional<PlaceOption>& option, model::AllocationMetric& metric);
 
     // place_explain.cpp: why there was no place, in numbers; see shortage.h
     void explain(const PlaceRequest& request, model::AllocationMetric& metric);
@@ -143,7 +158,6 @@ class Placer {
     void change(const model::Allocation& alloc, int by);
     // An allocation of the job came to the node or left it: for what is shared out by the nodes' properties.
     void count_use(GroupView& view, const model::Node& node, const std::string& group, int by);
-    std::vector<AllocPtr> preemptible(const Column& column) const;
 
     // assign.cpp
     std::string assign(const GroupView& group, const Column& column, const NodeUsage& usage,
@@ -155,6 +169,9 @@ class Placer {
     const model::Job& job_;
     Seeded& seeded_;
     QuotaHeadroom quota_;
+    Guarantees guarantees_{state_, job_};
+    Victims victims_{state_};
+    std::optional<std::vector<VictimPtr>> quota_candidates_;  // listed on first use
     bool contended_ = false;
     int64_t now_ = 0;
     bool spread_algorithm_ = false;

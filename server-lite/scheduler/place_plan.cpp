@@ -3,7 +3,6 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/place_inside.h"
-#include "server-lite/scheduler/preempt.h"
 
 namespace drover::server {
 
@@ -47,11 +46,13 @@ void Placer::change(const model::Allocation& alloc, int by) {
 
 void Placer::stopped(const AllocRecord& record) {
     quota_.release(record);
+    guarantees_.count(record, -1);
     if (holds_resources(record)) change(*record.alloc, -1);
 }
 
 void Placer::restored(const AllocRecord& record) {
     quota_.restore(record);
+    guarantees_.count(record, 1);
     if (holds_resources(record)) change(*record.alloc, 1);
 }
 
@@ -62,15 +63,8 @@ void Placer::placed(const model::Allocation& alloc) {
 
 void Placer::withdrawn(const model::Allocation& alloc) {
     quota_.add(alloc.allocated_resources(), -1);
+    if (ranking_ && !state_.quotas.empty()) ranking_->evictions.clear();  // they depend on quota usage
     change(alloc, -1);
-}
-
-std::vector<AllocPtr> Placer::preemptible(const Column& column) const {
-    std::vector<AllocPtr> out;
-    state_.allocs.each_in(Allocs::ByNode, column.node->id(), [&](const AllocPtr& record) {
-        if (is_preemptible(*record, job_) && !preempted_.contains(record->alloc->id())) out.push_back(record);
-    });
-    return out;
 }
 
 bool csi_plugin_down(const model::Node& node, const model::Allocation& alloc) {

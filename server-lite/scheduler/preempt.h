@@ -3,6 +3,7 @@
 #pragma once
 #include <functional>
 #include <map>
+#include <span>
 #include <vector>
 
 #include "server-lite/state/state.h"
@@ -19,19 +20,46 @@ bool is_preemptible(const AllocRecord& record, const model::Job& by);
 // stopping.
 int64_t victim_priority(const AllocRecord& record);
 
+// What is preempted as a unit: one allocation, or all live members of a gang.
+struct Victim {
+    std::vector<AllocPtr> allocs;  // never empty; the highest priority first
+    QuotaUse use;                  // what they count against a quota; zero if the cluster has no quotas
+
+    const AllocRecord& first() const { return *allocs.front(); }
+    std::vector<AllocPtr> on(std::string_view node_id) const;
+};
+using VictimPtr = std::shared_ptr<const Victim>;
+
+// Groups allocations into victims. All members of a gang yield the same pointer.
+class Victims {
+ public:
+    explicit Victims(const State& state) : state_(state) {}
+    VictimPtr of(const AllocPtr& record) const;
+    // Lists the quota's victims that `job` outranks: the lowest priority first, then the smallest and the newest.
+    std::vector<VictimPtr> in_quota(std::string_view quota, const model::Job& job) const;
+
+ private:
+    const State& state_;
+    mutable std::map<const AllocRecord*, VictimPtr> gangs_;  // by member
+};
+
 struct PreemptionInput {
-    NodeUsage usage;                   // the node's usage, including all candidates
-    std::vector<AllocPtr> candidates;  // the preemptible allocations
-    model::Comparable missing;         // CPU, memory and disk shortfall; 0 or less means enough
+    std::string_view node_id;
+    NodeUsage usage;  // the node's usage, including all candidates
+    std::vector<VictimPtr> candidates;
+    model::Comparable missing;  // CPU, memory and disk shortfall; 0 or less means enough
     // Returns how many allocations the plan has already preempted from the given allocation's task group.
     std::function<int64_t(const AllocRecord&)> preempted;
     std::function<bool(const NodeUsage&)> fits;
+    std::function<int64_t(const Victim&)> rank;
+    // Returns true if a candidate may be preempted in addition to the given victims.
+    std::function<bool(const Victim&, std::span<const VictimPtr>)> allowed;
 };
 
-// Chooses the allocations to preempt. Prefers the lowest priority, then the size closest to the missing
-// resources, and spares any victim that turns out unnecessary. Returns an empty list if even evicting all
-// candidates is not enough.
-std::vector<AllocPtr> choose_victims(PreemptionInput input);
+// Chooses the victims on a node. Prefers the lowest rank, then the fewest gang members on other nodes, then the
+// size closest to the missing resources, and spares any victim that turns out unnecessary. Returns an empty
+// list if preemption cannot free enough.
+std::vector<VictimPtr> choose_victims(const PreemptionInput& input);
 
 // Scores a preemption from 0 to 1, using Nomad's formula. Victims with lower priorities give a higher score.
 double preemption_score(const std::vector<AllocPtr>& victims);

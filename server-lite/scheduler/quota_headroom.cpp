@@ -2,43 +2,29 @@
 #include "server-lite/scheduler/quota_headroom.h"
 
 #include "model/status.h"
-#include "server-lite/scheduler/device_match.h"
-#include "server-lite/state/node_pools.h"
+#include "server-lite/scheduler/preempt.h"
 
 namespace drover::server {
-
-int64_t devices_of(const QuotaUse& use, const model::RequestedDevice& limit) {
-    int64_t count = 0;
-    for (const auto& [name, used] : use.devices) {
-        model::NodeDeviceResource device;
-        device.set_vendor(std::get<0>(name));
-        device.set_type(std::get<1>(name));
-        device.set_name(std::get<2>(name));
-        if (device_named(limit, device)) count += used;
-    }
-    return count;
+namespace {
+constexpr std::string_view kExceedsWholeQuota = "; it cannot fit until the quota is raised";
 }
 
-QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) {
-    const auto of = state.namespaces.get(job.namespace_());
-    const auto quota = of && !of->quota().empty() ? state.quotas.get(of->quota()) : nullptr;
-    if (!quota) return;
-    for (const auto& limit : quota->limits())
-        if (limit.region() == job.region()) limit_ = &limit.region_limit();
-    if (!limit_) return;
-    name_ = quota->name();
-    namespace_ = job.namespace_();
+QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_(&state) {
+    const auto quota = quota_name_of(state, job.namespace_());
+    const auto& limit = quota_limit_in(state, quota, job.region());
+    limits_ = dimensions_of(limit.region_limit());
+    guaranteed_ = dimensions_of(limit.guaranteed());
+    if (limits_.empty() && guaranteed_.empty()) return;
+    name_ = quota;
     now_ = before_ = use_of_quota(state, name_);
 }
 
 void QuotaHeadroom::add(const model::AllocatedResources& resources, int times) {
-    if (limit_) now_.add(QuotaUse(resources), times);
+    if (!name_.empty()) now_.add(QuotaUse(resources), times);
 }
 
-// Whether the allocation counts against this quota. Those in other namespaces, which the plan may preempt,
-// are left out.
 bool QuotaHeadroom::counts(const AllocRecord& record) const {
-    return limit_ && takes_quota(record) && record.alloc->namespace_() == namespace_;
+    return !name_.empty() && takes_quota(record) && quota_name_of(*state_, record.brief.ns) == name_;
 }
 
 void QuotaHeadroom::release(const AllocRecord& record) {
@@ -49,27 +35,43 @@ void QuotaHeadroom::restore(const AllocRecord& record) {
     if (counts(record)) add(record.alloc->allocated_resources());
 }
 
-std::vector<std::string> QuotaHeadroom::lacks(const model::AllocatedResources* one_more) const {
+std::vector<std::string> QuotaHeadroom::lacks(const QuotaDemand& demand) const {
     std::vector<std::string> out;
-    if (!limit_) return out;
-    const auto asked = one_more ? QuotaUse(*one_more) : QuotaUse();
-    const auto check = [&](std::string_view what, std::string_view unit, int64_t limit, const auto& amount) {
-        const int64_t allowed = std::max<int64_t>(0, limit), wanted = amount(asked), used = amount(now_);
-        if (limit == 0 || used + wanted <= std::max(allowed, amount(before_))) return;
-        out.push_back(fmt::format("{} of quota {}: {}{} asked for, {} allowed, {} used", what, name_, wanted,
-                                  unit, allowed, used));
-    };
-    check("cpu", " MHz", limit_->cpu(), [](const QuotaUse& use) { return use.sum.cpu; });
-    check("cores", "", limit_->cores(), [](const QuotaUse& use) { return use.cores; });
-    check("memory", " MB", limit_->memory_mb(), [](const QuotaUse& use) { return use.sum.memory_mb; });
-    check("memory_max", " MB", limit_->memory_max_mb(),
-          [](const QuotaUse& use) { return use.sum.memory_max_mb; });
-    check("allocations", "", limit_->allocations(), [](const QuotaUse& use) { return use.allocs; });
-    for (const auto& device : limit_->devices())
-        // Unlike the other limits, a device count of 0 allows none. A device that is not listed is unlimited.
-        check(device.name(), "", device_count(device) == 0 ? -1 : static_cast<int64_t>(device_count(device)),
-              [&](const QuotaUse& use) { return devices_of(use, device); });
+    for (const auto& limit : limits_) {
+        const int64_t wanted = demand.of(limit), used = limit.of(now_);
+        if (used + wanted <= std::max(limit.amount, limit.of(before_))) continue;
+        out.push_back(fmt::format("{} of quota {}: {}{} asked for, {} allowed, {} used{}", limit.name, name_,
+                                  limit.text(wanted), limit.unit, limit.text(limit.amount), limit.text(used),
+                                  wanted > limit.amount ? kExceedsWholeQuota : ""));
+    }
     return out;
+}
+
+bool QuotaHeadroom::never_fits(const QuotaDemand& demand) const {
+    return std::ranges::any_of(limits_, [&](const auto& limit) { return demand.of(limit) > limit.amount; });
+}
+
+QuotaDimensions QuotaHeadroom::claim(const QuotaDemand& demand) const {
+    QuotaDimensions out;
+    for (const auto& guarantee : guaranteed_) {
+        const int64_t wanted = demand.of(guarantee);
+        if (wanted == 0) continue;
+        if (guarantee.of(now_) + wanted > guarantee.amount) return {};
+        out.push_back(guarantee);
+    }
+    return out;
+}
+
+bool exceeds_quota_alone(const State& state, const model::Job& job) {
+    const QuotaHeadroom headroom(state, job);
+    return !headroom.name().empty() && std::ranges::any_of(startable_demands(state, job), [&](const auto& demand) {
+        return headroom.never_fits(demand);
+    });
+}
+
+bool exceeds_quota_alone(const model::AllocationMetric& metric) {
+    const auto& messages = metric.quota_exhausted();
+    return std::any_of(messages.begin(), messages.end(), [](const auto& text) { return text.ends_with(kExceedsWholeQuota); });
 }
 
 bool waits_for_quota_alone(const model::Evaluation& eval) {
@@ -87,13 +89,13 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
     // A job with live allocations may free quota by replacing them, so it needs a full evaluation.
     if (headroom.name() != eval.quota_limit_reached() || state.job_of_live_alloc(job.namespace_(), job.id()))
         return false;
-    const bool oversubscribed = oversubscribes_memory(state, job);
+    // So does one that may free quota by preemption, or whose message names a limit that has changed.
+    if (may_preempt(state.config(), job.type()) || state.quotas.get(headroom.name())->modify_index() > eval.snapshot_index())
+        return false;
     return std::all_of(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),
                        [&](const auto& failed) {
                            const auto* group = model::find_group(job, failed.first);
-                           if (!group) return false;
-                           const auto ask = model::ask_of(*group, oversubscribed);
-                           return !headroom.lacks(&ask).empty();
+                           return group && !headroom.lacks({state, job, {{group, 1}}}).empty();
                        });
 }
 

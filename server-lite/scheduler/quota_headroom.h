@@ -4,33 +4,41 @@
 #include <string>
 #include <vector>
 
-#include "server-lite/state/state.h"
+#include "server-lite/scheduler/quota_dimension.h"
 
 namespace drover::server {
-
-// Counts the devices in use that match the limit's device name.
-int64_t devices_of(const QuotaUse& use, const model::RequestedDevice& limit);
 
 class QuotaHeadroom {
  public:
     QuotaHeadroom(const State& state, const model::Job& job);
 
-    const std::string& name() const { return name_; }  // the quota's name; empty if no limit applies
+    const std::string& name() const { return name_; }  // the quota's name; empty if it does not apply
+    bool has_guarantee() const { return !guaranteed_.empty(); }
     void add(const model::AllocatedResources& resources, int times = 1);
     void release(const AllocRecord& record);
     void restore(const AllocRecord& record);  // undoes release()
-    // Returns a message for each quota limit that the changes so far, plus `one_more`, would exceed. Each
-    // message ends with a comma and the current usage, which is the part that fluctuates. If a limit was
-    // lowered below the usage, allocations can still be replaced by ones that are no larger.
-    std::vector<std::string> lacks(const model::AllocatedResources* one_more = nullptr) const;
+    // Returns a message for each limit that the changes so far, plus `demand`, would exceed. The current usage,
+    // which fluctuates, follows a message's last comma. If a limit was lowered below the usage, allocations can
+    // still be replaced by ones that are no larger.
+    std::vector<std::string> lacks(const QuotaDemand& demand) const;
+    // Returns true if `demand` would exceed a limit even if the quota were unused.
+    bool never_fits(const QuotaDemand& demand) const;
+    // Returns the guaranteed resources that `demand` needs, or none if it exceeds the guarantee of any of them.
+    QuotaDimensions claim(const QuotaDemand& demand) const;
 
  private:
     bool counts(const AllocRecord& record) const;
 
-    std::string name_, namespace_;
-    const model::QuotaResources* limit_ = nullptr;  // points into the state
+    const State* state_;
+    std::string name_;
+    QuotaDimensions limits_, guaranteed_;
     QuotaUse before_, now_;
 };
+
+// Returns true if a gang or an allocation of the job is larger than its whole quota.
+bool exceeds_quota_alone(const State& state, const model::Job& job);
+// Returns true if a placement failed for that reason.
+bool exceeds_quota_alone(const model::AllocationMetric& metric);
 
 // Whether quota is the only reason for the evaluation's failed placements.
 bool waits_for_quota_alone(const model::Evaluation& eval);

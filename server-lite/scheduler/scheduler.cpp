@@ -45,7 +45,8 @@ model::Evaluation blocked_eval(const model::Evaluation& of, const Placer* placer
     if (placer) {
         for (const auto& [computed_class, eligible] : placer->class_eligibility())
             (*blocked.mutable_class_eligibility())[computed_class] = eligible;
-        blocked.set_escaped_computed_class(placer->escaped());
+        // An allocation that ends on any node can bring the job within its quota's guarantee.
+        blocked.set_escaped_computed_class(placer->escaped() || placer->has_guarantee());
     }
     return blocked;
 }
@@ -70,7 +71,7 @@ model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::stri
     alloc.mutable_volumes()->insert(option.volumes.begin(), option.volumes.end());
     for (const auto& victim : option.victims) {
         alloc.add_preempted_allocations(victim->alloc->id());
-        add_stop(work, *victim, "Preempted by alloc ID " + alloc.id());
+        add_stop(work, *victim, "Preempted by alloc ID " + alloc.id() + (option.reclaims ? " to reclaim guaranteed quota" : ""));
         auto& stop = *work.out.plan.mutable_stops()->rbegin();
         stop.set_desired_status(std::string(model::kAllocDesiredEvict));
         stop.set_preempted_by(alloc.id());
@@ -186,6 +187,27 @@ void note_preemptions(Work& work, model::Evaluation& eval) {
         }
 }
 
+// A victim can free capacity for later placements too, on any node. Listing it in them makes their client wait
+// until it has stopped.
+void link_shared_victims(Work& work) {
+    auto& plan = work.out.plan;
+    std::map<std::string_view, std::vector<std::string>> stopping;  // by node
+    for (auto& placed : *plan.mutable_placements()) {
+        const int own = placed.preempted_allocations_size();
+        if (const auto earlier = stopping.find(placed.node_id()); earlier != stopping.end())
+            for (const auto& id : earlier->second) placed.add_preempted_allocations(id);
+        for (int i = 0; i < own; ++i) {
+            const auto node_id = work.state.alloc(placed.preempted_allocations(i))->brief.node_id;
+            stopping[node_id].push_back(placed.preempted_allocations(i));
+        }
+    }
+    // The leader accepts plans node by node, which could stop part of a gang or exceed a quota.
+    for (const auto& placed : plan.placements())
+        for (const auto& id : placed.preempted_allocations())
+            if (work.state.alloc(id)->brief.node_id != placed.node_id()) plan.set_all_at_once(true);
+    if (!stopping.empty() && !work.placer->quota().empty()) plan.set_all_at_once(true);
+}
+
 // A deployment in several regions begins by waiting for its turn, and is evaluated again when it has that.
 void keep_only_deployment(Work& work) {
     auto& plan = work.out.plan;
@@ -232,6 +254,7 @@ void finish(Work& work) {
     if (plan.deployment().status() == model::kDeploymentPending && !eval.annotate_plan())
         keep_only_deployment(work);
     note_preemptions(work, eval);
+    link_shared_victims(work);
     eval.set_snapshot_index(work.state.index);
     if (!work.deployment_id.empty())
         eval.set_deployment_id(work.deployment_id);

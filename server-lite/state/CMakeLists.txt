@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_server_module(
   SRCS
+    accounting.cpp
     alloc_record.cpp
     canaries.cpp
     csi_plugins.cpp
@@ -11,4 +12,6 @@ drover_server_module(
     scores.cpp
     state.cpp
     state_store.cpp
+    usage_report.cpp
+    usage_series.cpp
 )

@@ -8,7 +8,8 @@ QuotaUse::QuotaUse(const model::AllocatedResources& of_one) : allocs(1), sum(mod
     for (const auto& [name, task] : of_one.tasks()) {
         cores += task.cpu().reserved_cores_size();
         for (const auto& device : task.devices())
-            devices[{device.vendor(), device.type(), device.name()}] += device.device_ids_size();
+            devices[{device.vendor(), device.type(), device.name()}] +=
+                device.device_ids_size() * device_parts(device.share());
     }
 }
 

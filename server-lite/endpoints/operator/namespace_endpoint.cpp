@@ -7,7 +7,7 @@
 #include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/membership/members.h"
-#include "server-lite/scheduler/quota_headroom.h"
+#include "server-lite/scheduler/quota_dimension.h"
 
 namespace drover::server {
 namespace {
@@ -105,8 +105,11 @@ void fill_usage(const State& state, const std::string& region, const model::Quot
         for (const auto& device : limit.region_limit().devices()) {
             auto& shown = *amounts.add_devices();
             shown.set_name(device.name());
-            shown.set_count(static_cast<uint64_t>(devices_of(use, device)));
+            shown.set_count(static_cast<uint64_t>((devices_of(use, device) + kDeviceParts - 1) / kDeviceParts));
         }
+        for (const auto* resources : {&limit.region_limit(), &limit.guaranteed()})
+            for (const auto& device : resources->devices())
+                (*out.mutable_devices())[device.name()] = static_cast<double>(devices_of(use, device)) / kDeviceParts;
     }
 }
 

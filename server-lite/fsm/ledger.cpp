@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/fsm/ledger.h"
+
+#include "base/clock.h"
+#include "server-lite/fsm/state_writer.h"
+#include "server-lite/state/accounting.h"
+#include "server-lite/state/feature_level.h"
+#include "server-lite/state/usage_series.h"
+
+namespace drover::server {
+namespace {
+
+constexpr uint32_t kAccountingLevel = 2;
+constexpr double kAssumedCoreMhz = 1000;     // for a node that reports no core count
+constexpr double kChargedUnitsMax = 100'000;  // per allocation, so that sums cannot overflow
+
+// Counts the devices, such as MIG instances, into which the card at this PCI address is partitioned.
+int partitions_of_card(const model::Node& node, const std::string& card) {
+    int count = 0;
+    for (const auto& group : node.node_resources().devices())
+        for (const auto& device : group.instances()) count += device.locality().pci_bus_id() == card;
+    return card.empty() ? 1 : std::max(1, count);
+}
+
+UsageRate rate_on_node(const model::AllocatedResources& resources, const model::Node& node) {
+    int64_t parts = 0;
+    for (const auto& [name, task] : resources.tasks())
+        for (const auto& device : task.devices())
+            for (int i = 0; device.type() == "gpu" && i < device.device_ids_size(); ++i)
+                parts += device_parts(device.share()) /
+                         (i < device.cards_size() ? partitions_of_card(node, device.cards(i)) : 1);
+    const auto& cpu = node.node_resources().cpu();
+    const double core_mhz = cpu.total_cpu_cores() > 0 && cpu.cpu_shares() > 0
+                                ? static_cast<double>(cpu.cpu_shares()) / cpu.total_cpu_cores()
+                                : kAssumedCoreMhz;
+    const auto milli = [](double units) -> int64_t {
+        return std::llround(std::clamp(units, 0.0, kChargedUnitsMax) * kMilliPerUnit);
+    };
+    // At least one millicore, so that a rate of 0 always means "not charged".
+    return {milli(static_cast<double>(parts) / kDeviceParts),
+            std::max<int64_t>(1, milli(static_cast<double>(model::comparable(resources).cpu) / core_mhz))};
+}
+
+// Periodic and dispatched jobs are charged to their parent.
+std::string_view charged_job(const AllocRecord& record) {
+    return record.job && !record.job->parent_id().empty() ? std::string_view(record.job->parent_id())
+                                                          : record.brief.job_id;
+}
+
+std::shared_ptr<cmd::UsageAccount> settled_copy(const State& state, const std::string& ns, const std::string& job,
+                                                int64_t now) {
+    auto account = std::make_shared<cmd::UsageAccount>();
+    if (const auto stored = state.usage_accounts.get(job_key(ns, job))) *account = *stored;
+    account->set_namespace_(ns);
+    account->set_job_id(job);
+    settle_account(*account, now);
+    return account;
+}
+
+void remove_longest_idle_account(StateWriter& writer, const std::string& ns) {
+    std::string oldest;
+    writer.state().usage_accounts.index(UsageAccounts::ByActivity)
+        .scan_prefix(pair_key(ns, ""), [&](std::string_view, const Rows<UsageAccounts>::Keys& keys) {
+            keys.each([&](std::string_view key, std::monostate) {
+                oldest = key;
+                return false;
+            });
+            return false;
+        });
+    writer.remove<UsageAccounts>(oldest);
+}
+
+}  // namespace
+
+void Ledger::note(const State& state, const AllocRecord* before, AllocRecord* after,
+                  const model::Allocation* parsed) {
+    const bool was_charged = before && before->rate.millicores > 0;
+    if (after && holds_resources(*after) && state::feature_level(state) >= kAccountingLevel) {
+        if (was_charged) {
+            after->rate = before->rate;
+            if (charged_job(*before) == charged_job(*after)) return;
+        } else {
+            std::optional<model::Allocation> own;
+            if (!parsed) parsed = &own.emplace(after->alloc.without(kAllocMetrics | kAllocTasks));
+            const auto node = state.node(after->brief.node_id);
+            after->rate = rate_on_node(parsed->allocated_resources(), node ? *node : model::Node::default_instance());
+        }
+        add(*after, 1);
+    }
+    if (was_charged) add(*before, -1);
+}
+
+void Ledger::add(const AllocRecord& record, int sign) {
+    auto& change = changes_[std::string(record.brief.ns)][std::string(charged_job(record))];
+    change.milligpus += sign * record.rate.milligpus;
+    change.millicores += sign * record.rate.millicores;
+}
+
+void Ledger::commit(StateWriter& writer) {
+    const auto& state = writer.state();
+    for (const auto& [ns, jobs] : changes_) {
+        const auto total = settled_copy(state, ns, "", writer.time() / kSecond);
+        int64_t idle = total->idle_jobs();
+        for (const auto& [job, change] : jobs) {
+            // Use the total's time, which never goes back, so that the jobs add up to the total.
+            const auto account = settled_copy(state, ns, job, total->settled_at());
+            if (account->millicores() == 0 && state.usage_accounts.find(job_key(ns, job))) --idle;
+            for (auto* each : {account.get(), total.get()}) {
+                each->set_milligpus(each->milligpus() + change.milligpus);
+                each->set_millicores(each->millicores() + change.millicores);
+            }
+            if (account->millicores() == 0) ++idle;
+            writer.put<UsageAccounts>(account);
+        }
+        for (; idle > kIdleJobAccountsMax; --idle) remove_longest_idle_account(writer, ns);
+        total->set_idle_jobs(idle);
+        writer.put<UsageAccounts>(total);
+    }
+    changes_.clear();
+}
+
+void start_accounting(StateWriter& writer) {
+    auto& state = writer.state();
+    if (state::feature_level(state) < kAccountingLevel) return;
+    Ledger ledger;
+    Rows<Allocs>(state.allocs).each([&](std::string_view, const AllocPtr& record) {
+        if (!holds_resources(*record) || record->rate.millicores > 0) return;
+        const auto charged = std::make_shared<AllocRecord>(record->alloc.bytes(), record->job, record->handed_over);
+        ledger.note(state, nullptr, charged.get(), nullptr);
+        writer.put<Allocs>(charged);
+    });
+    ledger.commit(writer);
+}
+
+void prune_accounts(StateWriter& writer) {
+    const auto accounts = writer.state().usage_accounts;
+    auto deleted = accounts.in(UsageAccounts::ByActivity, UsageAccounts::kTotals);
+    // A namespace whose allocations are still stopping is pruned at the next deletion.
+    std::erase_if(deleted, [&](const auto& total) {
+        return total->millicores() > 0 || writer.state().namespaces.get(total->namespace_());
+    });
+    std::ranges::stable_sort(deleted, std::greater(), [](const auto& total) { return total->settled_at(); });
+    for (size_t i = 0; i < deleted.size(); ++i) {
+        const bool keep_total = i < kDeletedNamespaceAccountsMax;
+        accounts.scan_prefix(UsageAccounts::key(*deleted[i]), [&](std::string_view key, const auto& account) {
+            if (!keep_total || !account->job_id().empty()) writer.remove<UsageAccounts>(key);
+        });
+        if (!keep_total || deleted[i]->idle_jobs() == 0) continue;
+        const auto total = std::make_shared<cmd::UsageAccount>(*deleted[i]);
+        total->clear_idle_jobs();
+        writer.put<UsageAccounts>(total);
+    }
+}
+
+}  // namespace drover::server

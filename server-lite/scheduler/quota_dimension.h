@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// The resources that a quota limits or guarantees, and how much of each a placement needs. Pure.
+#pragma once
+#include <map>
+#include <string>
+#include <vector>
+
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+// Returns the usage of the devices that match the limit's name, in kDeviceParts per device.
+int64_t devices_of(const QuotaUse& use, const model::RequestedDevice& limit);
+
+// One amount in a quota. Points into the quota.
+struct QuotaDimension {
+    std::string_view name, unit;
+    int64_t amount = 0;
+    int64_t (*scalar)(const QuotaUse&) = nullptr;
+    const model::RequestedDevice* device = nullptr;  // set instead of `scalar`
+
+    int64_t of(const QuotaUse& use) const { return device ? devices_of(use, *device) : scalar(use); }
+    std::string text(int64_t value) const;
+};
+using QuotaDimensions = std::vector<QuotaDimension>;
+
+// Lists the amounts that are set.
+QuotaDimensions dimensions_of(const model::QuotaResources& resources);
+
+// Returns the name of the namespace's quota, or an empty string.
+std::string_view quota_name_of(const State& state, std::string_view ns);
+// Returns the quota's entry for a region, or an empty one.
+const model::QuotaLimit& quota_limit_in(const State& state, std::string_view quota, std::string_view region);
+
+using GroupCounts = std::map<const model::TaskGroup*, int64_t>;
+
+// What allocations that start together need. Device models and shares depend on the node, so allocations that
+// have no node yet count with the least that they could use.
+struct QuotaDemand {
+    const State& state;
+    const model::Job& job;
+    GroupCounts unplaced = {};
+    QuotaUse placed = {};
+    const model::Node* node = nullptr;  // if set, assume this node's devices where they match
+
+    int64_t of(const QuotaDimension& dimension) const;
+};
+
+// Returns the smallest sets of allocations that the job can start: each gang, and one of each other group.
+std::vector<QuotaDemand> startable_demands(const State& state, const model::Job& job);
+
+}  // namespace drover::server
