@@ -95,12 +95,16 @@ void delete_quota(const ExchangePtr& exchange) {
 }
 
 Result<int64_t> parse_report_time(std::string_view name, const std::string& text) {
-    if (auto time = parse_rfc3339(text.find(':') == std::string::npos ? text + "T00:00:00Z" : text)) return time;
-    return make_error(Code::InvalidArgument, "invalid {} {:?}: expected YYYY-MM-DD or an RFC 3339 time", name, text);
+    if (auto time = parse_rfc3339(text.find(':') == std::string::npos ? text + "T00:00:00Z" : text))
+        return time;
+    return make_error(Code::InvalidArgument, "invalid {} {:?}: expected YYYY-MM-DD or an RFC 3339 time", name,
+                      text);
 }
 
 Status read_report_options(const ExchangePtr& exchange, cluster::UsageReportRequest& request) {
-    const auto option = [&](std::string_view name) { return valid_utf8(std::string(exchange->request.param_or(name, ""))); };
+    const auto option = [&](std::string_view name) {
+        return valid_utf8(std::string(exchange->request.param_or(name, "")));
+    };
     const auto by = option("by");
     if (!by.empty() && by != "namespace" && by != "job")
         return make_error(Code::InvalidArgument, "cannot group by {:?}: expected namespace or job", by);
@@ -121,8 +125,10 @@ Status read_report_options(const ExchangePtr& exchange, cluster::UsageReportRequ
 void get_usage_report(const ExchangePtr& exchange) {
     cluster::UsageReportRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
-    if (const auto read = read_report_options(exchange, request); !read) return exchange->fail(400, read.error().message());
-    ask<cluster::UsageReport>(exchange, "Accounting.Report", std::move(request), answer_read<cluster::UsageReport>);
+    if (const auto read = read_report_options(exchange, request); !read)
+        return exchange->fail(400, read.error().message());
+    ask<cluster::UsageReport>(exchange, "Accounting.Report", std::move(request),
+                              answer_read<cluster::UsageReport>);
 }
 
 constexpr Route kNamespaceRoutes[] = {

@@ -60,7 +60,8 @@ Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out
         const auto text = in.text("fair-share-weight");
         const auto weight = parse_double(text);
         if (!weight || !std::isfinite(*weight))
-            return make_error(Code::InvalidArgument, "invalid -fair-share-weight {:?}: expected a number", text);
+            return make_error(Code::InvalidArgument, "invalid -fair-share-weight {:?}: expected a number",
+                              text);
         out.set_fair_share_weight(*weight);
     }
     return {};
@@ -154,7 +155,8 @@ std::vector<Command> namespace_commands() {
                         "With a name, only the settings given as flags change.",
          .flags = {{"description", kText, "A description of the namespace."},
                    {"quota", kText, "The quota to attach; an empty value detaches it."},
-                   {"fair-share-weight", kText, "The share of a busy cluster, relative to other namespaces. Default: 1."},
+                   {"fair-share-weight", kText,
+                    "The share of a busy cluster, relative to other namespaces. Default: 1."},
                    {"json", kBool, "Parse the input as JSON instead of HCL."}},
          .args = one_argument("<input>"),
          .run = namespace_apply},

@@ -36,10 +36,13 @@ Row limit_row(const model::QuotaLimit& limit, const model::QuotaResources* used,
             join(devices, ", ")};
 }
 
-void add_guarantee_rows(const model::QuotaLimit& limit, const model::QuotaResources* used, const DeviceUsage& devices, std::vector<Row>& rows) {
+void add_guarantee_rows(const model::QuotaLimit& limit, const model::QuotaResources* used,
+                        const DeviceUsage& devices, std::vector<Row>& rows) {
     const auto add = [&](const std::string& resource, auto guaranteed, auto in_use) {
         if (guaranteed == 0) return;
-        const auto cell = [&](double amount) { return used ? fmt::format("{}", std::round(amount * 1000) / 1000) : "-"; };
+        const auto cell = [&](double amount) {
+            return used ? fmt::format("{}", std::round(amount * 1000) / 1000) : "-";
+        };
         const auto amount = static_cast<double>(in_use);
         rows.push_back({limit.region(), resource, std::to_string(guaranteed), cell(amount),
                         cell(std::max(0.0, amount - static_cast<double>(guaranteed)))});

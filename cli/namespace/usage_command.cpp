@@ -65,18 +65,20 @@ std::vector<Command> usage_commands() {
         {.name = "usage",
          .synopsis = "Reports GPU and CPU hours by namespace, job and period",
          .usage = "[options]",
-         .description = "Counts allocated resources, including those of running and garbage-collected jobs. Without "
-                        "a namespace, reports on all that the token may read. Periods are in UTC.",
-         .flags = {{"by", kText, "Group by \"namespace\" or \"job\".", "namespace"},
-                   {"job", kText, "Report only the job with this ID."},
-                   {"period", kText, "Show a row per \"hour\", \"day\" or \"month\". Default: totals."},
-                   {"start", kText,
-                    "The start of the range, as YYYY-MM-DD or an RFC 3339 time. Default: 30 days before the end; "
-                    "24 hours or 12 months with those periods."},
-                   {"end", kText, "The end of the range, which is excluded. Default: now."},
-                   {"csv", kBool, "Print the result as CSV."},
-                   kJson,
-                   kTemplate},
+         .description =
+             "Counts allocated resources, including those of running and garbage-collected jobs. Without "
+             "a namespace, reports on all that the token may read. Periods are in UTC.",
+         .flags =
+             {{"by", kText, "Group by \"namespace\" or \"job\".", "namespace"},
+              {"job", kText, "Report only the job with this ID."},
+              {"period", kText, "Show a row per \"hour\", \"day\" or \"month\". Default: totals."},
+              {"start", kText,
+               "The start of the range, as YYYY-MM-DD or an RFC 3339 time. Default: 30 days before the end; "
+               "24 hours or 12 months with those periods."},
+              {"end", kText, "The end of the range, which is excluded. Default: now."},
+              {"csv", kBool, "Print the result as CSV."},
+              kJson,
+              kTemplate},
          .run = show_usage_report},
     };
 }

@@ -57,7 +57,8 @@ std::string quota_refusal(const State& state, const cmd::Plan& plan) {
     return lacks.empty() ? "" : lacks.front();
 }
 
-// Since the plan was made, another may have reclaimed what a victim had borrowed, or added to a victim's gang.
+// Since the plan was made, another may have reclaimed what a victim had borrowed, or added to a victim's
+// gang.
 std::string preemption_refusal(const State& state, const cmd::Plan& plan) {
     std::set<std::string_view> unchecked;
     for (const auto& stop : plan.stops())

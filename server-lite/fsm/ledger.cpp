@@ -11,7 +11,7 @@ namespace drover::server {
 namespace {
 
 constexpr uint32_t kAccountingLevel = 2;
-constexpr double kAssumedCoreMhz = 1000;     // for a node that reports no core count
+constexpr double kAssumedCoreMhz = 1000;      // for a node that reports no core count
 constexpr double kChargedUnitsMax = 100'000;  // per allocation, so that sums cannot overflow
 
 // Counts the devices, such as MIG instances, into which the card at this PCI address is partitioned.
@@ -47,8 +47,8 @@ std::string_view charged_job(const AllocRecord& record) {
                                                           : record.brief.job_id;
 }
 
-std::shared_ptr<cmd::UsageAccount> settled_copy(const State& state, const std::string& ns, const std::string& job,
-                                                int64_t now) {
+std::shared_ptr<cmd::UsageAccount> settled_copy(const State& state, const std::string& ns,
+                                                const std::string& job, int64_t now) {
     auto account = std::make_shared<cmd::UsageAccount>();
     if (const auto stored = state.usage_accounts.get(job_key(ns, job))) *account = *stored;
     account->set_namespace_(ns);
@@ -59,7 +59,8 @@ std::shared_ptr<cmd::UsageAccount> settled_copy(const State& state, const std::s
 
 void remove_longest_idle_account(StateWriter& writer, const std::string& ns) {
     std::string oldest;
-    writer.state().usage_accounts.index(UsageAccounts::ByActivity)
+    writer.state()
+        .usage_accounts.index(UsageAccounts::ByActivity)
         .scan_prefix(pair_key(ns, ""), [&](std::string_view, const Rows<UsageAccounts>::Keys& keys) {
             keys.each([&](std::string_view key, std::monostate) {
                 oldest = key;
@@ -83,7 +84,8 @@ void Ledger::note(const State& state, const AllocRecord* before, AllocRecord* af
             std::optional<model::Allocation> own;
             if (!parsed) parsed = &own.emplace(after->alloc.without(kAllocMetrics | kAllocTasks));
             const auto node = state.node(after->brief.node_id);
-            after->rate = rate_on_node(parsed->allocated_resources(), node ? *node : model::Node::default_instance());
+            after->rate =
+                rate_on_node(parsed->allocated_resources(), node ? *node : model::Node::default_instance());
         }
         add(*after, 1);
     }
@@ -125,7 +127,8 @@ void start_accounting(StateWriter& writer) {
     Ledger ledger;
     Rows<Allocs>(state.allocs).each([&](std::string_view, const AllocPtr& record) {
         if (!holds_resources(*record) || record->rate.millicores > 0) return;
-        const auto charged = std::make_shared<AllocRecord>(record->alloc.bytes(), record->job, record->handed_over);
+        const auto charged =
+            std::make_shared<AllocRecord>(record->alloc.bytes(), record->job, record->handed_over);
         ledger.note(state, nullptr, charged.get(), nullptr);
         writer.put<Allocs>(charged);
     });

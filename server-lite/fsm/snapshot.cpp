@@ -134,7 +134,8 @@ State StateReader::take(uint64_t changed_at) {
             auto alloc = record->alloc.whole();
             alloc.set_modify_index(changed_at);
             alloc.set_alloc_modify_index(changed_at);
-            const auto raised = std::make_shared<AllocRecord>(packed_alloc(alloc), record->job, record->handed_over);
+            const auto raised =
+                std::make_shared<AllocRecord>(packed_alloc(alloc), record->job, record->handed_over);
             raised->rate = record->rate;
             state_.allocs.put(raised);
         }

@@ -298,8 +298,7 @@ void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* 
 
 void StateWriter::put_alloc(const model::Allocation& alloc, JobPtr job, bool handed_over,
                             std::string_view rest) {
-    const auto record =
-        std::make_shared<AllocRecord>(packed_alloc(alloc, rest), std::move(job), handed_over);
+    const auto record = std::make_shared<AllocRecord>(packed_alloc(alloc, rest), std::move(job), handed_over);
     auto before = s_.allocs.put(record);
     ledger_.note(s_, before.get(), record.get(), rest.empty() ? &alloc : nullptr);
     count_resources(before.get(), record.get(), rest.empty() ? &alloc : nullptr);

@@ -86,7 +86,7 @@ class Placements {
     }
 
     // False: there was no room.
-    bool place(const PlaceWish& wish) {
+    bool place(const PlaceWish& wish, const GroupCounts& rest_of_gang = {}) {
         const auto& group = *wish.group;
         // The first failure speaks for the rest of the group, except for those that make room themselves.
         if (work_.failed.contains(group.name()) && !makes_room(wish)) {
@@ -102,6 +102,7 @@ class Placements {
         if (recovers && holds_resources(*wish.previous) && !wish.previous->brief.server_terminal)
             request.held_node = wish.previous->alloc->node_id();
         if (recovers && restarts_in_place(wish)) request.preferred_node = request.held_node;
+        request.rest_of_gang = rest_of_gang;
         if (steer_) steer_(placer, request);
         model::AllocationMetric metric;
         auto option = placer.select(request, metric);
@@ -174,8 +175,14 @@ class Placements {
         }
         const int placements = plan_.placements_size(), stops = plan_.stops_size(),
                   olds = plan_.as_before_size();
+        GroupCounts rest;  // members that replace an allocation inherit its quota
+        for (const auto* wish : wishes) rest[wish->group] += !makes_room(*wish);
+        const auto place_member = [&](const PlaceWish& wish) {
+            rest[wish.group] -= !makes_room(wish);
+            return place(wish, rest);
+        };
         size_t placed = 0;
-        while (placed < wishes.size() && place(*wishes[placed]) &&
+        while (placed < wishes.size() && place_member(*wishes[placed]) &&
                (may_preempt || plan_.placements().rbegin()->preempted_allocations().empty()))
             ++placed;
         if (placed == wishes.size()) return placed;
@@ -199,6 +206,7 @@ class Placements {
             auto& metric = work_.failed.at(wish->group->name());
             if (wish->group->name() != lacking)
                 *metric.mutable_quota_exhausted() = work_.failed.at(lacking).quota_exhausted();
+            if (!metric.quota_exhausted().empty()) continue;  // that message covers the whole gang
             auto& shortage = *metric.add_shortages();
             shortage.set_what(fmt::format("gang {}", gang));
             shortage.add_found(fmt::format("room for {} of its {} allocations{}, then none for group {}",

@@ -136,16 +136,20 @@ class Placer {
     // place_evict.cpp: preemption. `claim` is what the job may reclaim; see QuotaHeadroom::claim().
     bool evicts() const { return preempts_ || has_guarantee(); }
     QuotaDemand demand(const PlaceRequest& request, const PlaceOption* option = nullptr) const;
-    bool may_evict(const Victim& victim, const QuotaDimensions& claim, std::span<const VictimPtr> taken) const;
+    QuotaDimensions claim_on(const PlaceRequest& request, const Column& column) const;
+    bool may_evict(const Victim& victim, const QuotaDimensions& claim,
+                   std::span<const VictimPtr> taken) const;
     std::vector<AllocPtr> preemptible(const Column& column) const;  // by priority, even if that is disabled
     std::vector<VictimPtr> victims_on(const Column& column, const QuotaDimensions& claim) const;
     Eviction eviction(const PlaceRequest& request, const GroupView& group, const Column& column);
     std::optional<PlaceOption> evict(const PlaceRequest& request, const Column& column,
                                      model::AllocationMetric& metric);
     std::optional<PlaceOption> evict_somewhere(const PlaceRequest& request, model::AllocationMetric& metric);
-    std::vector<AllocPtr> quota_victims(QuotaHeadroom headroom, const QuotaDemand& needed, const std::vector<AllocPtr>& chosen);
+    std::vector<AllocPtr> quota_victims(QuotaHeadroom headroom, const QuotaDemand& needed,
+                                        const std::vector<AllocPtr>& chosen);
     // Adds the victims that bring `option` within the quota, or returns the limits that it exceeds.
-    std::vector<std::string> fit_quota(const PlaceRequest& request, std::optional<PlaceOption>& option, model::AllocationMetric& metric);
+    std::vector<std::string> fit_quota(const PlaceRequest& request, std::optional<PlaceOption>& option,
+                                       model::AllocationMetric& metric);
 
     // place_explain.cpp: why there was no place, in numbers; see shortage.h
     void explain(const PlaceRequest& request, model::AllocationMetric& metric);

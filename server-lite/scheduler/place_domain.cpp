@@ -13,7 +13,7 @@ void Placer::confine(const std::vector<size_t>& members, std::string reason) {
 }
 
 bool Placer::may_evict(const model::TaskGroup&) {
-    return preempts_;
+    return evicts();
 }
 
 std::vector<int64_t> Placer::capacity(const model::TaskGroup& group, const std::vector<std::string>& names,
@@ -26,7 +26,9 @@ std::vector<int64_t> Placer::capacity(const model::TaskGroup& group, const std::
         std::optional<NodeUsage> changed;  // full nodes need no copy
         const auto edit = [&]() -> NodeUsage& { return changed ? *changed : changed.emplace(*column.usage); };
         if (preempting)
-            for (const auto& victim : preemptible(column)) subtract_usage(edit(), *victim->alloc);
+            for (const auto& victim : victims_on(column, claim_on({.group = &group}, column)))
+                for (const auto& record : victim->on(column.node->id()))
+                    subtract_usage(edit(), *record->alloc);
         for (const auto& name : names) {
             v.volumes.set_name(name);
             const NodeUsage& usage = changed ? *changed : *column.usage;

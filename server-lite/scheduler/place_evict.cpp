@@ -26,12 +26,22 @@ NodeUsage usage_without(NodeUsage usage, const std::vector<VictimPtr>& victims, 
 
 QuotaDemand Placer::demand(const PlaceRequest& request, const PlaceOption* option) const {
     QuotaDemand out{state_, job_, request.rest_of_gang};
-    if (option) out.placed = QuotaUse(option->resources);
-    else ++out.unplaced[request.group];
+    if (option)
+        out.placed = QuotaUse(option->resources);
+    else
+        ++out.unplaced[request.group];
     return out;
 }
 
-bool Placer::may_evict(const Victim& victim, const QuotaDimensions& claim, std::span<const VictimPtr> taken) const {
+QuotaDimensions Placer::claim_on(const PlaceRequest& request, const Column& column) const {
+    if (!quota_.has_guarantee()) return {};
+    auto needed = demand(request);
+    needed.node = column.node.get();
+    return quota_.claim(needed);
+}
+
+bool Placer::may_evict(const Victim& victim, const QuotaDimensions& claim,
+                       std::span<const VictimPtr> taken) const {
     if (!claim.empty() && (victim.first().brief.server_terminal || guarantees_.borrows(victim, claim, taken)))
         return true;
     return preempts_ && is_preemptible(victim.first(), job_) && !guarantees_.protects(victim, taken);
@@ -56,23 +66,20 @@ std::vector<VictimPtr> Placer::victims_on(const Column& column, const QuotaDimen
             preempted_.contains(record->alloc->id()))
             return;
         auto victim = victims_.of(record);
-        if (std::ranges::find(out, victim) == out.end() && may_evict(*victim, claim, {})) out.push_back(std::move(victim));
+        if (std::ranges::find(out, victim) == out.end() && may_evict(*victim, claim, {}))
+            out.push_back(std::move(victim));
     });
     // Among equal borrowers, the newest loses the least work.
     if (!claim.empty())
-        std::ranges::stable_sort(out, std::greater(), [](const auto& one) { return one->first().brief.create_index; });
+        std::ranges::stable_sort(out, std::greater(),
+                                 [](const auto& one) { return one->first().brief.create_index; });
     return out;
 }
 
 Placer::Eviction Placer::eviction(const PlaceRequest& request, const GroupView& v, const Column& column) {
     Eviction out;
     out.known = true;
-    QuotaDimensions claim;
-    if (quota_.has_guarantee()) {
-        auto needed = demand(request);
-        needed.node = column.node.get();
-        claim = quota_.claim(needed);
-    }
+    const auto claim = claim_on(request, column);
     PreemptionInput input;
     input.candidates = victims_on(column, claim);
     if (input.candidates.empty()) return out;
@@ -86,10 +93,14 @@ Placer::Eviction Placer::eviction(const PlaceRequest& request, const GroupView& 
         return found == preempted_of_.end() ? 0 : found->second;
     };
     input.fits = [&](const NodeUsage& usage) { return room(v, column, usage).exhausted.empty(); };
-    input.allowed = [&](const Victim& victim, std::span<const VictimPtr> taken) { return may_evict(victim, claim, taken); };
+    input.allowed = [&](const Victim& victim, std::span<const VictimPtr> taken) {
+        return may_evict(victim, claim, taken);
+    };
     input.rank = [&](const Victim& victim) {
         const int64_t priority = victim_priority(victim.first());
-        return claim.empty() || priority == 0 || guarantees_.borrows(victim, claim) ? priority : priority + kNotBorrowedRank;
+        return claim.empty() || priority == 0 || guarantees_.borrows(victim, claim)
+                   ? priority
+                   : priority + kNotBorrowedRank;
     };
     out.victims = choose_victims(input);
     for (const auto& victim : out.victims) {
@@ -160,7 +171,8 @@ std::vector<AllocPtr> Placer::quota_victims(QuotaHeadroom headroom, const QuotaD
     std::vector<VictimPtr> taken;
     bool enough = false;
     for (const auto& victim : *quota_candidates_) {
-        if (preempted_.contains(victim->first().alloc->id()) || std::ranges::count(chosen, victim->allocs.front()) > 0)
+        if (preempted_.contains(victim->first().alloc->id()) ||
+            std::ranges::count(chosen, victim->allocs.front()) > 0)
             continue;
         for (const auto& record : victim->allocs) headroom.release(*record);
         taken.push_back(victim);
@@ -185,7 +197,8 @@ std::vector<std::string> Placer::fit_quota(const PlaceRequest& request, std::opt
     const auto needed = demand(request, option ? &*option : nullptr);
     auto lacks = quota_.lacks(needed);
     if (lacks.empty()) return {};
-    if (!option) return quota_.never_fits(needed) && request.only_node.empty() ? lacks : std::vector<std::string>();
+    if (!option)
+        return quota_.never_fits(needed) && request.only_node.empty() ? lacks : std::vector<std::string>();
     auto headroom = quota_;
     for (const auto& record : option->victims) headroom.release(*record);
     if (headroom.lacks(needed).empty()) return {};

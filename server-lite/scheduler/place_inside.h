@@ -63,11 +63,11 @@ struct Placer::Eviction {
     bool known = false;
     std::vector<VictimPtr> victims;  // empty if preemption does not help
     // The cost, most significant first.
-    int64_t rank = 0;  // the victims' highest; see PreemptionInput
+    int64_t rank = 0;      // the victims' highest; see PreemptionInput
     size_t elsewhere = 0;  // gang members on other nodes
     size_t allocs = 0;
     uint64_t age = 0;  // of the oldest victim, in log entries; only when reclaiming
-    Scored scored;  // without the victims
+    Scored scored;     // without the victims
 };
 
 // Nodes that take no allocation of a group, counted as metrics show them.

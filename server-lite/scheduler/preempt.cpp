@@ -34,7 +34,8 @@ double parallel_penalty(const AllocRecord& record, int64_t preempted) {
 std::string_view gang_preempted_with(const AllocRecord& record) {
     if (!takes_quota(record)) return {};
     const auto* group = model::find_group(*record.job, record.alloc->task_group());
-    return group && model::recovers_together(*record.job, group->name()) ? std::string_view(group->gang()) : std::string_view();
+    return group && model::recovers_together(*record.job, group->name()) ? std::string_view(group->gang())
+                                                                         : std::string_view();
 }
 
 struct NodeCandidate {
@@ -48,15 +49,17 @@ struct NodeCandidate {
     }
 };
 
-// Takes the cheapest candidates until the allocation fits. `only_allowed` skips those that the earlier victims
-// have brought within their guarantee.
-std::vector<VictimPtr> take_cheapest(const PreemptionInput& input, std::vector<NodeCandidate> left, bool only_allowed) {
+// Takes the cheapest candidates until the allocation fits. `only_allowed` skips those that the earlier
+// victims have brought within their guarantee.
+std::vector<VictimPtr> take_cheapest(const PreemptionInput& input, std::vector<NodeCandidate> left,
+                                     bool only_allowed) {
     auto usage = input.usage;
     auto missing = input.missing;
     const auto cost = [&](const NodeCandidate& one) {
-        return std::tuple(one.rank, one.victim->allocs.size() - one.local.size(),
-                          size_distance(missing, one.held) + parallel_penalty(one.victim->first(), one.preempted),
-                          one.local.size());
+        return std::tuple(
+            one.rank, one.victim->allocs.size() - one.local.size(),
+            size_distance(missing, one.held) + parallel_penalty(one.victim->first(), one.preempted),
+            one.local.size());
     };
     std::vector<VictimPtr> victims;
     while (!input.fits(usage)) {
@@ -121,12 +124,15 @@ VictimPtr Victims::of(const AllocPtr& record) const {
         victim->allocs = {record};
     } else {
         victim->allocs = state_.job_allocs(record->brief.ns, record->brief.job_id);
-        std::erase_if(victim->allocs, [&](const AllocPtr& other) { return gang_preempted_with(*other) != gang; });
-        std::ranges::stable_sort(victim->allocs, std::greater(), [](const AllocPtr& one) { return one->job->priority(); });
+        std::erase_if(victim->allocs,
+                      [&](const AllocPtr& other) { return gang_preempted_with(*other) != gang; });
+        std::ranges::stable_sort(victim->allocs, std::greater(),
+                                 [](const AllocPtr& one) { return one->job->priority(); });
         for (const auto& member : victim->allocs) gangs_[member.get()] = victim;
     }
     if (!state_.quotas.empty() && takes_quota(*record))
-        for (const auto& member : victim->allocs) victim->use.add(QuotaUse(member->alloc->allocated_resources()));
+        for (const auto& member : victim->allocs)
+            victim->use.add(QuotaUse(member->alloc->allocated_resources()));
     return victim;
 }
 
@@ -138,9 +144,11 @@ std::vector<VictimPtr> Victims::in_quota(std::string_view quota, const model::Jo
         if (auto victim = of(record); victim->allocs.front() == record) out.push_back(std::move(victim));
     };
     for (const auto& ns : state_.namespaces.in(Namespaces::ByQuota, quota))
-        state_.allocs.index(Allocs::ByJob).scan_prefix(job_key(ns->name(), ""), [&](std::string_view, const auto& ids) { ids.each(add); });
+        state_.allocs.index(Allocs::ByJob)
+            .scan_prefix(job_key(ns->name(), ""), [&](std::string_view, const auto& ids) { ids.each(add); });
     std::ranges::stable_sort(out, {}, [&](const VictimPtr& one) {
-        return std::tuple(victim_priority(one->first()), one->allocs.size(), state_.index - one->first().brief.create_index);
+        return std::tuple(victim_priority(one->first()), one->allocs.size(),
+                          state_.index - one->first().brief.create_index);
     });
     return out;
 }
@@ -149,16 +157,19 @@ std::vector<VictimPtr> choose_victims(const PreemptionInput& input) {
     NodeUsage alone = input.usage;
     std::vector<NodeCandidate> candidates;
     for (const auto& victim : input.candidates) {
-        NodeCandidate one{victim, victim->on(input.node_id), {}, input.rank(*victim), input.preempted(victim->first())};
+        NodeCandidate one{
+            victim, victim->on(input.node_id), {}, input.rank(*victim), input.preempted(victim->first())};
         for (const auto& record : one.local) one.held.add(model::comparable(*record->alloc));
         one.leave(alone);
         candidates.push_back(std::move(one));
     }
     if (candidates.empty() || !input.fits(alone)) return {};
-    // Check guarantees after sparing first: a victim that is spared later could use up what its quota has borrowed.
+    // Check guarantees after sparing first: a victim that is spared later could use up what its quota has
+    // borrowed.
     auto victims = take_cheapest(input, candidates, false);
     for (size_t i = 1; i < victims.size(); ++i)
-        if (!input.allowed(*victims[i], {victims.data(), i})) return take_cheapest(input, std::move(candidates), true);
+        if (!input.allowed(*victims[i], {victims.data(), i}))
+            return take_cheapest(input, std::move(candidates), true);
     return victims;
 }
 

@@ -35,7 +35,8 @@ class Victims {
  public:
     explicit Victims(const State& state) : state_(state) {}
     VictimPtr of(const AllocPtr& record) const;
-    // Lists the quota's victims that `job` outranks: the lowest priority first, then the smallest and the newest.
+    // Lists the quota's victims that `job` outranks: the lowest priority first, then the smallest and the
+    // newest.
     std::vector<VictimPtr> in_quota(std::string_view quota, const model::Job& job) const;
 
  private:
@@ -56,9 +57,9 @@ struct PreemptionInput {
     std::function<bool(const Victim&, std::span<const VictimPtr>)> allowed;
 };
 
-// Chooses the victims on a node. Prefers the lowest rank, then the fewest gang members on other nodes, then the
-// size closest to the missing resources, and spares any victim that turns out unnecessary. Returns an empty
-// list if preemption cannot free enough.
+// Chooses the victims on a node. Prefers the lowest rank, then the fewest gang members on other nodes, then
+// the size closest to the missing resources, and spares any victim that turns out unnecessary. Returns an
+// empty list if preemption cannot free enough.
 std::vector<VictimPtr> choose_victims(const PreemptionInput& input);
 
 // Scores a preemption from 0 to 1, using Nomad's formula. Victims with lower priorities give a higher score.

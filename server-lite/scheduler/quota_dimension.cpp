@@ -30,7 +30,8 @@ int64_t least_parts_on(const model::Node& node, const HardwareRequest::DeviceReq
     return least;
 }
 
-int64_t least_amount(const QuotaDemand& demand, const model::TaskGroup& group, const QuotaDimension& dimension) {
+int64_t least_amount(const QuotaDemand& demand, const model::TaskGroup& group,
+                     const QuotaDimension& dimension) {
     if (!dimension.device) {
         QuotaUse use(model::ask_of(group, oversubscribes_memory(demand.state, demand.job)));
         for (const auto& task : group.tasks()) use.cores += task.resources().cores();
@@ -70,17 +71,20 @@ std::string QuotaDimension::text(int64_t value) const {
 
 QuotaDimensions dimensions_of(const model::QuotaResources& resources) {
     QuotaDimensions out;
-    const auto add = [&](std::string_view name, std::string_view unit, int64_t amount, int64_t (*scalar)(const QuotaUse&)) {
+    const auto add = [&](std::string_view name, std::string_view unit, int64_t amount,
+                         int64_t (*scalar)(const QuotaUse&)) {
         if (amount != 0) out.push_back({name, unit, std::max<int64_t>(0, amount), scalar});
     };
     add("cpu", " MHz", resources.cpu(), [](const QuotaUse& use) { return use.sum.cpu; });
     add("cores", "", resources.cores(), [](const QuotaUse& use) { return use.cores; });
     add("memory", " MB", resources.memory_mb(), [](const QuotaUse& use) { return use.sum.memory_mb; });
-    add("memory_max", " MB", resources.memory_max_mb(), [](const QuotaUse& use) { return use.sum.memory_max_mb; });
+    add("memory_max", " MB", resources.memory_max_mb(),
+        [](const QuotaUse& use) { return use.sum.memory_max_mb; });
     add("allocations", "", resources.allocations(), [](const QuotaUse& use) { return use.allocs; });
     // Unlike the other amounts, a device count of 0 means none.
     for (const auto& device : resources.devices())
-        out.push_back({device.name(), "", capped_product(device_count(device), kDeviceParts), nullptr, &device});
+        out.push_back(
+            {device.name(), "", capped_product(device_count(device), kDeviceParts), nullptr, &device});
     return out;
 }
 
@@ -99,7 +103,8 @@ const model::QuotaLimit& quota_limit_in(const State& state, std::string_view quo
 int64_t QuotaDemand::of(const QuotaDimension& dimension) const {
     int64_t sum = dimension.of(placed);
     for (const auto& [group, count] : unplaced)
-        sum = capped_product(1, sum) + capped_product(static_cast<uint64_t>(count), least_amount(*this, *group, dimension));
+        sum = capped_product(1, sum) +
+              capped_product(static_cast<uint64_t>(count), least_amount(*this, *group, dimension));
     return sum;
 }
 

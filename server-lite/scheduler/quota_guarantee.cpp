@@ -8,7 +8,8 @@
 namespace drover::server {
 
 bool may_reclaim(const State& state, const model::Job& job) {
-    if (!quota_limit_in(state, quota_name_of(state, job.namespace_()), job.region()).has_guaranteed()) return false;
+    if (!quota_limit_in(state, quota_name_of(state, job.namespace_()), job.region()).has_guaranteed())
+        return false;
     const QuotaHeadroom headroom(state, job);
     const auto nodes = node_cache_of(state);
     for (auto& demand : startable_demands(state, job))
@@ -56,7 +57,8 @@ bool Guarantees::protects(const Victim& victim, std::span<const VictimPtr> taken
     return job_.type() != model::kJobTypeSystem && !shares_quota(victim) && within_guarantee(victim, taken);
 }
 
-bool Guarantees::borrows(const Victim& victim, const QuotaDimensions& claimed, std::span<const VictimPtr> taken) const {
+bool Guarantees::borrows(const Victim& victim, const QuotaDimensions& claimed,
+                         std::span<const VictimPtr> taken) const {
     const auto holds = [&](const QuotaDimension& dimension) { return dimension.of(victim.use) > 0; };
     return std::ranges::any_of(claimed, holds) && victim.first().job->type() != model::kJobTypeSystem &&
            !shares_quota(victim) && !within_guarantee(victim, taken);

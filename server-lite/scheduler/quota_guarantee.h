@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Quota guarantees. A job that fits within its quota's guarantee may preempt borrowers, and other quotas' jobs
-// cannot preempt it. Both follow from the same condition, so a victim cannot preempt its preemptor. Pure.
+// Quota guarantees. A job that fits within its quota's guarantee may preempt borrowers, and other quotas'
+// jobs cannot preempt it. Both follow from the same condition, so a victim cannot preempt its preemptor.
+// Pure.
 #pragma once
 #include <span>
 
@@ -12,7 +13,8 @@ namespace drover::server {
 // Returns true if a gang or an allocation of the job fits within the unused part of its quota's guarantee.
 bool may_reclaim(const State& state, const model::Job& job);
 
-// Tracks the usage of other quotas against their guarantees, while a plan for `job` preempts their allocations.
+// Tracks the usage of other quotas against their guarantees, while a plan for `job` preempts their
+// allocations.
 class Guarantees {
  public:
     Guarantees(const State& state, const model::Job& job) : state_(state), job_(job) {}
@@ -24,7 +26,8 @@ class Guarantees {
     // Returns true if the victim is within its quota's guarantee. System jobs ignore this protection.
     bool protects(const Victim& victim, std::span<const VictimPtr> taken = {}) const;
     // Returns true if the victim holds one of the `claimed` resources beyond its quota's guarantee, if any.
-    bool borrows(const Victim& victim, const QuotaDimensions& claimed, std::span<const VictimPtr> taken = {}) const;
+    bool borrows(const Victim& victim, const QuotaDimensions& claimed,
+                 std::span<const VictimPtr> taken = {}) const;
 
  private:
     struct Quota {

@@ -64,14 +64,15 @@ QuotaDimensions QuotaHeadroom::claim(const QuotaDemand& demand) const {
 
 bool exceeds_quota_alone(const State& state, const model::Job& job) {
     const QuotaHeadroom headroom(state, job);
-    return !headroom.name().empty() && std::ranges::any_of(startable_demands(state, job), [&](const auto& demand) {
-        return headroom.never_fits(demand);
-    });
+    return !headroom.name().empty() &&
+           std::ranges::any_of(startable_demands(state, job),
+                               [&](const auto& demand) { return headroom.never_fits(demand); });
 }
 
 bool exceeds_quota_alone(const model::AllocationMetric& metric) {
     const auto& messages = metric.quota_exhausted();
-    return std::any_of(messages.begin(), messages.end(), [](const auto& text) { return text.ends_with(kExceedsWholeQuota); });
+    return std::any_of(messages.begin(), messages.end(),
+                       [](const auto& text) { return text.ends_with(kExceedsWholeQuota); });
 }
 
 bool waits_for_quota_alone(const model::Evaluation& eval) {
@@ -90,7 +91,8 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
     if (headroom.name() != eval.quota_limit_reached() || state.job_of_live_alloc(job.namespace_(), job.id()))
         return false;
     // So does one that may free quota by preemption, or whose message names a limit that has changed.
-    if (may_preempt(state.config(), job.type()) || state.quotas.get(headroom.name())->modify_index() > eval.snapshot_index())
+    if (may_preempt(state.config(), job.type()) ||
+        state.quotas.get(headroom.name())->modify_index() > eval.snapshot_index())
         return false;
     return std::all_of(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),
                        [&](const auto& failed) {

@@ -17,13 +17,14 @@ class QuotaHeadroom {
     void add(const model::AllocatedResources& resources, int times = 1);
     void release(const AllocRecord& record);
     void restore(const AllocRecord& record);  // undoes release()
-    // Returns a message for each limit that the changes so far, plus `demand`, would exceed. The current usage,
-    // which fluctuates, follows a message's last comma. If a limit was lowered below the usage, allocations can
-    // still be replaced by ones that are no larger.
+    // Returns a message for each limit that the changes so far, plus `demand`, would exceed. The current
+    // usage, which fluctuates, follows a message's last comma. If a limit was lowered below the usage,
+    // allocations can still be replaced by ones that are no larger.
     std::vector<std::string> lacks(const QuotaDemand& demand) const;
     // Returns true if `demand` would exceed a limit even if the quota were unused.
     bool never_fits(const QuotaDemand& demand) const;
-    // Returns the guaranteed resources that `demand` needs, or none if it exceeds the guarantee of any of them.
+    // Returns the guaranteed resources that `demand` needs, or none if it exceeds the guarantee of any of
+    // them.
     QuotaDimensions claim(const QuotaDemand& demand) const;
 
  private:

@@ -71,7 +71,9 @@ model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::stri
     alloc.mutable_volumes()->insert(option.volumes.begin(), option.volumes.end());
     for (const auto& victim : option.victims) {
         alloc.add_preempted_allocations(victim->alloc->id());
-        add_stop(work, *victim, "Preempted by alloc ID " + alloc.id() + (option.reclaims ? " to reclaim guaranteed quota" : ""));
+        add_stop(
+            work, *victim,
+            "Preempted by alloc ID " + alloc.id() + (option.reclaims ? " to reclaim guaranteed quota" : ""));
         auto& stop = *work.out.plan.mutable_stops()->rbegin();
         stop.set_desired_status(std::string(model::kAllocDesiredEvict));
         stop.set_preempted_by(alloc.id());
@@ -187,8 +189,8 @@ void note_preemptions(Work& work, model::Evaluation& eval) {
         }
 }
 
-// A victim can free capacity for later placements too, on any node. Listing it in them makes their client wait
-// until it has stopped.
+// A victim can free capacity for later placements too, on any node. Listing it in them makes their client
+// wait until it has stopped.
 void link_shared_victims(Work& work) {
     auto& plan = work.out.plan;
     std::map<std::string_view, std::vector<std::string>> stopping;  // by node

@@ -36,7 +36,8 @@ DecayedUsage decayed_usage(const State& state, std::string_view ns, int64_t now_
         kUsageDays.number_at(kUsageHours.start_of(kUsageHours.oldest_at(now)) + kUsageDays.seconds - 1);
     add_periods(kUsageDays, 0, first_hourly_day);
     add_periods(kUsageHours, kUsageHours.number_at(kUsageDays.start_of(first_hourly_day)), INT64_MAX);
-    add(account->milligpus(), account->millicores(), mean_life * (1 - weight_after(now - account->settled_at())));
+    add(account->milligpus(), account->millicores(),
+        mean_life * (1 - weight_after(now - account->settled_at())));
     return out;
 }
 

@@ -25,14 +25,18 @@ int64_t default_report_start(const UsagePeriod& period, int64_t end) {
 
 Result<ReportRange> report_range(const cluster::UsageReportRequest& request, int64_t now) {
     const bool totals = request.period().empty();
-    const auto named = std::ranges::find(kUsagePeriods, std::string_view(request.period()), &UsagePeriod::name);
+    const auto named =
+        std::ranges::find(kUsagePeriods, std::string_view(request.period()), &UsagePeriod::name);
     if (!totals && named == kUsagePeriods.end())
-        return make_error(Code::InvalidArgument, "invalid period {:?}: expected hour, day or month", request.period());
+        return make_error(Code::InvalidArgument, "invalid period {:?}: expected hour, day or month",
+                          request.period());
     const auto* period = totals ? &kUsageDays : *named;
     const int64_t end = request.has_end() ? std::min(request.end() / kSecond, now + 1) : now + 1;
-    const int64_t start = request.has_start() ? request.start() / kSecond : default_report_start(*period, end);
+    const int64_t start =
+        request.has_start() ? request.start() / kSecond : default_report_start(*period, end);
     if (start >= end)
-        return make_error(Code::InvalidArgument, "start {} must be before {}", format_rfc3339(start * kSecond),
+        return make_error(Code::InvalidArgument, "start {} must be before {}",
+                          format_rfc3339(start * kSecond),
                           end > now ? "the current time" : "end " + format_rfc3339(end * kSecond));
     const auto retained_since = [&] { return period->start_of(period->oldest_at(now)); };
     if (totals)  // use the finest resolution that reaches back far enough
@@ -41,11 +45,12 @@ Result<ReportRange> report_range(const cluster::UsageReportRequest& request, int
             if (start >= retained_since()) break;
         }
     if (start < retained_since())
-        return make_error(Code::InvalidArgument,
-                          "start {0} is too early: usage per {1} is kept for {2} {1}s; start at {3} or later{4}",
-                          format_rfc3339(start * kSecond), period->name, period->retained,
-                          format_rfc3339(retained_since() * kSecond),
-                          period == &kUsageMonths ? "" : ", or use a longer period");
+        return make_error(
+            Code::InvalidArgument,
+            "start {0} is too early: usage per {1} is kept for {2} {1}s; start at {3} or later{4}",
+            format_rfc3339(start * kSecond), period->name, period->retained,
+            format_rfc3339(retained_since() * kSecond),
+            period == &kUsageMonths ? "" : ", or use a longer period");
     return ReportRange{period, period->number_at(start), period->number_at(end - 1), now, totals};
 }
 
@@ -86,17 +91,18 @@ void add_report_rows(const cmd::UsageAccount& account, const PeriodUsage& usage,
 void add_job_report_rows(const State& state, const cmd::UsageAccount& total, const ReportRange& range,
                          cluster::UsageReport& out) {
     auto rest = usage_in_range(total, range);
-    state.usage_accounts.scan_prefix(UsageAccounts::key(total), [&](std::string_view, const RowPtr<UsageAccounts>& job) {
-        if (job->job_id().empty()) return true;
-        const auto usage = usage_in_range(*job, range);
-        add_report_rows(*job, usage, range, out);
-        for (const auto& [number, amounts] : usage) {
-            auto& [gpu, cpu] = rest[number];
-            gpu -= std::min(gpu, amounts.first);
-            cpu -= std::min(cpu, amounts.second);
-        }
-        return out.rows_size() <= kUsageReportRowsMax;
-    });
+    state.usage_accounts.scan_prefix(UsageAccounts::key(total),
+                                     [&](std::string_view, const RowPtr<UsageAccounts>& job) {
+                                         if (job->job_id().empty()) return true;
+                                         const auto usage = usage_in_range(*job, range);
+                                         add_report_rows(*job, usage, range, out);
+                                         for (const auto& [number, amounts] : usage) {
+                                             auto& [gpu, cpu] = rest[number];
+                                             gpu -= std::min(gpu, amounts.first);
+                                             cpu -= std::min(cpu, amounts.second);
+                                         }
+                                         return out.rows_size() <= kUsageReportRowsMax;
+                                     });
     add_report_rows(total, rest, range, out);
 }
 
@@ -112,12 +118,14 @@ Status report_usage(const State& state, const cluster::UsageReportRequest& reque
         range.now = std::max(now_ns / kSecond, total->settled_at());  // this server's clock may be behind
         if (request.by_job() && request.job_id().empty())
             add_job_report_rows(state, *total, range, out);
-        else if (const auto account = state.usage_accounts.get(job_key(total->namespace_(), request.job_id())))
+        else if (const auto account =
+                     state.usage_accounts.get(job_key(total->namespace_(), request.job_id())))
             add_report_rows(*account, usage_in_range(*account, range), range, out);
         if (out.rows_size() > kUsageReportRowsMax)
-            return make_error(Code::InvalidArgument,
-                              "the report has more than {} rows: select one namespace, a shorter range or a longer period",
-                              kUsageReportRowsMax);
+            return make_error(
+                Code::InvalidArgument,
+                "the report has more than {} rows: select one namespace, a shorter range or a longer period",
+                kUsageReportRowsMax);
     }
     return {};
 }

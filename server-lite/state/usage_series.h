@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The hourly, daily and monthly series of a usage account. Times are Unix seconds, and periods are in UTC. Pure.
+// The hourly, daily and monthly series of a usage account. Times are Unix seconds, and periods are in UTC.
+// Pure.
 #pragma once
 #include <array>
 #include <cstdint>
@@ -26,8 +27,8 @@ inline constexpr UsagePeriod kUsageDays{"day", 86'400, 400, &cmd::UsageAccount::
 inline constexpr UsagePeriod kUsageMonths{"month", 0, 60, &cmd::UsageAccount::months};
 inline constexpr std::array kUsagePeriods = {&kUsageHours, &kUsageDays, &kUsageMonths};
 
-// Adds the usage since the last settlement to the series, and drops expired periods. Does nothing if the clock
-// has gone back, so no time is charged twice.
+// Adds the usage since the last settlement to the series, and drops expired periods. Does nothing if the
+// clock has gone back, so no time is charged twice.
 void settle_account(cmd::UsageAccount& account, int64_t now);
 
 }  // namespace drover::server

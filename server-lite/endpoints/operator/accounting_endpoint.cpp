@@ -8,7 +8,8 @@ namespace drover::server {
 void register_accounting_endpoints(Endpoints& e) {
     e.list<cluster::UsageReportRequest, cluster::UsageReport>(
         "Accounting.Report", {TableId::UsageAccounts},
-        [&replica = e.replica()](const auto& request, const State& state, const ListFilter& scope, auto& out) -> Status {
+        [&replica = e.replica()](const auto& request, const State& state, const ListFilter& scope,
+                                 auto& out) -> Status {
             const auto includes = [&scope](std::string_view ns) { return scope.includes(ns); };
             return report_usage(state, request, replica.runtime.unix_now(), includes, out);
         });

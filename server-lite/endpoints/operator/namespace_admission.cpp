@@ -99,10 +99,13 @@ Status admit_quota_resources(model::QuotaResources& resources, std::string_view 
     DROVER_CHECK(check_supported_limits(resources, where));
     for (auto& device : *resources.mutable_devices()) {
         if (!device.has_count()) device.set_count(1);
-        if (device.name().empty()) return make_error(Code::InvalidArgument, "{}: a device has no name", where);
+        if (device.name().empty())
+            return make_error(Code::InvalidArgument, "{}: a device has no name", where);
         if (!device.constraints().empty() || !device.affinities().empty())
-            return make_error(Code::InvalidArgument,
-                "{}: device \"{}\" has constraints or affinities; a name and a count are expected", where, device.name());
+            return make_error(
+                Code::InvalidArgument,
+                "{}: device \"{}\" has constraints or affinities; a name and a count are expected", where,
+                device.name());
     }
     return {};
 }
@@ -111,18 +114,22 @@ Status admit_guarantee(model::QuotaLimit& limit, std::string_view where) {
     DROVER_CHECK(admit_quota_resources(*limit.mutable_guaranteed(), where));
     const auto& guaranteed = limit.guaranteed();
     if (guaranteed.allocations() != 0 || guaranteed.memory_max_mb() != 0)
-        return make_error(Code::InvalidArgument, "{}: only cpu, cores, memory and devices can be guaranteed", where);
+        return make_error(Code::InvalidArgument, "{}: only cpu, cores, memory and devices can be guaranteed",
+                          where);
     if (guaranteed.devices_size() > kLimitsMax)
-        return make_error(Code::InvalidArgument, "{}: it has {} devices, at most {} are allowed", where, guaranteed.devices_size(), kLimitsMax);
+        return make_error(Code::InvalidArgument, "{}: it has {} devices, at most {} are allowed", where,
+                          guaranteed.devices_size(), kLimitsMax);
     const auto ceilings = dimensions_of(limit.region_limit());
     for (const auto& one : dimensions_of(guaranteed)) {
         if (one.amount == 0)
-            return make_error(Code::InvalidArgument, "{}: {} must be positive; omit it to guarantee none", where, one.name);
+            return make_error(Code::InvalidArgument, "{}: {} must be positive; omit it to guarantee none",
+                              where, one.name);
         if (one.device && (!one.device->memory().empty() || !one.device->otherwise().empty()))
             return make_error(Code::InvalidArgument, "{}: device {:?} takes only a count", where, one.name);
         for (const auto& ceiling : ceilings)
             if (ceiling.name == one.name && one.amount > ceiling.amount)
-                return make_error(Code::InvalidArgument, "{}: {} is {}, but must not exceed the limit of {}", where, one.name, one.text(one.amount), ceiling.text(ceiling.amount));
+                return make_error(Code::InvalidArgument, "{}: {} is {}, but must not exceed the limit of {}",
+                                  where, one.name, one.text(one.amount), ceiling.text(ceiling.amount));
     }
     return {};
 }
@@ -137,7 +144,8 @@ Status admit_namespace(const model::Namespace& one) {
     };
     if (const double weight = one.fair_share_weight();
         one.has_fair_share_weight() && !(weight >= kFairShareWeightMin && weight <= kFairShareWeightMax))
-        return refuse(fmt::format("the fair-share weight is {}, but must be from {} to {}", weight, kFairShareWeightMin, kFairShareWeightMax));
+        return refuse(fmt::format("the fair-share weight is {}, but must be from {} to {}", weight,
+                                  kFairShareWeightMin, kFairShareWeightMax));
     const auto& pools = one.node_pool_configuration();
     if (!pools.allowed().empty() && !pools.denied().empty())
         return refuse("node pools are either allowed or denied: one of the two lists must be empty");

@@ -105,11 +105,13 @@ void fill_usage(const State& state, const std::string& region, const model::Quot
         for (const auto& device : limit.region_limit().devices()) {
             auto& shown = *amounts.add_devices();
             shown.set_name(device.name());
-            shown.set_count(static_cast<uint64_t>((devices_of(use, device) + kDeviceParts - 1) / kDeviceParts));
+            shown.set_count(
+                static_cast<uint64_t>((devices_of(use, device) + kDeviceParts - 1) / kDeviceParts));
         }
         for (const auto* resources : {&limit.region_limit(), &limit.guaranteed()})
             for (const auto& device : resources->devices())
-                (*out.mutable_devices())[device.name()] = static_cast<double>(devices_of(use, device)) / kDeviceParts;
+                (*out.mutable_devices())[device.name()] =
+                    static_cast<double>(devices_of(use, device)) / kDeviceParts;
     }
 }
 
