@@ -6,6 +6,7 @@
 #include "cli/framework/verb_flags.h"
 #include "cli/output/format.h"
 #include "cli/output/show.h"
+#include "model/dependencies.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -37,6 +38,7 @@ class JobStatus {
     std::string one_as_json(const std::string& id, const std::string& namespace_name, Error& error);
     bool fetch(const JobName& name, JobFacts& facts);
     void show_basics(const JobFacts& facts);
+    void show_dependencies(const JobFacts& facts);
     void show_children(const JobFacts& facts);
     void show_summary(const JobFacts& facts);
     void show_evaluations(const JobFacts& facts);
@@ -139,6 +141,20 @@ void JobStatus::show_basics(const JobFacts& facts) {
                                                        ? "none (enabled = false)"
                                                        : next_launch_text(job.periodic(), in_.io.clock()));
     in_.io.line(key_values(pairs));
+}
+
+void JobStatus::show_dependencies(const JobFacts& facts) {
+    if (facts.summary.dependencies().empty()) return;
+    std::vector<Row> rows = {{"Job ID", "After", "Status", "Outcome"}};
+    for (const auto& dependency : facts.summary.dependencies())
+        rows.push_back({dependency.job_id(), dependency.after(), dependency.status(), dependency.outcome()});
+    title("Dependencies");
+    in_.io.line(table(rows));
+    const auto status = model::dependencies_status(&facts.summary);
+    if (status == model::kDependencyMet || facts.job.stop()) return;
+    in_.io.line(fmt::format("\nThe job is {}.", model::describe_dependencies(facts.summary)));
+    if (status == model::kDependencyUnsatisfiable)
+        in_.io.line("It will never run. To retry, run that job again and then resubmit this one.");
 }
 
 // Of periodic and parameterized jobs: what their children do.
@@ -284,6 +300,7 @@ int JobStatus::show(const JobName& name) {
     JobFacts facts;
     if (!fetch(name, facts)) return kExitError;
     show_basics(facts);
+    show_dependencies(facts);
     if (!in_.on("short")) {
         if (model::is_periodic(facts.job) || model::is_parameterized(facts.job)) {
             show_children(facts);

@@ -134,6 +134,8 @@ void EvalMonitor::show_changes(const model::Evaluation& eval,
 void EvalMonitor::show_end(const model::Evaluation& eval) {
     auto finished =
         fmt::format("Evaluation {} finished with status {}", id(eval.id()), quoted(eval.status()));
+    if (eval.status() == model::kEvalStatusComplete && !eval.status_description().empty())
+        finished += fmt::format(" ({})", eval.status_description());
     if (eval.failed_tg_allocs().empty()) return headline(finished);
     seen_.not_placed = true;
     headline(finished + " but failed to place all allocations:");

@@ -5,6 +5,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     connect.cpp
     cron.cpp
     csi.cpp
+    dependencies.cpp
     devices.cpp
     diff.cpp
     diff_annotate.cpp

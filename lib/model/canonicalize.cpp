@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/connect.h"
+#include "model/dependencies.h"
 #include "model/implied.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
@@ -385,6 +386,8 @@ void canonicalize(Job& job, const CanonicalizeOptions& options) {
     if (job.node_pool().empty()) job.set_node_pool(options.node_pool);
     if (job.has_parameterized_job() && job.parameterized_job().payload().empty())
         job.mutable_parameterized_job()->set_payload("optional");
+    for (auto& dependency : *job.mutable_dependencies())
+        if (dependency.after().empty()) dependency.set_after(std::string(kAfterSuccess));
     for (auto& group : *job.mutable_task_groups()) fill_group_stored(group, job);
     // Merged into the groups above; only these two are kept, for old clients to see.
     if (job.has_update()) {

@@ -68,6 +68,7 @@ std::string block_name(const FieldDescriptor* field, const Descriptor* type) {
         {"NetworkResource.reserved_ports", "Static Port"},
         {"NetworkResource.dynamic_ports", "Dynamic Port"},
         {"Job.gangs", "Gang"},
+        {"Job.dependencies", "Dependency"},
         {"Service.connect", "ConsulConnect"},
         {"ConsulSidecarService.proxy", "ConsulProxy"},
         {"ConsulProxy.upstreams", "ConsulUpstreams"},

@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "model/canonicalize.h"
 #include "model/cron.h"
+#include "model/dependencies.h"
 #include "model/expression_budget.h"
 #include "model/limits.h"
 #include "model/status.h"
@@ -171,6 +172,27 @@ void check_parameterized(const Job& job, Findings& findings) {
                      both);
 }
 
+void check_dependencies(const Job& job, Findings& findings) {
+    constexpr int kDependenciesMax = 1000;
+    if (job.dependencies_size() > kDependenciesMax) {
+        findings.add("the job has {} dependencies, at most {} are allowed", job.dependencies_size(),
+                     kDependenciesMax);
+        return;
+    }
+    if (!job.dependencies().empty() && !runs_to_completion(job.type()))
+        findings.add("a {} job cannot have dependencies: expected type batch or sysbatch", job.type());
+    std::set<std::string_view> seen;
+    for (const auto& dependency : job.dependencies()) {
+        const auto& id = dependency.job_id();
+        if (id.empty()) findings.add("a dependency has no job ID");
+        if (id == job.id()) findings.add("dependency {:?} is a cycle: a job cannot depend on itself", id);
+        if (!seen.insert(id).second) findings.add("dependency {:?} is listed twice: remove one", id);
+        if (!one_of(dependency.after(), {kAfterSuccess, kAfterFailure, kAfterAny}))
+            findings.add("dependency {:?}: after is {:?}, expected success, failure or any", id,
+                         dependency.after());
+    }
+}
+
 void check_extras(const Job& job, Findings& findings) {
     check_multiregion(job, findings);
     findings.append(check_gangs(job));
@@ -192,6 +214,7 @@ std::vector<std::string> validation_errors(const Job& job, const ValidateOptions
     check_groups(job, options, findings);
     check_periodic(job, findings);
     check_parameterized(job, findings);
+    check_dependencies(job, findings);
     check_extras(job, findings);
     return findings.all();
 }

@@ -16,6 +16,7 @@ drover_server_module(
     apply_services.cpp
     apply_variables.cpp
     apply_volumes.cpp
+    dependencies.cpp
     fsm.cpp
     proposal_cache.cpp
     snapshot.cpp

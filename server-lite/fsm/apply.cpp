@@ -2,10 +2,12 @@
 #include "server-lite/fsm/apply.h"
 
 #include "base/clock.h"
+#include "model/dependencies.h"
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/key_order.h"
+#include "server-lite/state/dependencies.h"
 
 namespace drover::server {
 
@@ -26,8 +28,11 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command) {
                 "Enforcing job modify index {}: job exists with conflicting job modify index: {}", wanted,
                 existing->job_modify_index());
     }
-    const bool changed = !existing || model::spec_changed(*existing, job);
-    if (changed) {
+    // Resubmitting a skipped job retries it.
+    const bool skipped =
+        model::dependencies_status(w.state().summary(ns, id).get()) == model::kDependencyUnsatisfiable;
+    if (!existing || skipped || model::spec_changed(*existing, job)) {
+        DROVER_TRY(const auto dependencies, initial_dependencies(w.state(), job, w.time()));
         job.set_version(existing ? existing->version() + 1 : 0);
         job.set_create_index(existing ? existing->create_index() : w.index());
         job.set_modify_index(w.index());
@@ -48,6 +53,7 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command) {
         }
         if (command.is_launched()) keep_schedule(w, existing.get(), job);
         w.put_job(std::move(job), command.versions_kept());
+        w.put_dependencies({ns, id}, dependencies);
         if (existing) keep_array_progress(w, *existing);
     }
     if (command.has_eval()) {

@@ -2,6 +2,7 @@
 #include "server-lite/fsm/snapshot.h"
 
 #include "proto/raft/snapshot.pb.h"
+#include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
@@ -120,6 +121,7 @@ void StateReader::flush_rows() {
 
 State StateReader::take(uint64_t changed_at) {
     flush_rows();
+    state_.summaries.each([&](std::string_view, const SummaryPtr& one) { index_dependencies(state_, *one); });
     if (changed_at > 0) {
         state_.table_index.fill(changed_at);
         std::vector<AllocPtr> live;

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/fsm/state_writer.h"
 
+#include "model/dependencies.h"
 #include "model/status.h"
 #include "server-lite/state/canaries.h"
+#include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
@@ -134,6 +136,7 @@ void StateWriter::remove_job(const std::string& ns, const std::string& id) {
         remove<Versions>(Versions::key(*version));
         remove<Submissions>(Versions::key(*version));
     }
+    if (const auto* known = summary({ns, id})) unindex_dependencies(s_, *known);
     summaries_.erase({ns, id});
     remove<Summaries>(job_key(ns, id));
     for (const auto& deployment : s_.job_deployments(ns, id)) remove<Deployments>(deployment->id());
@@ -175,6 +178,7 @@ void StateWriter::finish() {
     for (auto& [ns, use] : quota_use_) s_.quota_use.set(ns, freeze(std::move(use)));
     quota_use_.clear();
     for (const auto& id : stale_) refresh_status(id);
+    resolve_dependencies();
     stale_.clear();
     for (auto& [id, summary] : summaries_) {
         summary.set_modify_index(index_);
@@ -194,6 +198,11 @@ std::string StateWriter::job_status(const model::Job& job) const {
         return !live;
     });
     if (live) return std::string(model::kJobStatusRunning);
+    if (!stopped && !job.dependencies().empty()) {
+        const auto status = model::dependencies_status(summary({job.namespace_(), job.id()}));
+        if (status == model::kDependencyWaiting) return std::string(model::kJobStatusPending);
+        if (status == model::kDependencyUnsatisfiable) return std::string(model::kJobStatusDead);
+    }
     for (const auto& deployment : s_.job_deployments(job.namespace_(), job.id()))
         if (!stopped && deployment->job_version() == job.version() &&
             model::deployment_active(deployment->status()))

@@ -3,20 +3,13 @@
 
 #include "model/status.h"
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/state/pending_eval.h"
 
 namespace drover::server {
 
 model::Evaluation new_eval(Runtime& runtime, const model::Job& job, std::string_view trigger) {
     const int64_t now = runtime.unix_now();
-    model::Evaluation eval;
-    eval.set_id(runtime.new_uuid());
-    eval.set_namespace_(job.namespace_());
-    eval.set_priority(job.priority());
-    eval.set_type(job.type());
-    eval.set_triggered_by(std::string(trigger));
-    eval.set_job_id(job.id());
-    eval.set_job_modify_index(job.job_modify_index());
-    eval.set_status(std::string(model::kEvalStatusPending));
+    auto eval = pending_eval(job, trigger, runtime.new_uuid());
     eval.set_create_time(now);
     eval.set_modify_time(now);
     return eval;

@@ -8,6 +8,7 @@
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/shortage.h"
+#include "server-lite/state/dependencies.h"
 
 namespace drover::server {
 
@@ -292,6 +293,17 @@ Decision failure(const model::Evaluation& eval, std::string why) {
     return out;
 }
 
+// Completes the evaluation of a job with unmet dependencies. The FSM creates another once they are met.
+Decision hold_for_dependencies(detail::Work& work, std::string reason) {
+    auto& eval = work.out.eval = work.eval;
+    eval.set_status(std::string(model::kEvalStatusComplete));
+    eval.set_status_description(std::move(reason));
+    eval.clear_failed_tg_allocs();
+    for (const auto& group : work.job->task_groups()) (*eval.mutable_queued_allocations())[group.name()] = 0;
+    *work.out.plan.add_final_evals() = eval;
+    return std::move(work.out);
+}
+
 }  // namespace
 
 Decision schedule(const ScheduleInput& input) {
@@ -311,6 +323,9 @@ Decision schedule(const ScheduleInput& input) {
     if (!handles_trigger(eval.type(), eval.triggered_by()))
         return failure(eval,
                        fmt::format("scheduler cannot handle '{}' evaluation reason", eval.triggered_by()));
+    if (work.job && !eval.annotate_plan())
+        if (auto reason = dependency_hold(work.state, *work.job); !reason.empty())
+            return hold_for_dependencies(work, std::move(reason));
     if (work.job && still_lacks_quota(*input.state, eval, *work.job)) {
         work.out.eval = eval;
         work.out.eval.set_snapshot_index(input.state->index);

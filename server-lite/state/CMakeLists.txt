@@ -4,6 +4,7 @@ drover_server_module(
     alloc_record.cpp
     canaries.cpp
     csi_plugins.cpp
+    dependencies.cpp
     history.cpp
     job_health.cpp
     namespaces.cpp

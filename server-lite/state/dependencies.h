@@ -15,7 +15,8 @@ int64_t eligible_time(const State& state, const model::Job& job);
 
 // Returns how a job has ended, or an empty string if it has not.
 std::string_view job_outcome(const State& state, const JobId& id);
-// Returns the dependencies' statuses for a job that is about to be registered. Fails on unknown jobs and cycles.
+// Returns the dependencies' statuses for a job that is about to be registered. Fails on unknown jobs and
+// cycles.
 Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& state, const model::Job& job,
                                                                   int64_t now);
 

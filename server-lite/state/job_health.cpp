@@ -5,6 +5,7 @@
 #include <map>
 
 #include "model/status.h"
+#include "server-lite/state/dependencies.h"
 
 namespace drover::server {
 namespace {
@@ -78,6 +79,8 @@ model::JobHealth job_health(const State& state, const model::Job& job) {
     model::JobHealth health;
     if (model::is_periodic(job)) health.set_status("scheduled");
     if (model::is_parameterized(job)) health.set_status("on demand");
+    if (job.status() == model::kJobStatusPending && !dependency_hold(state, job).empty())
+        health.set_status("waiting");
     if (job.stop()) health.set_status("stopped");
     if (!health.status().empty()) return health;
 

@@ -14,6 +14,7 @@
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
+#include "server-lite/state/dependencies.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {
@@ -80,6 +81,11 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
     Changes ignored;
     if (auto status = apply_command(*copy, copy->index + 1, command, ignored); !status)
         return done(std::move(status).error());
+    if (const auto hold = dependency_hold(*copy, job); !hold.empty()) {
+        auto& warnings = *response.mutable_warnings();
+        if (!warnings.empty()) warnings += "\n\n";
+        warnings += model::format_warnings({"this plan ignores dependencies; the job would be " + hold});
+    }
     // Periodic and parameterized jobs are scheduled here as if they had been launched, because Nomad's CLI
     // expects plan annotations in the response.
     const auto eval = copy->eval(upsert.eval().id());

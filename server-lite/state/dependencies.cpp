@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/state/dependencies.h"
+
+#include <deque>
+
+#include "model/dependencies.h"
+#include "model/status.h"
+
+namespace drover::server {
+namespace {
+
+// Clients report an allocation that reached its time limit as complete, with this description.
+constexpr std::string_view kTimedOutDescription = "allocation exceeded max_run_duration";
+
+std::string dependent_key(const JobId& awaited, std::string_view dependent) {
+    return pair_key(job_key(awaited.first, awaited.second), dependent);
+}
+
+bool only_launches_children(const model::Job& job) {
+    return model::is_periodic(job) || model::is_parameterized(job);
+}
+
+// Whether the current version of a dead job did all its work. Allocations that were replaced do not count.
+bool completed_all_work(const model::Job& job, const std::vector<AllocPtr>& allocs) {
+    const bool per_node = model::runs_on_every_node(job.type());
+    std::map<std::pair<std::string_view, std::string_view>, AllocPtr> latest;  // by name and node
+    for (const auto& record : allocs) {
+        if (record->job->job_modify_index() != job.job_modify_index()) continue;
+        auto& slot = latest[{record->brief.name, per_node ? record->brief.node_id : std::string_view()}];
+        const auto rank = [](const AllocPtr& one) {
+            return std::pair(!one->brief.server_terminal, one->brief.create_index);
+        };
+        if (!slot || rank(slot) < rank(record)) slot = record;
+    }
+    int64_t missing = 0;
+    for (const auto& group : job.task_groups()) missing += group.count();
+    for (const auto& [slot, record] : latest) {
+        if (record->brief.client_status != model::kAllocClientComplete || record->brief.server_terminal ||
+            record->alloc->client_description() == kTimedOutDescription)
+            return false;
+        --missing;
+    }
+    return missing <= 0 || (per_node && !latest.empty());
+}
+
+// Searches breadth-first for a path from the job's dependencies back to the job.
+Status check_acyclic(const State& state, const model::Job& job) {
+    std::map<std::string_view, std::string_view> reached_from;
+    std::deque<const model::Job*> open = {&job};
+    for (; !open.empty() && !reached_from.contains(job.id()); open.pop_front())
+        for (const auto& dependency : open.front()->dependencies())
+            if (reached_from.emplace(dependency.job_id(), open.front()->id()).second)
+                if (const auto next = state.job(job.namespace_(), dependency.job_id()))
+                    open.push_back(next.get());
+    if (!reached_from.contains(job.id())) return {};
+    std::deque<std::string_view> cycle = {job.id()};
+    do cycle.push_front(reached_from.at(cycle.front()));
+    while (cycle.front() != job.id());
+    return make_error(Code::InvalidArgument, "dependencies form a cycle: {}; remove one of them",
+                      fmt::join(cycle, " -> "));
+}
+
+Result<model::DependencyStatus> evaluate_dependency(const State& state, const model::Job& job,
+                                                    const model::JobDependency& dependency, int64_t now) {
+    const auto& id = dependency.job_id();
+    const auto other = state.job(job.namespace_(), id);
+    if (!other)
+        return make_error(
+            Code::InvalidArgument,
+            "job {:?} depends on job {:?}, which does not exist in namespace {:?}: submit that job first",
+            job.id(), id, job.namespace_());
+    if (!model::runs_to_completion(other->type()))
+        return make_error(Code::InvalidArgument,
+                          "job {:?} depends on {} job {:?}, which never ends: name a batch or sysbatch job",
+                          job.id(), other->type(), id);
+    if (only_launches_children(*other))
+        return make_error(Code::InvalidArgument,
+                          "job {:?} depends on {} job {:?}, which never ends: name one of its child jobs",
+                          job.id(), model::is_periodic(*other) ? "periodic" : "parameterized", id);
+    model::DependencyStatus status;
+    status.set_job_id(id);
+    status.set_after(dependency.after());
+    status.set_status(std::string(model::kDependencyWaiting));
+    if (const auto outcome = job_outcome(state, {job.namespace_(), id}); !outcome.empty())
+        model::resolve_dependency(status, outcome, now);
+    return status;
+}
+
+const model::DependencyStatus* recorded_status(const SummaryPtr& summary,
+                                               const model::JobDependency& dependency) {
+    if (!summary) return nullptr;
+    for (const auto& status : summary->dependencies())
+        if (status.job_id() == dependency.job_id() && status.after() == dependency.after()) return &status;
+    return nullptr;
+}
+
+}  // namespace
+
+std::string dependency_hold(const State& state, const model::Job& job) {
+    if (job.dependencies().empty() || job.stop()) return {};
+    const auto summary = state.summary(job.namespace_(), job.id());
+    return summary ? model::describe_dependencies(*summary) : "";
+}
+
+std::vector<JobPtr> jobs_awaiting_dependencies(const State& state) {
+    std::vector<JobPtr> jobs;
+    state.jobs.each_in(Jobs::ByStatus, model::kJobStatusPending, [&](const JobPtr& job) {
+        if (!dependency_hold(state, *job).empty()) jobs.push_back(job);
+    });
+    return jobs;
+}
+
+int64_t eligible_time(const State& state, const model::Job& job) {
+    int64_t time = job.submit_time();
+    if (job.dependencies().empty()) return time;
+    if (const auto summary = state.summary(job.namespace_(), job.id()))
+        for (const auto& dependency : summary->dependencies())
+            time = std::max(time, dependency.resolve_time());
+    return time;
+}
+
+std::string_view job_outcome(const State& state, const JobId& id) {
+    const auto job = state.job(id.first, id.second);
+    if (job && job->status() != model::kJobStatusDead) return {};
+    const auto allocs = state.job_allocs(id.first, id.second);
+    // A stopped job is already dead while its tasks shut down.
+    if (!std::ranges::all_of(allocs, [](const AllocPtr& record) { return record->brief.client_terminal; }))
+        return {};
+    if (!job || job->stop()) return model::kOutcomeStopped;
+    if (!dependency_hold(state, *job).empty()) return model::kOutcomeSkipped;
+    return completed_all_work(*job, allocs) ? model::kOutcomeSucceeded : model::kOutcomeFailed;
+}
+
+Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& state, const model::Job& job,
+                                                                  int64_t now) {
+    std::vector<model::DependencyStatus> statuses;
+    if (job.dependencies().empty()) return statuses;
+    const auto& ns = job.namespace_();
+    const auto existing = state.job(ns, job.id());
+    // A new job that nothing waits for cannot close a cycle. This keeps submitting a long chain linear.
+    if (existing || !dependents_of(state, {ns, job.id()}).empty()) DROVER_CHECK(check_acyclic(state, job));
+    const auto summary = state.summary(ns, existing ? job.id() : job.parent_id());
+    const bool runs_again = existing && (existing->stop() || existing->status() == model::kJobStatusDead);
+    const bool is_running = existing && state.job_of_live_alloc(ns, job.id());
+    for (const auto& dependency : job.dependencies()) {
+        // A new child inherits its parent's statuses, and an update keeps what is met. Once the other job
+        // has been removed, only the record is left to go by.
+        const auto* recorded = recorded_status(summary, dependency);
+        if (recorded && (!existing || (!runs_again && recorded->status() == model::kDependencyMet) ||
+                         !state.job(ns, dependency.job_id()))) {
+            statuses.push_back(*recorded);
+            continue;
+        }
+        DROVER_TRY(auto status, evaluate_dependency(state, job, dependency, now));
+        if (is_running && status.status() != model::kDependencyMet)
+            return make_error(Code::InvalidArgument,
+                              "job {:?} is already running, so it cannot wait for job {:?}: stop it first",
+                              job.id(), dependency.job_id());
+        statuses.push_back(std::move(status));
+    }
+    return statuses;
+}
+
+void index_dependencies(State& state, const model::JobSummary& summary) {
+    for (const auto& dependency : summary.dependencies())
+        if (dependency.status() == model::kDependencyWaiting)
+            state.dependents.set(dependent_key({summary.namespace_(), dependency.job_id()}, summary.job_id()),
+                                 {});
+}
+
+void unindex_dependencies(State& state, const model::JobSummary& summary) {
+    for (const auto& dependency : summary.dependencies())
+        state.dependents.erase(dependent_key({summary.namespace_(), dependency.job_id()}, summary.job_id()));
+}
+
+std::vector<std::string> dependents_of(const State& state, const JobId& id) {
+    std::vector<std::string> ids;
+    const auto prefix = dependent_key(id, "");
+    state.dependents.scan_prefix(
+        prefix, [&](std::string_view key, std::monostate) { ids.emplace_back(key.substr(prefix.size())); });
+    return ids;
+}
+
+}  // namespace drover::server
