@@ -80,7 +80,10 @@ drover_room(NAME cli PCH FULL
     plugin/run/transcript.cpp
     service/service_commands.cpp
     tools/fmt_files.cpp
+    tools/replay_command.cpp
+    tools/replay_report.cpp
     tools/simulate.cpp
+    tools/svg_chart.cpp
     tools/top.cpp
     tools/ui_command.cpp
     var/var_commands.cpp
@@ -91,7 +94,7 @@ drover_room(NAME cli PCH FULL
     volume/csi_commands.cpp
     volume/volume_commands.cpp
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls
-  LIBS re2 drover_daemon_config drover_simulation drover_agent_host drover_agent_store drover_agent_task drover_sdk_testing)
+  LIBS re2 drover_daemon_config drover_simulation drover_server_replay drover_agent_host drover_agent_store drover_agent_task drover_sdk_testing)
 
 # Sets up a machine or a user's CLI for a cluster.
 drover_room(NAME cli_setup ROOM cli PCH FULL

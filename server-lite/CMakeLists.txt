@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 find_package(ZLIB REQUIRED)
-set(modules runtime log state fsm scheduler telemetry replica broker membership keyring ca auth admission backup leader workers rpc endpoints)
+set(modules runtime log state fsm scheduler telemetry replica broker replay membership keyring ca auth admission backup leader workers rpc endpoints)
 set(libraries ${DROVER_ALLOWED_server-lite})
 list(FILTER libraries EXCLUDE REGEX "^\\.")
 
@@ -82,6 +82,7 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite simulation
     state/tables_test.cpp
 )
 drover_fuzz(NAME alloc_record PCH SERVER SRCS state/alloc_record_fuzz.cpp DEPS server-lite)
+drover_fuzz(NAME trace_files PCH FULL SRCS replay/trace_files_fuzz.cpp DEPS server_replay SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/trace_files)
 drover_fuzz(NAME server_input PCH SERVER SRCS input_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/server_input)
 drover_fuzz(NAME snapshot_archive PCH SERVER SRCS backup/archive_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/snapshot_archive)
 drover_test(NAME server_backup PCH SERVER DEPS server-lite simulation jobspec

@@ -22,7 +22,7 @@ HEADED = (".hcl", ".mod")  # have an SPDX line too, but for the tests' data, whi
 DATA = ("/seeds/", "/fuzz_seeds/", "tests/golden/", "tests/released/e55347d7/")
 # Banned in rooms that must be pure: no clock, thread, randomness, environment or file of their own.
 PURE = ("server-lite/membership/gossip/", "server-lite/log/raft/", "server-lite/fsm/", "server-lite/state/",
-        "server-lite/admission/",
+        "server-lite/admission/", "server-lite/replay/",
         "server-lite/scheduler/", "lib/hcl/", "lib/template/", "agent/task/task_machine", "agent/task/restart_policy",
         "agent/alloc/alloc_machine", "agent/alloc/coordinator", "agent/alloc/diff", "agent/alloc/health")
 IMPURE = re.compile(r"\b(unix_now|mono_now|new_uuid|getenv|std::thread|random_device|system_clock::now|"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `sim`: runs job files on the real server with simulated nodes and time.
+// `sim`: runs job files on the real server with simulated nodes and time, or replays a trace.
 #include <deque>
 
 #include "base/files.h"
@@ -9,6 +9,7 @@
 #include "cli/job/job_file.h"
 #include "cli/output/format.h"
 #include "cli/output/show.h"
+#include "cli/tools/replay_command.h"
 #include "jobspec/agent_config.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
@@ -26,12 +27,34 @@ constexpr int64_t kSimulatedRacks = 50;
 constexpr int64_t kSimulatedRepair = 30 * kMinute;
 constexpr int64_t kSimulatedDay = 24 * kHour;
 
+// Checks that there is one workload, and no flag that it would ignore.
+Status check_sim_mode(const Invocation& in) {
+    const std::map<std::string_view, std::set<std::string_view>> flags_by_mode = {
+        {"jobs", {"for", "batch-time", "failures", "var", "var-file"}},
+        {"task-file", {"node-file", "plot", "scheduler-algorithm", "fill"}},
+        {"trace", {"node-file", "plot", "scheduler-algorithm", "batch-queue-order", "weight"}}};
+    std::string_view mode;
+    for (const auto& [name, flags] : flags_by_mode) {
+        if (!in.given(name)) continue;
+        if (!mode.empty())
+            return make_error(Code::InvalidArgument, "-{} and -{} both name a workload: remove one", mode,
+                              name);
+        mode = name;
+    }
+    if (mode.empty() || in.text(mode).empty())
+        return Error(Code::InvalidArgument, "the workload is missing: set -jobs, -trace or -task-file");
+    for (const auto& [name, flags] : flags_by_mode)
+        for (const auto flag : flags)
+            if (in.given(flag) && !flags_by_mode.at(mode).contains(flag))
+                return make_error(Code::InvalidArgument, "-{} works with -{}, not with -{}", flag, name,
+                                  mode);
+    return {};
+}
+
 Status check_sim_flags(const Invocation& in) {
-    const std::tuple<std::string_view, int64_t, int64_t> ranges[] = {{"nodes", 1, 100'000},
-                                                                     {"cores", 1, 1024},
-                                                                     {"memory", 1, 1 << 26},
-                                                                     {"gpus", 0, 64},
-                                                                     {"failures", 0, 100'000}};
+    const std::tuple<std::string_view, int64_t, int64_t> ranges[] = {
+        {"nodes", 1, 100'000}, {"cores", 1, 1024}, {"memory", 1, 1 << 26},
+        {"gpus", 0, 64},       {"fill", 1, 1000},  {"failures", 0, 100'000}};
     for (const auto& [flag, least, most] : ranges)
         if (in.number(flag) < least || in.number(flag) > most)
             return make_error(Code::InvalidArgument, "-{} is {}: expected {} to {}", flag, in.number(flag),
@@ -39,9 +62,21 @@ Status check_sim_flags(const Invocation& in) {
     for (const auto* flag : {"for", "batch-time"})
         if (in.number(flag) < kSecond || in.number(flag) > 365 * kSimulatedDay)
             return make_error(Code::InvalidArgument, "-{} is {}: expected 1s to 8760h", flag, in.text(flag));
-    if (in.text("jobs").empty())
-        return Error(Code::InvalidArgument, "-jobs is missing: name a directory of job files");
-    return {};
+    return check_sim_mode(in);
+}
+
+// Moves each job behind those that it depends on. Leaves cycles for the server to reject.
+void order_by_dependencies(std::vector<model::Job>& jobs) {
+    for (auto rest = jobs.begin(); rest != jobs.end(); ++rest) {
+        const auto ready = std::find_if(rest, jobs.end(), [&](const model::Job& job) {
+            return std::ranges::all_of(job.dependencies(), [&](const auto& dependency) {
+                return std::ranges::find(rest, jobs.end(), dependency.job_id(), &model::Job::id) ==
+                       jobs.end();
+            });
+        });
+        if (ready == jobs.end()) return;
+        std::rotate(rest, ready, ready + 1);
+    }
 }
 
 Result<std::vector<model::Job>> read_sim_jobs(Invocation& in) {
@@ -61,6 +96,7 @@ Result<std::vector<model::Job>> read_sim_jobs(Invocation& in) {
     if (jobs.empty())
         return make_error(Code::NotFound, "{} has no job files: expected names that end in {}",
                           in.text("jobs"), in.on("json") ? ".json" : ".hcl or .nomad");
+    order_by_dependencies(jobs);
     return jobs;
 }
 
@@ -194,6 +230,7 @@ bool show_blocked_jobs(const Invocation& in, const server::State& state) {
 
 Result<int> run_simulation(Invocation& in) {
     DROVER_CHECK(check_sim_flags(in));
+    if (!in.given("jobs")) return run_replay(in);
     DROVER_TRY(const auto jobs, read_sim_jobs(in));
     log::set_level(log::Level::Error);
     server::SimulatedRuntime runtime(static_cast<uint64_t>(in.number("seed")));
@@ -231,8 +268,7 @@ Result<int> run_simulation(Invocation& in) {
     in.io.line(in.io.bold(fmt::format("After {} on {} nodes, with {} failures of a node",
                                       format_duration(length), machines.size(), failures)));
     in.io.line(stats.jobs_table() + "\n\n" + stats.use_table(in));
-    constexpr int kExitNoCapacity = 2;  // the same exit code as `job run`
-    return show_blocked_jobs(in, *servers->state()) ? kExitNoCapacity : kExitOk;
+    return show_blocked_jobs(in, *servers->state()) ? kExitSimNoCapacity : kExitOk;
 }
 
 int simulate(Invocation& in) {
@@ -241,27 +277,49 @@ int simulate(Invocation& in) {
     return code.value_or(kExitError);
 }
 
+std::vector<Flag> sim_flags() {
+    auto flags = job_file_flags();
+    std::erase_if(flags, [](const Flag& flag) { return flag.name == "json"; });
+    return with(
+        std::move(flags),
+        {{"jobs", kText, "A directory of job files to run."},
+         {"trace", kText,
+          "A CSV file of jobs to replay: team, submitted_s, duration_s, gpus and optionally limit_s."},
+         {"task-file", kText,
+          "A CSV file of tasks to fill the cluster with: cpu_milli, memory_mib, num_gpu, gpu_milli and "
+          "optionally gpu_spec."},
+         {"node-file", kText, "A CSV file of nodes for a replay: cpu_milli, memory_mib, gpu, model."},
+         {"nodes", kInt, "The number of nodes.", "10"},
+         {"cores", kInt, "The cores per node, at 3000 MHz each.", "16"},
+         {"memory", kInt, "The memory per node in MB.", "65536"},
+         {"gpus", kInt, "The GPUs per node.", "0"},
+         {"for", kDuration, "With -jobs, the length of the simulation.", "1h"},
+         {"batch-time", kDuration, "With -jobs, how long each batch task runs.", "10m"},
+         {"failures", kInt, "With -jobs, the node failures per day, each lasting 30m.", "0"},
+         {"fill", kInt, "With -task-file, the percentage of GPU capacity to request.", "130"},
+         {"scheduler-algorithm", kText, "The placement policy of a replay: binpack or spread.", "binpack"},
+         {"batch-queue-order", kText, "With -trace, the queue order: fair-share or fifo.", "fair-share"},
+         {"weight", FlagKind::List, "With -trace, a team's fair-share weight, as team=number."},
+         {"plot", kText, "An SVG file in which to plot a replay's GPU use and waits."},
+         {"json", FlagKind::Bool, "Print a replay's result as JSON. With -jobs, parse the jobs as API JSON."},
+         {"seed", kInt, "The random seed for node failures, task order and ties in placement.", "1"}});
+}
+
 }  // namespace
 
 std::vector<Command> simulate_commands() {
     return {
         {.name = "sim",
-         .synopsis = "Runs job files on a simulated cluster",
-         .usage = "[options] -jobs <directory>",
-         .description = "Runs the real server with simulated time and nodes, and reports what is placed, how "
-                        "quickly, and the cluster's utilization. No agent is needed. Exits with 2 if a job "
-                        "is still waiting for capacity at the end.",
+         .synopsis = "Runs job files or replays a trace on a simulated cluster",
+         .usage = "[options] (-jobs <directory> | -trace <file> | -task-file <file>)",
+         .description =
+             "Runs the real scheduler with simulated time and nodes. No agent is needed. With -jobs, "
+             "it reports what is placed, how quickly, and the cluster's utilization. With -trace, it reports "
+             "how long each team's jobs wait. "
+             "Both exit with 2 if a job is still waiting for capacity at the end. With -task-file, it "
+             "reports how much of the GPU capacity can be allocated.",
          .general = General::None,
-         .flags =
-             with(job_file_flags(), {{"jobs", kText, "The directory with the job files (required)."},
-                                     {"nodes", kInt, "The number of nodes.", "10"},
-                                     {"cores", kInt, "The cores per node, at 3000 MHz each.", "16"},
-                                     {"memory", kInt, "The memory per node in MB.", "65536"},
-                                     {"gpus", kInt, "The GPUs per node.", "0"},
-                                     {"for", kDuration, "The length of the simulation.", "1h"},
-                                     {"batch-time", kDuration, "How long each batch task runs.", "10m"},
-                                     {"failures", kInt, "The node failures per day, each lasting 30m.", "0"},
-                                     {"seed", kInt, "The random seed that determines node failures.", "1"}}),
+         .flags = sim_flags(),
          .run = simulate},
     };
 }

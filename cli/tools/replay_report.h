@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: Apache-2.0
+// Presents the result of a replay.
+#pragma once
+#include "server-lite/replay/replay.h"
+
+namespace drover::cli {
+
+struct ReplayReport {
+    std::string text, json, svg;
+};
+
+ReplayReport replay_report(const server::replay::Setup& setup, const server::replay::FillResult& result);
+ReplayReport replay_report(const server::replay::Setup& setup, const server::replay::HistoryResult& result);
+
+}  // namespace drover::cli

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+// Measures how long the jobs of a recorded history wait.
+#include <numeric>
+
+#include "server-lite/replay/cluster.h"
+
+namespace drover::server::replay {
+namespace {
+
+constexpr int64_t kHistoryYearsMax = 200;  // keeps Unix nanoseconds from overflowing
+
+// The percentile is the nearest rank.
+WaitStats wait_stats(std::vector<double> hours) {
+    if (hours.empty()) return {};
+    std::ranges::sort(hours);
+    const size_t count = hours.size();
+    return {count, std::accumulate(hours.begin(), hours.end(), 0.0) / static_cast<double>(count),
+            hours[(count * 95 + 99) / 100 - 1], hours.back()};
+}
+
+void summarize(HistoryResult& result) {
+    std::vector<double> all, gangs;
+    std::map<std::string, std::vector<double>> teams;
+    for (const auto& run : result.runs) {
+        all.push_back(run.wait_hours());
+        if (run.gang) gangs.push_back(run.wait_hours());
+        teams[run.team].push_back(run.wait_hours());
+    }
+    result.all = wait_stats(std::move(all));
+    result.gangs = wait_stats(std::move(gangs));
+    for (auto& [team, hours] : teams) result.teams[team] = wait_stats(std::move(hours));
+}
+
+class HistoryReplay {
+ public:
+    explicit HistoryReplay(const Setup& setup) : setup_(setup), cluster_(setup) {
+        for (const auto& node : setup.nodes) node_gpus_ = std::max(node_gpus_, node.gpus);
+    }
+
+    // `jobs` must be in order of submission.
+    Result<HistoryResult> run(const std::vector<JobRecord>& jobs) {
+        DROVER_CHECK(cluster_.start());
+        for (size_t next = 0; next < jobs.size() || !ends_.empty();) {
+            // A job that ends at the moment of a submission frees its GPUs first.
+            const bool submits =
+                next < jobs.size() && (ends_.empty() || jobs[next].submitted_ns < ends_.begin()->first);
+            const int64_t now = submits ? jobs[next].submitted_ns : ends_.begin()->first;
+            if (now > kHistoryYearsMax * 365 * 24 * kHour)
+                return make_error(
+                    Code::InvalidArgument,
+                    "the jobs take more than {} years: add nodes, or check that times are in seconds",
+                    kHistoryYearsMax);
+            cluster_.set_elapsed(now);
+            if (submits) {
+                DROVER_CHECK(submit(jobs[next], std::to_string(next)));
+                ++next;
+            } else {
+                DROVER_CHECK(cluster_.finish(ends_.extract(ends_.begin()).mapped()));
+                result_.length_ns = now;
+            }
+            for (const auto& id : cluster_.take_started()) record_start(id, now);
+            setup_.progress(result_.runs.size(), jobs.size());
+        }
+        result_.never_started = waiting_.size();
+        summarize(result_);
+        return std::move(result_);
+    }
+
+ private:
+    int64_t members(const JobRecord& job) const {
+        return std::max<int64_t>(1, (job.gpus + node_gpus_ - 1) / node_gpus_);
+    }
+    int64_t member_gpus(const JobRecord& job) const { return std::min(job.gpus, node_gpus_); }
+
+    Status submit(const JobRecord& job, const std::string& name) {
+        const JobId id(job.team, name);
+        waiting_[id] = &job;
+        result_.teams.try_emplace(job.team);
+        return cluster_.submit(make_job(id, {.gpus = member_gpus(job)}, members(job), job.limit_ns));
+    }
+
+    void record_start(const JobId& id, int64_t now) {
+        const auto entry = waiting_.extract(id);
+        DROVER_ASSERT(!entry.empty());  // jobs are placed whole, and once
+        const JobRecord& job = *entry.mapped();
+        const bool times_out = job.limit_ns > 0 && job.limit_ns < job.duration_ns;
+        const int64_t end = now + (times_out ? job.limit_ns : job.duration_ns);
+        if (times_out) ++result_.timed_out;
+        ends_[end].push_back(id);
+        result_.runs.push_back(
+            {job.team, members(job) > 1, members(job) * member_gpus(job), job.submitted_ns, now, end});
+    }
+
+    const Setup& setup_;
+    Cluster cluster_;
+    int64_t node_gpus_ = 0;  // of the largest node
+    std::map<JobId, const JobRecord*> waiting_;
+    std::map<int64_t, std::vector<JobId>> ends_;  // the running jobs, by end time
+    HistoryResult result_;
+};
+
+}  // namespace
+
+double JobRun::wait_hours() const {
+    return static_cast<double>(started_ns - submitted_ns) / static_cast<double>(kHour);
+}
+
+Result<HistoryResult> replay_history(const Setup& setup, std::vector<JobRecord> jobs) {
+    for (const auto& [team, weight] : setup.weights)
+        if (std::ranges::find(jobs, team, &JobRecord::team) == jobs.end())
+            return make_error(Code::InvalidArgument, "team {:?} has a weight, but no job in the trace", team);
+    std::ranges::stable_sort(jobs, {}, &JobRecord::submitted_ns);
+    const int64_t first = jobs.empty() ? 0 : jobs.front().submitted_ns;
+    for (auto& job : jobs) job.submitted_ns -= first;
+    return HistoryReplay(setup).run(jobs);
+}
+
+}  // namespace drover::server::replay
