@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends API requests with the user's ACL token to the agent that serves the web UI.
+import { inRegion } from './route.js';
 import { signal } from './signal.js';
 
 export const token = signal(localStorage.getItem('drover.token') ?? '');
@@ -13,6 +14,20 @@ export class ApiError extends Error {
   }
 }
 
+export const CONFLICT = 409;
+export const conflict = (subject) =>
+  new ApiError(
+    CONFLICT,
+    `${subject} was modified after you opened this dialog. Submit again to overwrite that change.`,
+  );
+
+export const errorText = (error) =>
+  error.status === 403 && /^permission denied$/i.test(error.message)
+    ? 'Permission denied: your token does not allow this, or has expired.'
+    : error.message;
+
+export const base64 = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
+
 // Whether a retry may succeed.
 export const isTransient = (error) => !error.status || error.status >= 500 || error.status === 429;
 
@@ -21,7 +36,13 @@ export const v1 = (texts, ...values) => `/v1/${String.raw({ raw: texts }, ...val
 
 export async function request(path, { method, body, abort, secret = token.get(), also } = {}) {
   const headers = secret ? { 'X-Nomad-Token': secret } : {};
-  const response = await fetch(path, { method, headers, body: JSON.stringify(body), signal: abort, cache: 'no-store' });
+  const response = await fetch(inRegion(path), {
+    method,
+    headers,
+    body: JSON.stringify(body),
+    signal: abort,
+    cache: 'no-store',
+  });
   if (!response.ok && response.status !== also) throw new ApiError(response.status, await response.text());
   return response;
 }

@@ -3,6 +3,7 @@
 // retry after an error.
 import { useState } from 'preact/hooks';
 import { isTransient, request, token } from './api.js';
+import { region } from './route.js';
 import { pause, useWork } from './signal.js';
 import { link, onEvent } from './stream.js';
 
@@ -107,7 +108,7 @@ export const ofJob =
 // Caches the last few lists, so that returning to a large one shows it at once while it reloads.
 const KEPT_MAX = 4;
 const kept = new Map();
-token.on(() => kept.clear());
+for (const source of [token, region]) source.on(() => kept.clear());
 
 function keep(path, data) {
   kept.delete(path);

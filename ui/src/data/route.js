@@ -1,12 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 // Client-side routing and the URLs of objects. The CLI's hints link to the same URLs.
+import { options } from 'preact';
 import { signal } from './signal.js';
 
-const here = () => ({ path: location.pathname.replace(/^\/ui\/?/, ''), query: new URLSearchParams(location.search) });
+const here = () => ({
+  path: location.pathname.replace(/^\/ui\/?|\/$/g, ''),
+  query: new URLSearchParams(location.search),
+});
 export const place = signal(here());
 
+// The region in the page's URL. If it is empty, the agent uses its own.
+export const region = signal(place.get().query.get('region') ?? '');
+place.on(({ query }) => region.set(query.get('region') ?? ''));
+
+// Adds the selected region to a page URL or API path that names none.
+export function inRegion(href) {
+  if (!region.get() || /[?&]region=/.test(href)) return href;
+  return `${href}${href.includes('?') ? '&' : '?'}region=${encodeURIComponent(region.get())}`;
+}
+
+// Every link names the region, so that it can be copied or opened in a new tab.
+const nextHook = options.vnode;
+options.vnode = (vnode) => {
+  if (vnode.type === 'a' && vnode.props.href?.startsWith('/ui/')) vnode.props.href = inRegion(vnode.props.href);
+  nextHook?.(vnode);
+};
+
 export function go(href, { replace } = {}) {
-  history[replace ? 'replaceState' : 'pushState'](null, '', href);
+  history[replace ? 'replaceState' : 'pushState'](null, '', inRegion(href));
   place.set(here());
 }
 
@@ -20,7 +41,10 @@ export function useParam(name, fallback = '') {
   return [place.use().query.get(name) ?? fallback, set];
 }
 
-export function startRouting() {
+// `redirect(path, query)` may return a URL that replaces the one with which the page was opened.
+export function startRouting(redirect) {
+  const target = redirect(place.get().path, place.get().query);
+  if (target) go(target, { replace: true });
   addEventListener('popstate', () => place.set(here()));
   addEventListener('click', (event) => {
     const link = event.target.closest?.('a[href^="/ui/"]:not([target])');
@@ -53,6 +77,11 @@ export const to = {
   edit: (id, namespace) => `/ui/run/${escape(id)}@${escape(namespace)}`,
   alloc: (id) => `/ui/allocations/${escape(id)}`,
   node: (id) => `/ui/clients/${escape(id)}`,
+  pool: (name) => `/ui/pools/${escape(name)}`,
+  namespace: (name) => `/ui/namespaces/${escape(name)}`,
+  policy: (name) => `/ui/policies/${escape(name)}`,
+  role: (id) => `/ui/roles/${escape(id)}`,
+  volume: (type, id, namespace) => `/ui/volumes/${type}/${escape(id)}@${escape(namespace)}`,
   eval: (id) => `/ui/evaluations?currentEval=${escape(id)}`,
   service: (name, namespace) => `/ui/services/${escape(name)}@${escape(namespace)}`,
   variable: (path, namespace) => `/ui/variables/var/${escape(path)}@${escape(namespace)}`,

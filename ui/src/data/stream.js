@@ -2,6 +2,7 @@
 // The tab's single event stream. Browsers allow six connections per host across all tabs, so a hidden tab closes its
 // stream, and catches up when it becomes visible.
 import { records, request, token } from './api.js';
+import { region } from './route.js';
 import { pause, signal } from './signal.js';
 
 // The status of the event stream. `state` is connecting, live, refused (the token may not read events), failing (the
@@ -71,6 +72,7 @@ export function startStream() {
     if (!document.hidden) follow(controller.signal);
   };
   token.on(restart);
+  region.on(restart);
   document.addEventListener('visibilitychange', restart);
   restart();
 }

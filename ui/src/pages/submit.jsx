@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The job editor with its plan. Only a planned job can be run: an edit requires a new plan, and a concurrent change to
 // the job rejects the submission.
-import { useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { access, allows } from '../data/access.js';
 import { json, put, token, v1 } from '../data/api.js';
+import { draftKey, drafts } from '../data/drafts.js';
 import { jobJson, submissionOf } from '../data/jobs.js';
 import { entries } from '../data/model.js';
 import { go, to } from '../data/route.js';
@@ -37,12 +39,12 @@ const EXAMPLE = `job "example" {
 
 const EFFECTS = {
   Place: 'to create',
-  Canary: 'to try as canary',
+  Canary: 'canary',
   DestructiveUpdate: 'to replace',
   InPlaceUpdate: 'to update in place',
-  Migrate: 'to move',
+  Migrate: 'to migrate',
   Stop: 'to stop',
-  Preemptions: 'of others to preempt',
+  Preemptions: 'to preempt',
   Ignore: 'unchanged',
 };
 
@@ -65,11 +67,16 @@ async function sourceOf(id, namespace) {
   };
 }
 
+// Parsing needs a capability in some namespace, before the job's own is known.
+const parseNamespace = (fallback) =>
+  Object.keys(access.get()?.Namespaces ?? {}).find((name) => allows(access.get(), 'parse-job|submit-job', name)) ??
+  fallback;
+
 async function makePlan({ text, variables }, namespace = 'default') {
   const isJson = text.trimStart().startsWith('{');
   const read = isJson
     ? JSON.parse(text)
-    : await put(v1`jobs/parse?namespace=${namespace}`, { JobHCL: text, Variables: variables });
+    : await put(v1`jobs/parse?namespace=${parseNamespace(namespace)}`, { JobHCL: text, Variables: variables });
   const job = read.Job ?? read;
   job.ID ||= job.Name;
   job.Namespace ||= namespace;
@@ -77,13 +84,14 @@ async function makePlan({ text, variables }, namespace = 'default') {
   return { job, answer, submission: { Source: text, Format: isJson ? 'json' : 'hcl2', Variables: variables } };
 }
 
-async function run({ job, answer, submission }) {
+async function run({ job, answer, submission }, draft) {
   await put(v1`jobs?namespace=${job.Namespace}`, {
     Job: job,
     Submission: submission,
     EnforceIndex: true,
     JobModifyIndex: answer.JobModifyIndex,
   });
+  drafts.delete(draft);
   go(to.job(job.ID, job.Namespace));
 }
 
@@ -91,7 +99,7 @@ const Plan = ({ job, answer }) => (
   <>
     <p>
       {answer.Diff?.Type === 'Added' ? 'A new job' : 'The job'} <b>{job.ID}</b> in {job.Namespace}.{' '}
-      {!answer.FailedTGAllocs && <span class="status good">There is room for all of it</span>}
+      {!answer.FailedTGAllocs && <span class="status good">All allocations can be placed</span>}
     </p>
     {entries(answer.Annotations?.DesiredTGUpdates).map(([group, updates]) => (
       <p>
@@ -99,7 +107,7 @@ const Plan = ({ job, answer }) => (
         {Object.entries(EFFECTS)
           .filter(([key]) => updates[key])
           .map(([key, words]) => `${updates[key]} ${words}`)
-          .join(', ') || 'nothing to do'}
+          .join(', ') || 'no changes'}
       </p>
     ))}
     {answer.FailedTGAllocs && (
@@ -116,8 +124,18 @@ const Plan = ({ job, answer }) => (
 const isOutdated = (opened, { job, answer }) =>
   opened?.ID === job.ID && opened.Namespace === job.Namespace && opened.JobModifyIndex !== answer.JobModifyIndex;
 
-function JobEditor({ source, namespace }) {
-  const [file, setFile] = useState(source);
+// A draft includes the job that it was based on, so that changes by others are still detected after it is restored.
+function JobEditor({ source, namespace, onReset }) {
+  const [draft] = useState(() => draftKey('job file'));
+  const [file, setFile] = useState(drafts.get(draft) ?? source);
+  const edited = file.text !== source.text || file.variables !== source.variables;
+  useLayoutEffect(() => {
+    edited ? drafts.set(draft, file) : drafts.delete(draft);
+  }, [file]);
+  const discard = () => {
+    drafts.delete(draft);
+    onReset();
+  };
   const [result, setResult] = useState();
   const [jump, setJump] = useState();
   const asked = useRef();
@@ -131,14 +149,21 @@ function JobEditor({ source, namespace }) {
   const line = Number(result?.error?.message.match(/input\.hcl:(\d+)/)?.[1]);
   const tools = (
     <>
-      <Action run={plan} kind={ready ? '' : 'primary'}>
+      {edited && (
+        <Action kind="danger" ask="Discard your changes to the job file?" run={discard}>
+          Discard draft
+        </Action>
+      )}
+      <Action need="submit-job|plan-job" run={plan} kind={ready ? '' : 'primary'}>
         Plan
       </Action>
       <Action
         kind={ready ? 'primary' : ''}
+        need="submit-job|register-job"
+        namespace={result?.job?.Namespace}
         disabled={!ready}
-        ask={ready && isOutdated(source.job, result) && 'The job has been changed since you opened it. Overwrite it?'}
-        run={() => run(result)}
+        ask={ready && isOutdated(file.job, result) && 'The job has been changed since you opened it. Overwrite it?'}
+        run={() => run(result, draft)}
         done="Submitted."
       >
         Run
@@ -149,7 +174,7 @@ function JobEditor({ source, namespace }) {
     <div class="pair desk">
       <Card kind="flush">
         <Editor
-          initial={source.text}
+          initial={file.text}
           onChange={(text) => setFile((old) => ({ ...old, text }))}
           onPlan={plan}
           jump={jump}
@@ -157,8 +182,9 @@ function JobEditor({ source, namespace }) {
         <textarea
           class="mono"
           rows={2}
+          spellcheck={false}
           aria-label="Variables"
-          placeholder={'Values of its variables: name = "value"'}
+          placeholder={'HCL variables: name = "value"'}
           value={file.variables}
           onInput={(event) => setFile({ ...file, variables: event.target.value })}
         />
@@ -166,7 +192,7 @@ function JobEditor({ source, namespace }) {
       <Card title="Plan" tools={tools}>
         {!result && (
           <Empty>
-            Plan says what would change, and changes nothing. <kbd>Ctrl Enter</kbd>
+            Plan previews the changes without applying them. <kbd>Ctrl Enter</kbd>
           </Empty>
         )}
         {result && !fresh && <p class="notice">The file has changed since this plan.</p>}
@@ -188,6 +214,7 @@ function JobEditor({ source, namespace }) {
 
 export function Submit({ id, namespace }) {
   const [query, setQuery] = useState(id ? {} : { data: { text: EXAMPLE, variables: '' } });
+  const [resets, setResets] = useState(0);
   useWork(
     () =>
       id &&
@@ -199,12 +226,11 @@ export function Submit({ id, namespace }) {
   );
   return (
     <>
-      <Head
-        title={id ? `Change ${id}` : 'Run a job'}
-        above={id && <a href={to.job(id, namespace)}>Back to the job</a>}
-      />
+      <Head title={id ? `Edit ${id}` : 'Run a job'} above={id && <a href={to.job(id, namespace)}>Back to the job</a>} />
       <Loaded query={query} what="this job">
-        {(source) => <JobEditor source={source} namespace={namespace} />}
+        {(source) => (
+          <JobEditor key={resets} onReset={() => setResets(resets + 1)} source={source} namespace={namespace} />
+        )}
       </Loaded>
     </>
   );

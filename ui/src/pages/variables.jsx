@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // The variable pages. Values are hidden until requested, and writes use check-and-set.
 import { useState } from 'preact/hooks';
-import { put, remove, v1 } from '../data/api.js';
-import { topics, useQuery } from '../data/live.js';
+import { allows } from '../data/access.js';
+import { CONFLICT, conflict, put, remove, v1 } from '../data/api.js';
+import { never, topics, useQuery } from '../data/live.js';
 import { entries, matcher } from '../data/model.js';
 import { go, to, useParam } from '../data/route.js';
-import { Action, Field } from '../parts/action.jsx';
+import { Action } from '../parts/action.jsx';
 import { Ago, Card, Facts, Head, Loaded, Search, Tags } from '../parts/basics.jsx';
+import { Field, NamespaceField } from '../parts/form.jsx';
 import { Table } from '../parts/table.jsx';
 
-const CONFLICT = 409;
 const pathOf = ({ Path, Namespace }) =>
   `/v1/var/${Path.split('/').map(encodeURIComponent).join('/')}?namespace=${encodeURIComponent(Namespace)}`;
 
 function unlessChanged(variable, send) {
   return send(`${pathOf(variable)}&cas=${variable.ModifyIndex ?? 0}`).catch((error) => {
     if (error.status !== CONFLICT) throw error;
-    throw new Error(
-      variable.ModifyIndex ? 'It is locked, or has been changed meanwhile.' : 'That variable exists already.',
-    );
+    if (!variable.ModifyIndex) throw new Error(`A variable already exists at ${variable.Path}.`);
+    throw variable.Lock ? new Error('This variable is locked.') : conflict('This variable');
   });
 }
 const save = (variable, Items) => unlessChanged(variable, (path) => put(path, { Path: variable.Path, Items }));
@@ -26,10 +26,7 @@ const save = (variable, Items) => unlessChanged(variable, (path) => put(path, { 
 const ItemFields = ({ name, value }) => (
   <>
     <Field label="Key" name="key" required defaultValue={name} readOnly={Boolean(name)} />
-    <label class="field">
-      <span>Value</span>
-      <textarea class="mono" name="value" rows={4} defaultValue={value} />
-    </label>
+    <Field label="Value" name="value" rows={4} defaultValue={value} />
   </>
 );
 
@@ -37,7 +34,7 @@ const COLUMNS = [
   { name: 'Path', by: (variable) => variable.Path, width: '50%' },
   { name: 'Namespace', by: (variable) => variable.Namespace },
   { name: 'State', cell: (variable) => <Tags of={variable.Lock && ['locked']} /> },
-  { name: 'Changed', by: (variable) => variable.ModifyTime, cell: (variable) => <Ago time={variable.ModifyTime} /> },
+  { name: 'Modified', by: (variable) => variable.ModifyTime, cell: (variable) => <Ago time={variable.ModifyTime} /> },
 ];
 
 export function Variables() {
@@ -48,15 +45,15 @@ export function Variables() {
   const fields = (
     <>
       <Field label="Path" name="Path" required placeholder="nomad/jobs/web" />
-      <Field label="Namespace" name="Namespace" required defaultValue="default" />
+      <NamespaceField need="variables:write" />
       <ItemFields />
     </>
   );
   return (
     <>
       <Head title="Variables">
-        <Search label="Search variables" value={search} onInput={setSearch} />
-        <Action kind="primary" ask="A new variable" fields={fields} run={create}>
+        <Search label="Filter variables" value={search} onInput={setSearch} />
+        <Action kind="primary" id="create" need="variables:write" ask="Create a variable" fields={fields} run={create}>
           Create
         </Action>
       </Head>
@@ -76,7 +73,7 @@ export function Variables() {
   );
 }
 
-function Items({ variable }) {
+function Items({ variable, writable }) {
   const [shown, setShown] = useState(false);
   const set = ({ key, value }) => save(variable, { ...variable.Items, [key]: value });
   const drop = (name) => save(variable, Object.fromEntries(entries(variable.Items).filter(([key]) => key !== name)));
@@ -85,9 +82,11 @@ function Items({ variable }) {
       <button aria-pressed={shown} onClick={() => setShown(!shown)}>
         Show values
       </button>
-      <Action ask="A new item" fields={<ItemFields />} run={set}>
-        Add
-      </Action>
+      {writable && (
+        <Action ask="Add an item" fields={<ItemFields />} run={set}>
+          Add
+        </Action>
+      )}
     </>
   );
   return (
@@ -96,10 +95,12 @@ function Items({ variable }) {
         <div class="item" key={name}>
           <b>{name}</b>
           <pre>{shown ? value : '••••••••'}</pre>
-          <Action ask={`Change ${name}`} fields={<ItemFields name={name} value={value} />} run={set}>
-            Change
-          </Action>
-          {all.length > 1 && (
+          {writable && (
+            <Action submit="Save" ask={`Edit ${name}`} fields={<ItemFields name={name} value={value} />} run={set}>
+              Edit
+            </Action>
+          )}
+          {writable && all.length > 1 && (
             <Action kind="danger" ask={`Remove ${name}?`} run={() => drop(name)}>
               Remove
             </Action>
@@ -114,6 +115,8 @@ function Items({ variable }) {
 // read a variable but not list it receives no events for it.
 export function Variable({ id, namespace }) {
   const query = useQuery(pathOf({ Path: id, Namespace: namespace }));
+  const granted = useQuery(v1`acl/capabilities?path=${id}`, never);
+  const can = (need) => Boolean(granted.error) || allows(granted.data, need, namespace);
   const destroy = () => unlessChanged(query.data, remove).then(() => go('/ui/variables'));
   return (
     <>
@@ -125,7 +128,7 @@ export function Variable({ id, namespace }) {
           </>
         }
       >
-        {query.data && (
+        {query.data && can('variables:destroy') && (
           <Action kind="danger" ask={`Delete ${id}?`} run={destroy} done="Deleted.">
             Delete
           </Action>
@@ -134,8 +137,8 @@ export function Variable({ id, namespace }) {
       <Loaded query={query} what="this variable">
         {(variable) => (
           <>
-            <Facts of={{ Created: <Ago time={variable.CreateTime} />, Changed: <Ago time={variable.ModifyTime} /> }} />
-            <Items variable={variable} />
+            <Facts of={{ Created: <Ago time={variable.CreateTime} />, Modified: <Ago time={variable.ModifyTime} /> }} />
+            <Items variable={variable} writable={can('variables:write')} />
           </>
         )}
       </Loaded>

@@ -1,16 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 // Small components shared by all pages.
 import { useEffect, useState } from 'preact/hooks';
+import { useCan } from '../data/access.js';
 import { token } from '../data/api.js';
-import { duration, moment, number, percent, short, tone } from '../data/model.js';
+import { duration, entries, moment, number, percent, short, tone } from '../data/model.js';
 import { to } from '../data/route.js';
 import { signal } from '../data/signal.js';
 
 export const Status = ({ of }) => <span class={`status ${tone(of)}`}>{of}</span>;
 export const Empty = ({ children }) => <p class="empty">{children}</p>;
+export const Loading = () => (
+  <p class="empty" aria-busy="true">
+    Loading…
+  </p>
+);
 export const Tags = ({ of }) => (of ?? []).map((tag) => <span class="tag">{tag}</span>);
 export const JobLink = ({ of }) => <a href={to.job(of.JobID, of.Namespace)}>{of.JobID}</a>;
-export const NodeLink = ({ of }) => <a href={to.node(of.NodeID)}>{of.NodeName || short(of.NodeID)}</a>;
+export function NodeLink({ of }) {
+  const name = of.NodeName || short(of.NodeID);
+  return useCan()('node:read') ? <a href={to.node(of.NodeID)}>{name}</a> : name;
+}
+export const AgentLogLink = ({ node, server }) =>
+  useCan()('agent:read') && (
+    <a class={node ? 'button' : ''} href={`/ui/monitor?${new URLSearchParams(node ? { node } : { server })}`}>
+      Agent log
+    </a>
+  );
 export const AllocLink = ({ id }) => (
   <a class="mono" href={to.alloc(id)}>
     {short(id)}
@@ -75,8 +90,23 @@ export const Facts = ({ of }) => (
   </dl>
 );
 
+// Renders a map as rows of keys and values.
+export const Pairs = ({ of }) =>
+  entries(of).length ? (
+    <dl class="pairs">
+      {entries(of).map(([key, value]) => (
+        <div>
+          <dt>{key}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  ) : (
+    <p class="dim">None.</p>
+  );
+
 export const Tabs = ({ base, names, current }) => (
-  <nav class="tabs" aria-label="Parts">
+  <nav class="tabs" aria-label="Tabs">
     {['', ...names].map((name) => (
       <a href={name ? `${base}/${name}` : base} aria-current={name === current ? 'page' : null}>
         {name || 'overview'}
@@ -151,7 +181,7 @@ export function Problem({ error, what }) {
     return (
       <p class="notice warn" role="status">
         {token.get() ? `Your token may not read ${what}.` : `A token is needed to read ${what}.`}{' '}
-        <a href="/ui/tokens">{token.get() ? 'Use another' : 'Sign in'}</a>
+        <a href="/ui/tokens">{token.get() ? 'Switch token' : 'Sign in'}</a>
       </p>
     );
   }
@@ -165,13 +195,7 @@ export function Problem({ error, what }) {
 // Renders children(data) once the query has data; until then, its error or a loading message.
 export function Loaded({ query, what, children }) {
   if (query.data !== undefined) return children(query.data);
-  return query.error ? (
-    <Problem error={query.error} what={what} />
-  ) : (
-    <p class="empty" aria-busy="true">
-      Loading…
-    </p>
-  );
+  return query.error ? <Problem error={query.error} what={what} /> : <Loading />;
 }
 
 // A component whose code is fetched when it is first shown.
@@ -187,16 +211,10 @@ export function lazy(load) {
     if (error)
       return (
         <p class="notice bad" role="alert">
-          This part did not load. Please reload the page.
+          This component failed to load. Reload the page.
         </p>
       );
-    return Part ? (
-      <Part {...props} />
-    ) : (
-      <p class="empty" aria-busy="true">
-        Loading…
-      </p>
-    );
+    return Part ? <Part {...props} /> : <Loading />;
   };
 }
 

@@ -27,7 +27,7 @@ function Progress({ name, state, active }) {
         )}
         {active && healthy < PlacedAllocs && moment(state.RequireProgressBy) > 0 && (
           <div>
-            Progress is due <Ago time={state.RequireProgressBy} />
+            Progress deadline <Ago time={state.RequireProgressBy} />
           </div>
         )}
       </div>
@@ -40,16 +40,19 @@ export function Deployment({ of }) {
   const tell = (what, body) => () =>
     put(v1`deployment/${what}/${of.ID}?namespace=${of.Namespace}`, { DeploymentID: of.ID, ...body });
   const canaries = Object.values(of.TaskGroups ?? {}).some((group) => group.DesiredCanaries && !group.Promoted);
+  const need = (verb) => ({ need: `submit-job|${verb}-deployment`, namespace: of.Namespace });
   const paused = of.Status === 'paused';
   const buttons = inProgress(of) && (
     <>
       {canaries && (
-        <Action kind="primary" run={tell('promote', { All: true })} done="Promoted.">
+        <Action {...need('promote')} kind="primary" run={tell('promote', { All: true })} done="Promoted.">
           Promote
         </Action>
       )}
-      <Action run={tell('pause', { Pause: !paused })}>{paused ? 'Resume' : 'Pause'}</Action>
-      <Action kind="danger" ask="Give this deployment up?" run={tell('fail')}>
+      <Action {...need('pause')} run={tell('pause', { Pause: !paused })}>
+        {paused ? 'Resume' : 'Pause'}
+      </Action>
+      <Action {...need('fail')} kind="danger" ask="Mark this deployment as failed?" run={tell('fail')}>
         Fail
       </Action>
     </>

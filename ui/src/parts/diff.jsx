@@ -46,7 +46,7 @@ function Changes({ of }) {
 
 export const Diff = ({ of }) =>
   !of || of.Type === 'None' ? (
-    <Empty>Nothing differs.</Empty>
+    <Empty>No changes.</Empty>
   ) : (
     <div class="diff">
       <Changes of={of} />

@@ -64,7 +64,7 @@ export default function Editor({ initial, onChange, onPlan, jump }) {
       parent: box.current,
       extensions: [
         EditorView.cspNonce.of(nonce),
-        EditorView.contentAttributes.of({ 'aria-label': 'Job file' }),
+        EditorView.contentAttributes.of({ 'aria-label': 'Job file', tabindex: '0' }),
         keymap.of([{ key: 'Mod-Enter', run: () => Boolean(plan.current()) }, ...defaultKeymap, ...historyKeymap]),
         EditorView.updateListener.of((update) => update.docChanged && onChange(update.state.doc.toString())),
         lineNumbers(),

@@ -21,7 +21,7 @@ const COLUMNS = [
   },
   { name: 'Size', by: (file) => file.Size, cell: (file) => (file.IsDir ? '' : bytes(file.Size)) },
   { name: 'Mode', cell: (file) => <span class="mono dim">{file.FileMode}</span> },
-  { name: 'Changed', by: (file) => file.ModTime, cell: (file) => <Ago time={file.ModTime} /> },
+  { name: 'Modified', by: (file) => file.ModTime, cell: (file) => <Ago time={file.ModTime} /> },
 ];
 
 const Folder = ({ id, path, parts }) => (
@@ -56,7 +56,7 @@ function File({ id, path, size }) {
     <Loaded query={answer} what="this file">
       {(text) =>
         text.includes('\0') ? (
-          <Empty>This is not text.</Empty>
+          <Empty>Binary file. Download it to see its content.</Empty>
         ) : (
           <>
             {size > SHOWN_BYTES_MAX && (

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The log viewer, which tails a task's output.
+// The log viewer, for a task's output or an agent's log.
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { download, isTransient, pieces, request, v1 } from '../data/api.js';
 import { useLinked } from '../data/live.js';
@@ -14,7 +14,7 @@ const TAIL_BYTES = 1 << 20;
 const LINES_MAX = 50_000;
 const LINE_CHARS_MAX = 4000; // longer lines are split
 const LINE_PX = 20; // must match the height in the style sheet
-const ESCAPES = /\x1b\[[0-9;?]*[A-Za-z]|\r/g;
+export const ESCAPES = /\x1b\[[0-9;?]*[A-Za-z]|\r/g;
 
 // Appends a chunk to `lines`, whose last element is the unfinished line.
 function append(lines, piece) {
@@ -25,29 +25,30 @@ function append(lines, piece) {
   }
 }
 
-// Streams a task's log as an array of lines. After a reconnect, the lines are replaced by a fresh tail of the log, so
-// that none appears twice. `held` means that the user is not following the output and may be reading the oldest lines,
-// so up to 2 * LINES_MAX lines are kept.
-function useLines(path, state, held) {
+// Streams a log as an array of lines. After a reconnect, a task's lines are replaced by a fresh tail, so that none
+// appears twice; an agent sends only new lines, which are appended. `held` means that the user is not following the
+// output and may be reading the oldest lines, so up to 2 * LINES_MAX lines are kept.
+function useLines(path, taskState, held) {
+  const history = useMemo(() => [''], [path]);
   const [answer, setAnswer] = useState({});
   useLinked(
     async (abort) => {
       while (!abort.aborted) {
-        const lines = [''];
+        const lines = taskState ? [''] : history;
         let timer;
         const draw = () => {
           timer = null;
           if (!abort.aborted) setAnswer({ path, lines: lines.slice(0, lines.at(-1) ? undefined : -1) });
         };
         try {
-          const response = await request(`${path}&follow=true&origin=end&offset=${TAIL_BYTES}`, { abort });
+          const response = await request(path, { abort });
           timer = setTimeout(draw, 100);
           for await (const piece of pieces(response)) {
             append(lines, piece);
             lines.splice(0, lines.length - (held.current ? 2 : 1) * LINES_MAX);
             timer ??= setTimeout(draw, 100);
           }
-          if (state.State === 'dead') return;
+          if (taskState === 'dead') return;
         } catch (error) {
           if (error.status) setAnswer({ path, error });
           if (!isTransient(error)) return;
@@ -55,25 +56,23 @@ function useLines(path, state, held) {
         await pause(2000, abort);
       }
     },
-    [path, state.State],
+    [path, taskState],
   );
   return answer.path === path ? answer : {};
 }
 
-function Marked({ line, word }) {
+export function Marked({ line, word }) {
   if (!word) return line;
   const parts = line.split(new RegExp(`(${word.replace(/[^\w\s]/g, '\\$&')})`, 'i'));
   return parts.map((part, at) => (at % 2 ? <mark>{part}</mark> : part));
 }
 
-export function Logs({ id, task, state, children }) {
-  const [type, setType] = useParam('type', 'stdout');
+export function LogView({ path, taskState, empty, tools, children }) {
   const [search, setSearch] = useParam('q');
   const [follow, setFollow] = useState(true);
   const held = useRef();
   held.current = !follow;
-  const path = v1`client/fs/logs/${id}?task=${task}&type=${type}&plain=true`;
-  const { lines, error } = useLines(path, state, held);
+  const { lines, error } = useLines(path, taskState, held);
   const found = useMemo(
     () => (lines ?? []).filter((line) => !search || line.toLowerCase().includes(search.toLowerCase())),
     [lines, search],
@@ -93,8 +92,7 @@ export function Logs({ id, task, state, children }) {
     <>
       <div class="row">
         {children}
-        <Choice label="Output" of={['stdout', 'stderr']} value={type} onPick={setType} />
-        <Search label="Search the log" value={search} onInput={setSearch} />
+        <Search label="Filter lines" value={search} onInput={setSearch} />
         <span class="dim grow">
           {search && `${number(found.length)} of `}
           {count(lines?.length ?? 0, 'line')}
@@ -102,7 +100,7 @@ export function Logs({ id, task, state, children }) {
         <button aria-pressed={follow} onClick={() => setFollow(!follow)}>
           Follow
         </button>
-        <Action run={() => download(`${path}&origin=start`, `${task}-${short(id)}.${type}.log`)}>Download</Action>
+        {tools}
       </div>
       {error && <Problem error={error} what="this log" />}
       <div
@@ -121,8 +119,26 @@ export function Logs({ id, task, state, children }) {
             </div>
           ))}
         </div>
-        {lines && !found.length && <Empty>{search ? 'No line matches.' : 'Nothing has been written.'}</Empty>}
+        {lines && !found.length && <Empty>{search ? 'No matching lines.' : empty}</Empty>}
       </div>
     </>
+  );
+}
+
+export function Logs({ id, task, state, children }) {
+  const [initial] = useState(state.Failed ? 'stderr' : 'stdout');
+  const [type, setType] = useParam('type', initial);
+  const path = v1`client/fs/logs/${id}?task=${task}&type=${type}&plain=true`;
+  const save = () => download(`${path}&origin=start`, `${task}-${short(id)}.${type}.log`);
+  return (
+    <LogView
+      path={`${path}&follow=true&origin=end&offset=${TAIL_BYTES}`}
+      taskState={state.State}
+      empty={`No output on ${type}.`}
+      tools={<Action run={save}>Download</Action>}
+    >
+      {children}
+      <Choice label="Output" of={['stdout', 'stderr']} value={type} onPick={setType} />
+    </LogView>
   );
 }

@@ -79,7 +79,7 @@ export function Table({ label, columns, rows, href, order: firstOrder = '', empt
   const cell = (column, row) => (column.cell ?? column.by)(row);
 
   return (
-    <div class={`table ${tall ? 'tall' : ''}`} ref={scroller} tabIndex={href ? -1 : null}>
+    <div class={`table ${tall ? 'tall' : ''}`} ref={scroller} tabIndex={href || !list.length ? -1 : 0}>
       <table aria-label={label} aria-rowcount={list.length + 1} hidden={!list.length}>
         <thead>
           <tr>

@@ -4,12 +4,10 @@ import '@xterm/xterm/css/xterm.css';
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal } from '@xterm/xterm';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { token, v1 } from '../data/api.js';
+import { v1 } from '../data/api.js';
+import { openExec } from '../data/exec.js';
 import { Empty, nonce } from './basics.jsx';
 import { colourOf } from './theme.js';
-
-const HEARTBEAT_MS = 10_000;
-const PIECE_BYTES = 16 << 10;
 
 // xterm.js does not support a content security policy, and its scroll bar and rows bypass `documentOverride`. This
 // replaces document.createElement while a terminal is open: style elements get the nonce, and style attributes are set
@@ -26,41 +24,18 @@ function createElement(tag) {
 
 // Connects the terminal to the exec WebSocket at `path`. Returns a function that disconnects it.
 function connect(terminal, path, onEnd) {
-  const protocols = ['drover.exec', ...(token.get() ? [`bearer.${token.get()}`] : [])];
-  const socket = new WebSocket(location.origin.replace(/^http/, 'ws') + path, protocols);
-  const send = (frame) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(frame));
-  const sendSize = () => send({ tty_size: { height: terminal.rows, width: terminal.cols } });
-  const heartbeat = setInterval(() => send({}), HEARTBEAT_MS);
-  let ending = 'No terminal: the agent refused it, or cannot be reached. A token needs alloc-exec.';
-  terminal.onResize(sendSize);
-  terminal.onData((text) => {
-    const bytes = new TextEncoder().encode(text);
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-      send({ stdin: { data: btoa(String.fromCharCode(...bytes.subarray(at, at + PIECE_BYTES))) } });
-    }
+  const sendSize = () => session.send({ tty_size: { height: terminal.rows, width: terminal.cols } });
+  const session = openExec(path, {
+    onOpen() {
+      sendSize();
+      terminal.focus();
+    },
+    onOutput: (bytes) => terminal.write(bytes),
+    onEnd,
   });
-  socket.onopen = () => {
-    ending = 'The connection was lost.';
-    sendSize();
-    terminal.focus();
-  };
-  socket.onmessage = ({ data }) => {
-    const frame = JSON.parse(data);
-    const output = frame.stdout?.data ?? frame.stderr?.data;
-    if (output) terminal.write(Uint8Array.from(atob(output), (char) => char.charCodeAt(0)));
-    if (!frame.exited) return;
-    ending = `The command ended with exit code ${frame.result?.exit_code ?? 0}.`;
-    onEnd(ending);
-  };
-  socket.onclose = ({ reason }) => {
-    clearInterval(heartbeat);
-    onEnd(reason || ending);
-  };
-  return () => {
-    clearInterval(heartbeat);
-    socket.onclose = null;
-    socket.close();
-  };
+  terminal.onResize(sendSize);
+  terminal.onData(session.write);
+  return session.close;
 }
 
 let screens = 0; // number of open terminals; a new one can open before the previous one is disposed
@@ -127,7 +102,7 @@ export default function TaskTerminal({ id, task, state, children }) {
           {ending ??
             (session && (
               <>
-                <kbd>Ctrl ]</kbd> takes the keyboard out of it
+                <kbd>Ctrl ]</kbd> leaves the terminal
               </>
             ))}
         </span>
