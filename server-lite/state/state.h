@@ -70,11 +70,16 @@ using UsagePtr = std::shared_ptr<const NodeUsage>;
 // Whether an allocation holds its resources: until the client says that it has ended, unless handed over. The
 // one definition for scheduler and plan applier.
 bool holds_resources(const AllocRecord& record);
+// Returns true for a failed member of a gang that recovers together. It holds its resources and quota until
+// the scheduler replaces or stops it.
+bool held_for_replacement(const AllocRecord& record);
 // Whether a change of an allocation is one of what is desired on its node, and not only of what its client
 // said.
 bool is_placement(const AllocRecord* before, const AllocRecord* after);
 void add_usage(NodeUsage& usage, const model::Allocation& alloc);
 void subtract_usage(NodeUsage& usage, const model::Allocation& alloc);
+
+struct RequestClass;  // see request_mix.h
 
 struct State {
     uint64_t index = 0;  // of the last applied entry: what everybody sees and waits for
@@ -137,6 +142,8 @@ struct State {
     const Rows<T>& of() const {
         return const_cast<State*>(this)->of<T>();
     }
+
+    Table<std::shared_ptr<const RequestClass>> request_mix;  // derived from the allocations
 
     // Both follow from the allocations.
     Table<UsagePtr> usage;                             // by node id
