@@ -24,6 +24,7 @@
 #include "agent/logs/logd_client.h"
 #include "agent/metrics/host_stats.h"
 #include "agent/metrics/node_metrics.h"
+#include "agent/metrics/usage_reporter.h"
 #include "agent/network/alloc_network.h"
 #include "agent/node_metadata.h"
 #include "agent/node_service.h"
@@ -323,6 +324,10 @@ void ClientAgent::Impl::make_link() {
         callbacks.servers = track_servers(client_.state_dir(), *remote);
     credentials_ = std::make_unique<NodeCredentials>(io_, cluster_, identity_, client_.state_dir(),
                                                      options_.intro_token);
+    callbacks.report = [this, usage = std::make_shared<UsageReporter>(core_mhz(*node()))](auto& report) {
+        report = usage->sample(devices_->stats(), mono_now());
+        if (options_.report_certificates) options_.report_certificates(report);
+    };
     callbacks.credentials = credentials_.get();
     link_ = std::make_unique<ServerLink>(io_, cluster_, std::move(callbacks), ServerLink::Timing{});
     driver_changes_ = host_->on_driver_change([this](const DriverStatus& status) {

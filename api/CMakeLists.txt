@@ -33,6 +33,7 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     routes/evals.cpp
     routes/events.cpp
     routes/exec.cpp
+    routes/health.cpp
     routes/jobs.cpp
     routes/login.cpp
     routes/metrics.cpp

@@ -58,6 +58,7 @@ drover_room(NAME cli PCH FULL
     operator/debug_redact.cpp
     operator/debug_sources.cpp
     operator/gossip_commands.cpp
+    operator/health_command.cpp
     operator/keyring_commands.cpp
     operator/misc_verbs.cpp
     operator/monitor_commands.cpp

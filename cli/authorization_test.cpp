@@ -49,7 +49,7 @@ std::string methods_table() {
     std::map<std::string, std::string> rows;
     const auto& pool = *google::protobuf::DescriptorPool::generated_pool();
     for (const char* name :
-         {"cluster",    "access",          "dispatch",     "identities",  "login",   "namespaces",
+         {"cluster",    "access",          "dispatch",     "identities",  "login",   "namespaces", "health",
           "node_pools", "operator",        "regions",      "replication", "restart", "rollouts",
           "root_keys",  "scaling",         "job_versions", "volumes",     "search",  "job_statuses",
           "node_evals", "node_identities", "enrollment",   "scheduling",  "workers", "admission"}) {
@@ -100,6 +100,7 @@ class Routes {
         for (const auto family :
              {api::access_routes(), api::agent_routes(), api::alloc_routes(), api::client_routes(),
               api::cluster_routes(), api::eval_routes(), api::event_routes(), api::job_routes(),
+              api::health_routes(),
               api::login_routes(), api::namespace_routes(), api::node_routes(), api::operator_routes(),
               api::service_routes(), api::variable_routes(), api::volume_routes(), api::usage_routes(),
               api::enrollment_routes(), api::admission_routes()})

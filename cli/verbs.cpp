@@ -29,6 +29,7 @@ std::vector<Command> enrollment_commands();
 std::vector<Command> eval_commands();
 std::vector<Command> fmt_commands();
 std::vector<Command> gossip_commands();
+std::vector<Command> health_commands();
 std::vector<Command> job_commands();
 std::vector<Command> job_dispatch_commands();
 std::vector<Command> job_init_commands();
@@ -96,6 +97,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     eval_commands,
     fmt_commands,
     gossip_commands,
+    health_commands,
     job_commands,
     job_dispatch_commands,
     job_init_commands,

@@ -33,6 +33,7 @@
 #include "jobspec/agent_config.h"
 #include "ports/cluster_port.h"
 #include "ports/task_sockets.h"
+#include "rpc/certificate_watch.h"
 #include "rpc/cluster_tls.h"
 #include "server-lite/joinable_server.h"
 #include "ui/page.h"
@@ -204,6 +205,10 @@ Status AgentProcess::start_client() {
     http::ClientOptions peers;
     if (tls_->identity()) peers.tls = {.identity = tls_->identity(), .names = tls_->agent_names("")};
     o.peers = std::make_shared<const http::Client>(std::move(peers));
+    const auto certificates = std::make_shared<ports::CertificateWatch>(tls_->identity());
+    o.report_certificates = [certificates](model::NodeReport& report) {
+        *report.mutable_certificates() = certificates->expiring(unix_now());
+    };
     DROVER_TRY(client_, agent::ClientAgent::start(std::move(o), *cluster_));
     return {};
 }

@@ -190,7 +190,7 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
         return out;
     }
 
-    std::string plugin_status_json() const { return to_json(plugins(), drivers()); }
+    std::string plugin_status_json() const { return to_json(plugins(), drivers(), options_); }
 
     std::unique_ptr<OpenCall> on_driver_change(std::function<void(const DriverStatus&)> callback) {
         auto entry = driver_news_->add(std::move(callback));
@@ -242,14 +242,7 @@ class PluginHost::Impl : public SupervisorHost, public std::enable_shared_from_t
 
     Result<std::shared_ptr<DriverClient>> claim_driver(PluginSupervisor& claimant, const std::string& name,
                                                        const std::string& version) override {
-        const auto listed = [&](const std::vector<std::string>& list) {
-            return std::find(list.begin(), list.end(), name) != list.end();
-        };
-        if (listed(options_.driver_denylist))
-            return make_error(Code::FailedPrecondition, "driver \"{}\" is in driver.denylist", name);
-        if (!options_.driver_allowlist.empty() && !listed(options_.driver_allowlist)) {
-            return make_error(Code::FailedPrecondition, "driver \"{}\" is not in driver.allowlist", name);
-        }
+        DROVER_CHECK(check_driver_enabled(options_, name));
         std::lock_guard lock(mutex_);
         DROVER_CHECK(driver_claims_.claim(claimant, name, version));
         // An upgrade may have given it another name, or made a driver of a device plugin.

@@ -40,10 +40,21 @@ std::pair<std::string, std::string> state_and_reason(const PluginStatus& plugin,
 
 }  // namespace
 
-std::string to_json(const std::vector<PluginStatus>& plugins, const std::vector<DriverStatus>& drivers) {
+Status check_driver_enabled(const PluginHostOptions& options, const std::string& name) {
+    if (std::ranges::count(options.driver_denylist, name) > 0)
+        return make_error(Code::FailedPrecondition, "driver \"{}\" is in driver.denylist", name);
+    if (!options.driver_allowlist.empty() && std::ranges::count(options.driver_allowlist, name) == 0)
+        return make_error(Code::FailedPrecondition, "driver \"{}\" is not in driver.allowlist", name);
+    return {};
+}
+
+std::string to_json(const std::vector<PluginStatus>& plugins, const std::vector<DriverStatus>& drivers,
+                    const PluginHostOptions& options) {
     nlohmann::json doc{{"Plugins", nlohmann::json::array()}, {"Drivers", nlohmann::json::object()}};
     for (const auto& p : plugins) {
-        const auto [state, reason] = state_and_reason(p, drivers);
+        auto [state, reason] = state_and_reason(p, drivers);
+        if (p.state == PluginState::Failed && p.type == "driver" && !check_driver_enabled(options, p.name))
+            state = "disabled";
         doc["Plugins"].push_back({{"File", p.file},
                                   {"Name", p.name},
                                   {"Type", p.type},

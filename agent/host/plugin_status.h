@@ -9,6 +9,9 @@
 namespace drover::agent {
 
 // {"Plugins": [...], "Drivers": {...}}
-std::string to_json(const std::vector<PluginStatus>& plugins, const std::vector<DriverStatus>& drivers);
+std::string to_json(const std::vector<PluginStatus>& plugins, const std::vector<DriverStatus>& drivers,
+                    const PluginHostOptions& options);
+// Fails if the client's driver.denylist or driver.allowlist excludes the driver.
+Status check_driver_enabled(const PluginHostOptions& options, const std::string& name);
 
 }  // namespace drover::agent

@@ -126,6 +126,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         request.set_node_id(node_id);
         request.set_secret_id(secret_id);
         request.set_status(std::string(model::kNodeStatusReady));
+        if (callbacks.report) callbacks.report(*request.mutable_report());
         call<cluster::NodeHeartbeatResponse>(
             "Node.UpdateStatus", std::move(request), [](Impl& self, auto result) {
                 if (!result && result.error().code() == Code::NotFound) {

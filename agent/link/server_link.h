@@ -24,6 +24,7 @@ class NodeUpdateServicesResponse;
 namespace drover::model {
 class Allocation;
 class Node;
+class NodeReport;
 }  // namespace drover::model
 
 namespace drover::agent {
@@ -51,6 +52,7 @@ class ServerLink {
         std::function<void(int64_t ns)> silent;
         std::function<void()> volumes_wait;  // to be made or removed here
         NodeCredentials* credentials = nullptr;
+        std::function<void(model::NodeReport&)> report = {};  // fills in a heartbeat's report
     };
     struct Timing {
         int64_t retry_min_ns = 250'000'000;

@@ -5,5 +5,6 @@ drover_room(NAME agent_metrics ROOM agent PCH FULL DEPS base ports SUBS agent_al
     node_metrics.cpp
     task_counts.cpp
     task_labels.cpp
+    usage_reporter.cpp
 )
 drover_test(NAME agent_metrics PCH FULL SRCS host_stats_test.cpp DEPS agent_metrics)

@@ -38,7 +38,7 @@ bool real_device(const std::string& device, const std::string& type) {
 HostStatsProbe::HostStatsProbe(std::string alloc_dir, double core_mhz)
     : alloc_dir_(std::move(alloc_dir)), core_mhz_(core_mhz) {}
 
-Result<model::HostStats> HostStatsProbe::read() {
+Result<model::HostStats> HostStatsProbe::read_cpu_and_memory() {
     model::HostStats out;
     out.set_timestamp(unix_now());
     DROVER_CHECK(fill_memory(*out.mutable_memory()));
@@ -70,6 +70,11 @@ Result<model::HostStats> HostStatsProbe::read() {
         cpu.set_total_ticks(cpu.total_percent() / 100.0 * core_mhz_);
         out.set_cpu_ticks_consumed(out.cpu_ticks_consumed() + cpu.total_ticks());
     }
+    return out;
+}
+
+Result<model::HostStats> HostStatsProbe::read() {
+    DROVER_TRY(auto out, read_cpu_and_memory());
     DROVER_TRY(const auto mounts, read_file("/proc/self/mounts"));
     for (const auto& line : split(mounts, '\n')) {
         const auto words = split(line, ' ');

@@ -28,6 +28,7 @@ class HostStatsProbe {
     // `alloc_dir` is whose file system AllocDirStats describes; `core_mhz` turns percent into ticks.
     HostStatsProbe(std::string alloc_dir, double core_mhz);
     Result<model::HostStats> read();
+    Result<model::HostStats> read_cpu_and_memory();  // never waits for a file system
 
  private:
     struct CpuTimes {

@@ -84,15 +84,20 @@ std::string first_failure(Invocation& in, api::Client& client,
             text += fmt::format("\n{}Task {} is not running. Its last event: {}", prefix,
                                 quoted(failure.task), event_text(failure.state->events(failure.event - 1)));
     }
+    return text + log_tail(in, agent, failure.alloc->id(), failure.task, prefix);
+}
+
+std::string log_tail(Invocation& in, api::Client& agent, const std::string& alloc_id, const std::string& task,
+                     std::string_view prefix) {
+    const auto id = limit_id(alloc_id, id_length(in));
+    std::string text;
     for (const char* type : {"stderr", "stdout"}) {
-        const auto log = agent.get("/v1/client/fs/logs/" + failure.alloc->id(), {{"task", failure.task},
-                                                                                 {"type", type},
-                                                                                 {"plain", "true"},
-                                                                                 {"origin", "end"},
-                                                                                 {"offset", kLogBytes}});
+        const auto log = agent.get(
+            "/v1/client/fs/logs/" + alloc_id,
+            {{"task", task}, {"type", type}, {"plain", "true"}, {"origin", "end"}, {"offset", kLogBytes}});
         if (!log || trim(log->body).empty()) continue;
         text += fmt::format("\n{}Its last lines (drover alloc logs -{} {} {}):", prefix, type, id,
-                            shell_word(failure.task));
+                            shell_word(task));
         for (const auto& line : split(trim(last_lines(log->body, kLogLines)), '\n'))
             text += fmt::format("\n{}  {}", prefix, line);
         break;

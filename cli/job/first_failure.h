@@ -14,4 +14,8 @@ namespace drover::cli {
 std::string first_failure(Invocation& in, api::Client& client,
                           const std::vector<model::AllocationListStub>& allocs, std::string_view prefix);
 
+// Returns the end of a task's stderr or, if that is empty, of its stdout. Each line begins with a newline.
+std::string log_tail(Invocation& in, api::Client& agent, const std::string& alloc_id, const std::string& task,
+                     std::string_view prefix);
+
 }  // namespace drover::cli

@@ -4,6 +4,7 @@
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/first_failure.h"
 #include "cli/output/format.h"
 #include "cli/output/show.h"
 #include "model/dependencies.h"
@@ -39,6 +40,7 @@ class JobStatus {
     bool fetch(const JobName& name, JobFacts& facts);
     void show_basics(const JobFacts& facts);
     void show_dependencies(const JobFacts& facts);
+    void show_health(const model::Job& job);
     void show_children(const JobFacts& facts);
     void show_summary(const JobFacts& facts);
     void show_evaluations(const JobFacts& facts);
@@ -155,6 +157,30 @@ void JobStatus::show_dependencies(const JobFacts& facts) {
     in_.io.line(fmt::format("\nThe job is {}.", model::describe_dependencies(facts.summary)));
     if (status == model::kDependencyUnsatisfiable)
         in_.io.line("It will never run. To retry, run that job again and then resubmit this one.");
+}
+
+// Explains a failed or degraded job. Prints nothing if the servers are too old to compute health.
+void JobStatus::show_health(const model::Job& job) {
+    // An exact ID sorts first among prefix matches.
+    const auto jobs = get_list<model::JobListStub>(
+        client_, "/v1/jobs",
+        {{"prefix", job.id()}, {"namespace", job.namespace_()}, {"per_page", "1"}, {"health", "true"}});
+    if (!jobs || jobs->empty() || jobs->front().id() != job.id()) return;
+    const auto& health = jobs->front().health();
+    // Other sections explain why a job waits.
+    if (health.description().empty() || health.status() == "waiting" || health.status() == "skipped") return;
+    KeyValues pairs = {{"Health", health.status()}};
+    if (!health.last_run_id().empty())
+        pairs.emplace_back("Last Run",
+                           fmt::format("{} ({})", health.last_run_id(), health.last_run_status()));
+    pairs.emplace_back("Cause", health.description());
+    auto text = key_values(pairs);
+    if (!health.task().empty()) {
+        auto agent = client_for_extras(client_);
+        text += log_tail(in_, agent, health.alloc_id(), health.task(), "");
+    }
+    title("Needs Attention");
+    in_.io.line(text);
 }
 
 // Of periodic and parameterized jobs: what their children do.
@@ -302,6 +328,7 @@ int JobStatus::show(const JobName& name) {
     show_basics(facts);
     show_dependencies(facts);
     if (!in_.on("short")) {
+        show_health(facts.job);
         if (model::is_periodic(facts.job) || model::is_parameterized(facts.job)) {
             show_children(facts);
         } else {

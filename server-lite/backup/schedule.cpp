@@ -45,7 +45,17 @@ Result<std::map<int64_t, std::string>> list_backups(const std::string& directory
     return backups;
 }
 
+int64_t backup_interval(const Replica& replica) {
+    const auto& config = replica.config.backup();
+    return config.has_interval() ? config.interval() : kDefaultBackupIntervalNs;
+}
+
 }  // namespace
+
+bool backup_overdue(const Replica& replica, int64_t last_backup) {
+    return last_backup != 0 &&
+           (replica.runtime.unix_now() - last_backup - kBackupPollNs) / 2 > backup_interval(replica);
+}
 
 void BackupSchedule::start() {
     if (!replica_.config.has_backup()) return;
@@ -65,8 +75,7 @@ void BackupSchedule::stop() {
 }
 
 void BackupSchedule::poll() {
-    const auto& config = replica_.config.backup();
-    const auto interval = config.has_interval() ? config.interval() : kDefaultBackupIntervalNs;
+    const auto interval = backup_interval(replica_);
     const auto status = save_if_due(interval);
     if (canceller_.cancelled()) return;
     if (!status)

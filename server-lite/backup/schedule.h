@@ -16,6 +16,9 @@ class Replica;
 class ServerMetrics;
 struct State;
 
+// Returns true if backups are scheduled, and two in a row have been missed since `last_backup` (Unix ns).
+bool backup_overdue(const Replica& replica, int64_t last_backup);
+
 class BackupSchedule {
  public:
     BackupSchedule(const Replica& replica, Keyring& keyring, ServerMetrics& metrics)

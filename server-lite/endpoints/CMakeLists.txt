@@ -8,6 +8,9 @@ drover_server_module(
     acl/identity_endpoint.cpp
     acl/login_endpoint.cpp
     common.cpp
+    health/health_endpoint.cpp
+    health/problems.cpp
+    health/utilization.cpp
     job/alloc_endpoint.cpp
     job/deployment_endpoint.cpp
     job/dispatch_endpoint.cpp

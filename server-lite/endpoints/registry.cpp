@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/endpoints/registry.h"
 
+#include "server-lite/endpoints/health/server_reporter.h"
+#include "server-lite/rpc/endpoints.h"
+
 namespace drover::server {
 
 // Each of these functions is defined in the *_endpoint.cpp file of its service.
@@ -18,6 +21,7 @@ void register_dispatch_endpoints(Endpoints&);
 void register_enrollment_endpoints(Endpoints&, const Keyring&, const Membership&, const DutyRef<CaManager>&);
 void register_eval_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_event_endpoints(Endpoints&);
+void register_health_endpoints(Endpoints&, ServerReporter&, const DutyRef<Leader>&);
 void register_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
 void register_job_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_job_status_endpoints(Endpoints&);
@@ -30,7 +34,7 @@ void register_node_endpoints(Endpoints&, const DutyRef<Heartbeats>&);
 void register_node_eval_endpoints(Endpoints&);
 void register_node_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
 void register_operator_endpoints(Endpoints&, const Membership&, const DutyRef<HealthMonitor>&,
-                                 const DutyRef<UpgradeWatcher>&);
+                                 const DutyRef<UpgradeWatcher>&, ServerReporter&);
 void register_pool_endpoints(Endpoints&);
 void register_replication_endpoints(Endpoints&);
 void register_scaling_endpoints(Endpoints&);
@@ -58,6 +62,8 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_enrollment_endpoints(e, deps.keyring, deps.membership, duty(&Leader::ca));
     register_eval_endpoints(e, duty(&Leader::evaluations));
     register_event_endpoints(e);
+    auto& reporter = e.own<ServerReporter>(e.replica(), deps.metrics);
+    register_health_endpoints(e, reporter, deps.leader);
     register_identity_endpoints(e, duty(&Leader::signer));
     register_job_endpoints(e, duty(&Leader::evaluations));
     register_job_status_endpoints(e);
@@ -68,7 +74,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_node_endpoints(e, duty(&Leader::heartbeats));
     register_node_eval_endpoints(e);
     register_node_identity_endpoints(e, duty(&Leader::signer));
-    register_operator_endpoints(e, deps.membership, duty(&Leader::health), duty(&Leader::upgrades));
+    register_operator_endpoints(e, deps.membership, duty(&Leader::health), duty(&Leader::upgrades), reporter);
     register_pool_endpoints(e);
     register_replication_endpoints(e);
     register_scaling_endpoints(e);

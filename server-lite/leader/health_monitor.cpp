@@ -176,6 +176,13 @@ std::map<std::string, uint32_t> HealthMonitor::feature_levels() const {
     return levels;
 }
 
+std::map<std::string, model::ServerReport> HealthMonitor::server_reports() const {
+    std::map<std::string, model::ServerReport> reports;
+    const std::lock_guard lock(probes_->mutex);
+    for (const auto& [id, response] : probes_->responses) reports[id] = response.report();
+    return reports;
+}
+
 bool HealthMonitor::is_stable(const std::string& server_id) const {
     const auto now = replica_.runtime.mono_now();
     const auto wanted = required_stable_time(replica_.store.snapshot()->autopilot(), now - began_);

@@ -28,6 +28,8 @@ class HealthMonitor final : public Duty {
     bool is_stable(const std::string& server_id) const;
     // Returns the feature level from each server's latest response, by server ID.
     std::map<std::string, uint32_t> feature_levels() const;
+    // Returns the report of each follower that responded to its latest probe, by server ID.
+    std::map<std::string, model::ServerReport> server_reports() const;
 
  private:
     struct Probes;  // shared with RPC callbacks, which may outlive this object

@@ -80,8 +80,25 @@ void Heartbeats::start(const std::string& node_id, int64_t ttl_ns, bool from_hea
         term_.after(ttl_ns, [this, node_id, generation = timer.generation] { expired(node_id, generation); });
 }
 
+void Heartbeats::record(const std::string& node_id, const model::NodeReport& report) {
+    constexpr size_t kReportBytesMax = 65'536;
+    constexpr int kGpusMax = 1024, kCertificatesMax = 8;
+    if (report.ByteSizeLong() > kReportBytesMax || report.gpus_size() > kGpusMax ||
+        report.certificates_size() > kCertificatesMax)
+        return;
+    auto received = std::make_shared<const Received>(Received{report, replica_.runtime.unix_now()});
+    const std::lock_guard lock(mutex_);
+    reports_[node_id] = std::move(received);
+}
+
+Heartbeats::Reports Heartbeats::reports() const {
+    const std::lock_guard lock(mutex_);
+    return reports_;
+}
+
 void Heartbeats::clear(const std::string& node_id) {
     std::lock_guard lock(mutex_);
+    reports_.erase(node_id);
     auto found = timers_.find(node_id);
     if (found == timers_.end()) return;
     term_.cancel(found->second.id);

@@ -8,6 +8,7 @@
 #include <string>
 #include <unordered_map>
 
+#include "proto/model/agent_report.pb.h"
 #include "server-lite/leader/duty.h"
 #include "server-lite/runtime/suspend_detector.h"
 
@@ -29,6 +30,15 @@ class Heartbeats final : public Duty {
         bool overdue = false;           // a running agent would have sent a heartbeat by now
     };
     Contact contact(const std::string& node_id) const;
+
+    struct Received {
+        model::NodeReport report;
+        int64_t time = 0;  // Unix ns
+    };
+    using Reports = std::unordered_map<std::string, std::shared_ptr<const Received>>;  // by node ID
+    // Keeps a heartbeat's report until the next one, or until the node is down. Ignores an oversized report.
+    void record(const std::string& node_id, const model::NodeReport& report);
+    Reports reports() const;
 
  private:
     struct Timer {
@@ -52,6 +62,7 @@ class Heartbeats final : public Duty {
     SuspendDetector& awake_;
     mutable std::mutex mutex_;
     std::unordered_map<std::string, Timer> timers_;
+    Reports reports_;
     uint64_t generations_ = 0;
 };
 

@@ -7,6 +7,7 @@ drover_server_module(
     csi_plugins.cpp
     dependencies.cpp
     history.cpp
+    job_diagnosis.cpp
     job_health.cpp
     namespaces.cpp
     node_pools.cpp

@@ -12,6 +12,7 @@ namespace {
 
 struct GroupCounts {
     int64_t running = 0, starting = 0, queued = 0, unknown = 0, failed = 0, complete = 0;
+    int64_t complete_earlier = 0;  // under an older job version
 };
 
 // Adds one allocation to `counts`. This runs for every allocation when jobs are listed, so it parses the
@@ -23,7 +24,10 @@ void count_alloc(const State& state, const model::Job& job, const AllocRecord& r
     if (status == model::kAllocClientUnknown) ++counts.unknown;
     const bool batch = model::runs_to_completion(job.type());
     // Ignore finished batch allocations of older job versions, because a new version runs the batch again.
-    if (batch && record.job->job_modify_index() != job.job_modify_index()) return;
+    if (batch && record.job->job_modify_index() != job.job_modify_index()) {
+        if (status == model::kAllocClientComplete) ++counts.complete_earlier;
+        return;
+    }
     if (batch && status == model::kAllocClientComplete) ++counts.complete;
     if (status != model::kAllocClientFailed || !record.alloc->next_allocation().empty()) return;
     if (job.type() != model::kJobTypeSystem || !is_gone(state, record.alloc->node_id())) ++counts.failed;
@@ -48,7 +52,11 @@ int64_t add_group_counts(const model::Job& job, const model::TaskGroup& group, c
     const int64_t failed = std::min(counts.failed, shortfall - unknown);
     health.set_unknown(health.unknown() + unknown);
     health.set_failed(health.failed() + failed);
-    return shortfall - unknown - failed;
+    const int64_t missing = shortfall - unknown - failed;
+    // An array that was updated in place does not repeat its completed elements.
+    const int64_t kept = group.has_max_concurrent() ? std::min(missing, counts.complete_earlier) : 0;
+    health.set_complete(health.complete() + kept);
+    return missing - kept;
 }
 
 bool awaits_scheduling(const State& state, const model::Job& job) {
@@ -57,25 +65,38 @@ bool awaits_scheduling(const State& state, const model::Job& job) {
     });
 }
 
+bool has_dependency(const SummaryPtr& summary, std::string_view status) {
+    return summary && std::any_of(summary->dependencies().begin(), summary->dependencies().end(),
+                                  [&](const auto& dependency) { return dependency.status() == status; });
+}
+
+// What decides a job's status besides the counts in JobHealth.
+struct HealthFacts {
+    int64_t missing = 0;
+    int64_t throttled = 0;  // queued elements of arrays that are making progress
+    bool restarting = false;
+};
+
 const char* health_status(const State& state, const model::Job& job, const model::JobHealth& health,
-                          int64_t missing) {
+                          const HealthFacts& facts) {
     const char* impaired =
         health.running() + health.starting() + health.complete() > 0 ? "degraded" : "failed";
     if (health.failed() > 0) return impaired;
-    if (health.queued() + health.unknown() > 0) return health.running() > 0 ? "degraded" : "waiting";
+    if (facts.restarting) return "degraded";
+    if (health.queued() + health.unknown() > facts.throttled)
+        return health.running() > 0 ? "degraded" : "waiting";
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
     if (deployment && model::deployment_active(deployment->status())) return "deploying";
-    if ((missing > 0 || health.desired() == 0) && awaits_scheduling(state, job)) return "pending";
+    if ((facts.missing > 0 || health.desired() == 0) && awaits_scheduling(state, job)) return "pending";
     // Allocations can be missing because, for example, failed ones were garbage-collected.
-    if (missing > 0) return impaired;
+    if (facts.missing > 0) return impaired;
+    if (health.unhealthy() > 0) return "degraded";
     if (health.starting() > 0) return "starting";
     if (health.running() > 0) return "running";
     return model::runs_to_completion(job.type()) ? "complete" : "scaled down";
 }
 
-}  // namespace
-
-model::JobHealth job_health(const State& state, const model::Job& job) {
+model::JobHealth own_health(const State& state, const model::Job& job) {
     model::JobHealth health;
     if (model::is_periodic(job)) health.set_status("scheduled");
     if (model::is_parameterized(job)) health.set_status("on demand");
@@ -85,16 +106,72 @@ model::JobHealth job_health(const State& state, const model::Job& job) {
     if (!health.status().empty()) return health;
 
     std::map<std::string_view, GroupCounts> groups;
+    std::set<std::string> unhealthy;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
-        if (!record->brief.server_terminal)
-            count_alloc(state, job, *record, groups[record->alloc.task_group()]);
+        if (record->brief.server_terminal) return;
+        count_alloc(state, job, *record, groups[record->alloc.task_group()]);
+        if (awaits_restart(*record)) unhealthy.emplace(record->brief.id);
     });
-    if (const auto summary = state.summary(job.namespace_(), job.id()))
+    HealthFacts facts{.restarting = !unhealthy.empty()};
+    for (const auto& service : failing_services(state, job)) unhealthy.insert(service->alloc_id());
+    health.set_unhealthy(std::ssize(unhealthy));
+    const auto summary = state.summary(job.namespace_(), job.id());
+    if (summary)
         for (const auto& [name, group] : summary->summary()) groups[name].queued = group.queued();
-    int64_t missing = 0;
-    for (const auto& group : job.task_groups())
-        missing += add_group_counts(job, group, groups[group.name()], health);
-    health.set_status(health_status(state, job, health, missing));
+    for (const auto& group : job.task_groups()) {
+        const auto& counts = groups[group.name()];
+        facts.missing += add_group_counts(job, group, counts, health);
+        if (group.max_concurrent() > 0 && counts.running + counts.starting > 0)
+            facts.throttled += counts.queued;
+    }
+    health.set_status(health_status(state, job, health, facts));
+    if (has_dependency(summary, "waiting")) health.set_status("waiting");
+    // The job did nothing wrong: a failure handler is skipped whenever its dependency succeeds.
+    if (has_dependency(summary, "unsatisfiable")) health.set_status("skipped");
+    return health;
+}
+
+}  // namespace
+
+bool awaits_restart(const model::TaskState& task) {
+    if (task.state() != model::kTaskStatePending) return false;
+    for (int i = task.events_size() - 1; i >= 0 && task.events(i).type() != "Started"; --i)
+        if (task.events(i).type() == "Restarting") return task.events(i).start_delay() > 0;
+    return false;
+}
+
+bool awaits_restart(const AllocRecord& record) {
+    // Most allocations have never restarted, and searching their bytes is much cheaper than parsing them.
+    if (record.brief.terminal() || record.alloc.bytes().find("Restarting") == std::string::npos) return false;
+    const auto& tasks = record.alloc->task_states();
+    return std::any_of(tasks.begin(), tasks.end(),
+                       [](const auto& task) { return awaits_restart(task.second); });
+}
+
+std::vector<ServicePtr> failing_services(const State& state, const model::Job& job) {
+    std::vector<ServicePtr> failing;
+    state.services.each_in(ServiceRegistrations::ByJob, Jobs::key(job), [&](const ServicePtr& service) {
+        if (service->status() != model::kServiceCritical) return;
+        const auto record = state.alloc(service->alloc_id());
+        if (record && !record->brief.server_terminal &&
+            record->brief.client_status == model::kAllocClientRunning)
+            failing.push_back(service);
+    });
+    return failing;
+}
+
+model::JobHealth job_health(const State& state, const model::Job& job) {
+    auto health = own_health(state, job);
+    if (job.stop() || (!model::is_periodic(job) && !model::is_parameterized(job))) return health;
+    JobPtr last;
+    for (const auto& run : state.job_children(job.namespace_(), job.id()))
+        if (run->status() == model::kJobStatusDead && !run->stop() &&
+            (!last || run->create_index() > last->create_index()))
+            last = run;
+    if (last) {
+        health.set_last_run_id(last->id());
+        health.set_last_run_status(own_health(state, *last).status());
+    }
     return health;
 }
 

@@ -16,6 +16,7 @@
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/leader/evaluations.h"
+#include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"
 
 namespace drover::server {
@@ -289,8 +290,17 @@ Status job_list(const cluster::ListRequest& request, const State& state, const L
 Status job_list_with_health(const cluster::ListRequest& request, const State& state, const ListFilter& scope,
                             cluster::JobListResponse& response) {
     DROVER_CHECK(job_list(request, state, scope, response));
-    for (auto& stub : *response.mutable_jobs())
-        *stub.mutable_health() = job_health(state, *state.job(stub.namespace_(), stub.id()));
+    const auto read_job = acl::RequiredCapability::parse("read-job");
+    for (auto& stub : *response.mutable_jobs()) {
+        const auto job = state.job(stub.namespace_(), stub.id());
+        auto& health = *stub.mutable_health();
+        health = job_health(state, *job);
+        if (!read_job || !scope.caller().rights.may(*read_job, stub.namespace_())) continue;
+        const auto diagnosis = diagnose_job(state, *job, health);
+        health.set_description(diagnosis.description);
+        health.set_alloc_id(diagnosis.alloc_id);
+        health.set_task(diagnosis.task);
+    }
     return {};
 }
 
@@ -388,10 +398,10 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
             return job->modify_index();
         });
     e.list<ListRequest, JobListResponse>("Job.List", {TableId::Jobs, TableId::Summaries}, job_list);
-    e.list<ListRequest, JobListResponse>(
-        "Job.ListWithHealth",
-        {TableId::Jobs, TableId::Summaries, TableId::Allocs, TableId::Evals, TableId::Deployments},
-        job_list_with_health);
+    e.list<ListRequest, JobListResponse>("Job.ListWithHealth",
+                                         {TableId::Jobs, TableId::Summaries, TableId::Allocs, TableId::Evals,
+                                          TableId::Deployments, TableId::ServiceRegistrations},
+                                         job_list_with_health);
     e.read<JobVersionsRequest, JobVersionsResponse>(
         "Job.Versions",
         [](const auto& r) { return Endpoints::Keys{watch::group<Versions>(Versions::ByJob, key_of(r))}; },

@@ -100,22 +100,27 @@ void delete_service(Replica& replica, const cluster::ServiceDeleteRequest& r,
 
 Status list_services(const cluster::ListRequest& r, const State& s, const ListFilter& scope,
                      cluster::ServiceListResponse& out) {
-    // Namespace -> service name -> tags.
-    std::map<std::string, std::map<std::string, std::set<std::string>>> found;
+    struct Instances {
+        std::set<std::string> tags;
+        int64_t failing = 0;
+    };
+    std::map<std::string, std::map<std::string, Instances>> found;  // by namespace and service name
     s.services.each([&](std::string_view, const ServicePtr& service) {
         if (!scope.includes(service->namespace_()) ||
             !service->service_name().starts_with(r.query().prefix()))
             return;
-        auto& tags = found[service->namespace_()][service->service_name()];
+        auto& [tags, failing] = found[service->namespace_()][service->service_name()];
         tags.insert(service->tags().begin(), service->tags().end());
+        if (service->status() == model::kServiceCritical) ++failing;
     });
     for (auto& [name, services] : found) {
         auto& listed = *out.add_namespaces();
         listed.set_namespace_(name);
-        for (auto& [service, tags] : services) {
+        for (auto& [service, instances] : services) {
             auto& stub = *listed.add_services();
             stub.set_service_name(service);
-            stub.mutable_tags()->Assign(tags.begin(), tags.end());
+            stub.mutable_tags()->Assign(instances.tags.begin(), instances.tags.end());
+            stub.set_failing(instances.failing);
         }
     }
     return {};

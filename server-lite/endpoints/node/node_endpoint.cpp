@@ -151,6 +151,8 @@ void node_update_status(Replica& replica, const DutyRef<Heartbeats>& current_hea
     if (r.status() != model::kNodeStatusReady && r.status() != model::kNodeStatusInit &&
         r.status() != model::kNodeStatusDown)
         return done(make_error(Code::InvalidArgument, "invalid status \"{}\" for node", r.status()));
+    if (const auto heartbeats = current_heartbeats(); heartbeats && r.has_report())
+        heartbeats->record(node->id(), r.report());
     NodeHeartbeatResponse response;
     if (node->status() == r.status()) {  // a heartbeat: nothing to write
         fill(replica, current_heartbeats, response, r.node_id(), node->modify_index());

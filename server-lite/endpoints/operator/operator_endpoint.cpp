@@ -6,6 +6,7 @@
 #include "proto/cluster/operator.pb.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/health/server_reporter.h"
 #include "server-lite/leader/health_monitor.h"
 #include "server-lite/leader/upgrade_watcher.h"
 #include "server-lite/membership/known_servers.h"
@@ -112,7 +113,7 @@ void set_autopilot(Replica& replica, const cluster::SetAutopilotRequest& r,
 
 void register_operator_endpoints(Endpoints& e, const Membership& membership,
                                  const DutyRef<HealthMonitor>& current_health,
-                                 const DutyRef<UpgradeWatcher>& current_upgrades) {
+                                 const DutyRef<UpgradeWatcher>& current_upgrades, ServerReporter& reporter) {
     using namespace cluster;
     auto& replica = e.replica();
     e.answer<ListRequest, RaftConfiguration>("Operator.Peers", [&replica, &membership](auto, auto done) {
@@ -122,10 +123,11 @@ void register_operator_endpoints(Endpoints& e, const Membership& membership,
                                            bind_handler(remove_peer, replica, membership, current_upgrades));
     e.answer<TransferLeadershipRequest, TransferLeadershipResponse>(
         "Operator.TransferLeadership", bind_handler(transfer_leadership, replica, membership));
-    e.answer<StatusRequest, ProgressResponse>("Operator.Progress", [&replica](auto, auto done) {
+    e.answer<StatusRequest, ProgressResponse>("Operator.Progress", [&replica, &reporter](auto, auto done) {
         const auto standing = replica.log().standing();
         ProgressResponse response;
         response.set_feature_level(model::kFeatureLevel);
+        *response.mutable_report() = reporter.report();
         response.set_last_contact_ns(standing.last_contact_ns);
         // A server whose state may be older than one it has already served reports term 0, so that autopilot
         // treats it as unhealthy.

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routes for the cluster's problems and utilization. Both change without writes, so neither is a blocking
+// query.
+#include "api/server/context.h"
+#include "api/server/router.h"
+#include "proto/cluster/health.pb.h"
+
+namespace drover::api {
+namespace {
+
+void list_problems(const ExchangePtr& exchange) {
+    cluster::ListRequest request;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    ask<cluster::ProblemsResponse>(exchange, "ClusterHealth.Problems", std::move(request),
+                                   [](const ExchangePtr& on, const auto& response) {
+                                       on->reply_json(model::json::encode(response.list()));
+                                   });
+}
+
+void get_utilization(const ExchangePtr& exchange) {
+    cluster::UtilizationRequest request;
+    bool gpus = false;
+    if (!read_query(exchange, *request.mutable_query()) || !read_flag(exchange, "gpus", gpus)) return;
+    request.set_gpus(gpus);
+    request.set_node_id(std::string(exchange->request.param_or("node_id", "")));
+    ask<cluster::UtilizationResponse>(exchange, "ClusterHealth.Utilization", std::move(request),
+                                      [](const ExchangePtr& on, const auto& response) {
+                                          on->reply_json(model::json::encode(response.utilization()));
+                                      });
+}
+
+constexpr Route kHealthRoutes[] = {
+    {"GET", "/v1/problems", list_problems},
+    {"GET", "/v1/utilization", get_utilization},
+};
+
+}  // namespace
+
+std::span<const Route> health_routes() {
+    return kHealthRoutes;
+}
+
+}  // namespace drover::api

@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+// The ClusterHealth service: problems and utilization, filtered by the caller's ACL token.
+#include "model/status.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/health/problems.h"
+#include "server-lite/endpoints/health/server_reporter.h"
+#include "server-lite/endpoints/health/utilization.h"
+#include "server-lite/leader/leader.h"
+
+namespace drover::server {
+namespace {
+
+// Shares one scan of the jobs among all callers. While the state keeps changing, a scan is reused for ten
+// times as long as it took, so scans use less than a tenth of a core however many dashboards are open.
+class JobProblemCache {
+ public:
+    std::shared_ptr<const ProblemVector> get(const Replica& replica) {
+        constexpr int64_t kReuseFactor = 10;
+        const std::lock_guard lock(mutex_);
+        const auto state = replica.store.snapshot();
+        const auto began = replica.runtime.mono_now();
+        if (problems_ && (state->index == index_ || began < reuse_until_)) return problems_;
+        problems_ = std::make_shared<const ProblemVector>(find_job_problems(*state));
+        index_ = state->index;
+        const auto ended = replica.runtime.mono_now();
+        reuse_until_ = ended + kReuseFactor * (ended - began);
+        return problems_;
+    }
+
+ private:
+    std::mutex mutex_;
+    std::shared_ptr<const ProblemVector> problems_;
+    uint64_t index_ = 0;
+    int64_t reuse_until_ = 0;
+};
+
+class HealthService {
+ public:
+    HealthService(Endpoints& endpoints, ServerReporter& reporter, DutyRef<Leader> leader)
+        : endpoints_(endpoints),
+          replica_(endpoints.replica()),
+          reporter_(reporter),
+          leader_(std::move(leader)) {}
+
+    Result<cluster::ProblemsResponse> problems(const cluster::ListRequest& request) {
+        DROVER_TRY(const auto scope, endpoints_.list_filter(request.query(), "read-job"));
+        const bool jobs = scope.permitted(), nodes = may(scope, "node:read"),
+                   servers = may(scope, "operator:read");
+        if (!jobs && !nodes && !servers) return permission_denied();
+        const auto leader = leader_();
+        if (!leader) return no_leader_error();
+        const auto state = replica_.store.snapshot();
+        const auto now = replica_.runtime.unix_now();
+        const auto of_jobs = jobs ? cache_.get(replica_) : std::make_shared<const ProblemVector>();
+        const auto of_nodes =
+            nodes ? find_node_problems(*state, leader->heartbeats.reports(), now) : ProblemVector();
+        const auto of_servers = servers ? server_problems(leader->health, now) : ProblemVector();
+
+        std::vector<const cluster::Problem*> visible;
+        for (const auto* found : {&of_servers, &of_nodes, of_jobs.get()})
+            for (const auto& problem : *found)
+                if (problem.job_id().empty() || scope.includes(problem.namespace_()))
+                    visible.push_back(&problem);
+        cluster::ProblemsResponse response;
+        auto& list = *response.mutable_list();
+        rank_problems(std::move(visible), list);
+        if (!jobs) list.add_unchecked("jobs");
+        if (!nodes) list.add_unchecked("nodes");
+        if (!servers) list.add_unchecked("servers");
+        return response;
+    }
+
+    Result<cluster::UtilizationResponse> utilization(const cluster::UtilizationRequest& request) const {
+        DROVER_TRY(const auto scope, endpoints_.list_filter(request.query(), "read-job"));
+        const bool nodes = may(scope, "node:read");
+        if (!nodes && !scope.permitted()) return permission_denied();
+        const auto leader = leader_();
+        if (!leader) return no_leader_error();
+        const auto state = replica_.store.snapshot();
+        const auto reports = leader->heartbeats.reports();
+        const Heartbeats::Received none{};
+        cluster::UtilizationResponse response;
+        auto& out = *response.mutable_utilization();
+        state->nodes.scan_prefix(request.node_id(), [&](std::string_view, const NodePtr& node) {
+            if (node->status() != model::kNodeStatusReady) return;
+            const auto found = reports.find(node->id());
+            const auto& received = found == reports.end() ? none : *found->second;
+            if (nodes && received.report.memory_mb() > 0)
+                *out.add_nodes() = node_utilization(node->id(), received.report);
+            if (request.gpus()) add_visible(gpu_utilization(*state, *node, received), scope, nodes, out);
+        });
+        return response;
+    }
+
+ private:
+    static bool may(const ListFilter& scope, std::string_view capability) {
+        const auto required = acl::RequiredCapability::parse(capability);
+        return required && scope.caller().rights.may(*required);
+    }
+
+    static void add_visible(std::vector<cluster::GPUUtilization> gpus, const ListFilter& scope,
+                            bool reads_nodes, cluster::ClusterUtilization& out) {
+        const auto hidden = [&](const auto& holder) {
+            return !scope.permitted() || !scope.includes(holder.namespace_());
+        };
+        for (auto& gpu : gpus) {
+            auto& holders = *gpu.mutable_holders();
+            holders.erase(std::remove_if(holders.begin(), holders.end(), hidden), holders.end());
+            if (reads_nodes || !holders.empty()) *out.add_gpus() = std::move(gpu);
+        }
+    }
+
+    ProblemVector server_problems(const HealthMonitor& monitor, int64_t now) {
+        const auto health = monitor.report();
+        auto reports = monitor.server_reports();
+        reports[health.leader()] = reporter_.report();
+        return find_server_problems(health, reports, now);
+    }
+
+    Endpoints& endpoints_;
+    const Replica& replica_;
+    ServerReporter& reporter_;
+    const DutyRef<Leader> leader_;
+    JobProblemCache cache_;
+};
+
+}  // namespace
+
+void register_health_endpoints(Endpoints& e, ServerReporter& reporter,
+                               const DutyRef<Leader>& current_leader) {
+    auto& service = e.own<HealthService>(e, reporter, current_leader);
+    e.inquire<cluster::ListRequest, cluster::ProblemsResponse>(
+        "ClusterHealth.Problems", [&service](auto request, auto done) { done(service.problems(*request)); });
+    e.inquire<cluster::UtilizationRequest, cluster::UtilizationResponse>(
+        "ClusterHealth.Utilization",
+        [&service](auto request, auto done) { done(service.utilization(*request)); });
+}
+
+}  // namespace drover::server

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/endpoints/health/problems.h"
+
+#include "base/clock.h"
+#include "base/strings.h"
+#include "model/status.h"
+#include "server-lite/state/canaries.h"
+#include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/job_health.h"
+#include "tls/expiry.h"
+
+namespace drover::server {
+namespace {
+
+constexpr int kProblemsPerKindMax = 100;
+constexpr const char* kSeverityCritical = "critical";
+constexpr const char* kSeverityWarning = "warning";
+
+// Adds problems of one job, node or server to a list.
+class ProblemSubject {
+ public:
+    ProblemSubject(ProblemVector& out, const std::string& name) : out_(out), name_(name) {}
+    ProblemSubject(ProblemVector& out, const model::Job& job) : out_(out), name_(job.id()), job_(&job) {}
+    ProblemSubject(ProblemVector& out, const model::Node& node)
+        : out_(out), name_(node.name()), node_(&node) {}
+
+    void add(const char* kind, const char* severity, std::string_view description, int64_t time = 0) const {
+        auto& problem = out_.emplace_back();
+        problem.set_kind(kind);
+        problem.set_severity(severity);
+        problem.set_subject(name_);
+        problem.set_description(summary_line(description));
+        problem.set_time(time);
+        if (node_) problem.set_node_id(node_->id());
+        if (!job_) return;
+        problem.set_namespace_(job_->namespace_());
+        problem.set_job_id(job_->id());
+    }
+    void add(const char* kind, const char* severity, const Diagnosis& diagnosis) const {
+        add(kind, severity, diagnosis.description, diagnosis.time);
+        out_.back().set_alloc_id(diagnosis.alloc_id);
+    }
+
+ private:
+    ProblemVector& out_;
+    const std::string& name_;
+    const model::Job* job_ = nullptr;
+    const model::Node* node_ = nullptr;
+};
+
+void add_health_problem(const State& state, const model::Job& job, const ProblemSubject& subject) {
+    const auto health = job_health(state, job);
+    const auto diagnosis = diagnose_job(state, job, health);
+    if (is_impaired(health.last_run_status()))
+        subject.add("run-failed", kSeverityCritical, diagnosis);
+    else if (health.status() == "failed")
+        subject.add("job-failed", kSeverityCritical, diagnosis);
+    else if (diagnosis.cause == Diagnosis::Cause::Check)
+        subject.add("check-failing",
+                    is_impaired(health.status()) && health.unhealthy() >= health.running() ? kSeverityCritical
+                                                                                           : kSeverityWarning,
+                    diagnosis);
+    else if (health.status() == "degraded")
+        subject.add("job-degraded", kSeverityWarning, diagnosis);
+    else if (diagnosis.cause != Diagnosis::Cause::None && diagnosis.cause != Diagnosis::Cause::Dependency)
+        subject.add("job-blocked", kSeverityWarning, diagnosis);
+}
+
+// Returns true if all canaries are healthy, and only an operator can promote them.
+bool needs_manual_promotion(const State& state, const model::Deployment& deployment) {
+    bool manual = false;
+    for (const auto& [name, group] : deployment.task_groups()) {
+        if (!awaits_promotion(group)) continue;
+        if (healthy_canaries(state, deployment, name) < group.desired_canaries()) return false;
+        manual = manual || !group.auto_promote();
+    }
+    return manual;
+}
+
+void add_job_problems(const State& state, const model::Job& job, ProblemVector& out) {
+    const ProblemSubject subject(out, job);
+    const auto before = out.size();
+    add_health_problem(state, job, subject);
+    const auto deployment = state.latest_deployment(job.namespace_(), job.id());
+    if (!deployment || deployment->job_create_index() != job.create_index() ||
+        deployment->job_version() != job.version())
+        return;
+    if (model::deployment_active(deployment->status()) && needs_manual_promotion(state, *deployment))
+        subject.add("promotion-required", kSeverityWarning,
+                    fmt::format("The canaries of version {} are healthy and await promotion", job.version()),
+                    deployment->modify_time());
+    // A job can be healthy on its previous version.
+    if (deployment->status() != model::kDeploymentFailed || out.size() > before) return;
+    auto diagnosis = diagnose_deployment(state, *deployment);
+    diagnosis.time = deployment->modify_time();
+    diagnosis.description =
+        fmt::format("Version {}: {}", job.version(),
+                    diagnosis.description.empty() ? deployment->status_description() : diagnosis.description);
+    subject.add("deployment-failed", kSeverityWarning, diagnosis);
+}
+
+std::string problem_time(int64_t unix_ns) {
+    return format_rfc3339(unix_ns - unix_ns % kSecond);
+}
+
+// Reports agents' certificates. A CA that many agents share is reported for the first only.
+class CertificateProblems {
+ public:
+    explicit CertificateProblems(int64_t now) : now_(now) {}
+
+    void add(const ProblemSubject& subject, const model::ExpiringCertificate& certificate) {
+        const tls::Expiry expiry{certificate.is_ca(), certificate.from_cluster_ca(), certificate.name(),
+                                 certificate.expires()};
+        if (expiry.is_ca && !authorities_.emplace(expiry.name, expiry.expires).second) return;
+        const bool expired = expiry.expired(now_);
+        subject.add("certificate-expiring", expired ? kSeverityCritical : kSeverityWarning,
+                    fmt::format("{} {:?} {} at {}. {}", expiry.is_ca ? "CA" : "Certificate", expiry.name,
+                                expired ? "expired" : "expires", problem_time(expiry.expires), expiry.fix()));
+    }
+
+ private:
+    int64_t now_;
+    std::set<std::pair<std::string, int64_t>> authorities_;
+};
+
+void add_device_problems(const model::Node& node, const ProblemSubject& subject) {
+    for (const auto& group : node.node_resources().devices())
+        for (const auto& device : group.instances())
+            if (!device.healthy())
+                subject.add("device-unhealthy", kSeverityCritical,
+                            fmt::format("{} ({} {})",
+                                        device.health_description().empty() ? "Unhealthy"
+                                                                            : device.health_description(),
+                                        group.name(), device.id()));
+}
+
+}  // namespace
+
+ProblemVector find_job_problems(const State& state) {
+    ProblemVector out;
+    state.jobs.each([&](std::string_view, const JobPtr& job) {
+        // A parent stands for its finished runs.
+        const bool finished_run = !job->parent_id().empty() && job->status() == model::kJobStatusDead &&
+                                  state.job(job->namespace_(), job->parent_id());
+        if (!job->stop() && !finished_run) add_job_problems(state, *job, out);
+    });
+    return out;
+}
+
+ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now) {
+    ProblemVector out;
+    CertificateProblems certificates(now);
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        const ProblemSubject subject(out, *node);
+        if (is_cut_off(node.get())) {
+            // An ineligible node was probably shut down on purpose.
+            const bool eligible = node->scheduling_eligibility() == model::kNodeEligible;
+            subject.add("node-down", eligible ? kSeverityCritical : kSeverityWarning,
+                        fmt::format("The node sends no heartbeats and is marked {}", node->status()),
+                        node->status_updated_at() * kSecond);
+            return;
+        }
+        add_device_problems(*node, subject);
+        if (const auto found = reports.find(node->id()); found != reports.end())
+            for (const auto& certificate : found->second->report.certificates())
+                certificates.add(subject, certificate);
+    });
+    return out;
+}
+
+ProblemVector find_server_problems(const cluster::OperatorHealth& health,
+                                   const std::map<std::string, model::ServerReport>& reports, int64_t now) {
+    ProblemVector out;
+    CertificateProblems certificates(now);
+    for (const auto& server : health.servers()) {
+        const ProblemSubject subject(out, server.name().empty() ? server.id() : server.name());
+        const auto found = reports.find(server.id());
+        if (!server.healthy())
+            subject.add(
+                "server-unhealthy", server.voter() ? kSeverityCritical : kSeverityWarning,
+                fmt::format("The server {}. The cluster's failure tolerance is {}",
+                            found == reports.end() ? "does not respond" : "fails autopilot's health check",
+                            health.failure_tolerance()));
+        if (found == reports.end()) continue;
+        for (const auto& certificate : found->second.certificates()) certificates.add(subject, certificate);
+        if (const auto since = found->second.backup_overdue_since(); since != 0)
+            subject.add("backup-overdue", kSeverityWarning,
+                        fmt::format("No scheduled backup has succeeded since {}. Check the server's log.",
+                                    problem_time(since)),
+                        since);
+    }
+    return out;
+}
+
+void rank_problems(std::vector<const cluster::Problem*> problems, cluster::ProblemList& out) {
+    std::ranges::stable_sort(problems, std::greater(), [](const cluster::Problem* problem) {
+        return std::pair(problem->severity() == kSeverityCritical, problem->time());
+    });
+    out.set_total(std::ssize(problems));
+    std::map<std::string_view, int> listed;
+    for (const auto* problem : problems)
+        if (++listed[problem->kind()] <= kProblemsPerKindMax) *out.add_problems() = *problem;
+}
+
+}  // namespace drover::server

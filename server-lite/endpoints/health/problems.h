@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides what needs attention in a cluster. Pure.
+#pragma once
+#include "proto/cluster/health.pb.h"
+#include "proto/cluster/operator.pb.h"
+#include "server-lite/leader/heartbeats.h"
+
+namespace drover::server {
+
+using ProblemVector = std::vector<cluster::Problem>;
+
+// Returns the problems of the jobs in all namespaces. Visits every allocation of every job that is not
+// stopped.
+ProblemVector find_job_problems(const State& state);
+ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now);
+// `reports` is keyed by server ID.
+ProblemVector find_server_problems(const cluster::OperatorHealth& health,
+                                   const std::map<std::string, model::ServerReport>& reports, int64_t now);
+
+// Adds the problems to `out` by urgency. Each kind has its own limit, so that a long queue cannot hide a lost
+// node.
+void rank_problems(std::vector<const cluster::Problem*> problems, cluster::ProblemList& out);
+
+}  // namespace drover::server

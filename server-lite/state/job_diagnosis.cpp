@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/state/job_diagnosis.h"
+
+#include "base/strings.h"
+#include "model/status.h"
+#include "server-lite/state/dependencies.h"
+#include "server-lite/state/job_health.h"
+
+namespace drover::server {
+namespace {
+
+constexpr size_t kSummaryBytesMax = 400;
+
+// Returns the event that explains a task's latest failure, or null. The restart policy's decision directly
+// follows that event.
+const model::TaskEvent* failure_event(const model::TaskState& task) {
+    for (int i = task.events_size() - 1; i >= 0; --i) {
+        const auto& event = task.events(i);
+        if (event.type() == "Not Restarting" || (event.start_delay() > 0 && !task.failed()))
+            return &task.events(std::max(0, i - 1));
+        if (event.fails_task()) return &event;
+    }
+    return nullptr;
+}
+
+std::string failure_text(const model::TaskEvent& event) {
+    if (event.type() != "Terminated") return "failed: " + event.display_message();
+    const auto text = event.signal() != 0 ? fmt::format("was killed by signal {}", event.signal())
+                                          : fmt::format("exited with code {}", event.exit_code());
+    return event.message().empty() ? text : fmt::format("{} ({})", text, event.message());
+}
+
+// Blames the task that failed first, since its failure stops the others.
+Diagnosis diagnose_alloc(const AllocRecord& record) {
+    const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
+    Diagnosis found{Diagnosis::Cause::Allocation,
+                    fmt::format("Allocation {:.8} is {}", alloc.id(), alloc.client_status()),
+                    alloc.modify_time(), alloc.id()};
+    if (!alloc.client_description().empty()) found.description += ": " + alloc.client_description();
+    for (const auto& [name, task] : alloc.task_states()) {
+        const auto* event = task.failed() || awaits_restart(task) ? failure_event(task) : nullptr;
+        if (!event || (!found.task.empty() && event->time() >= found.time)) continue;
+        found.task = name;
+        found.time = event->time();
+        found.description = fmt::format("Task {:?} {}", name, failure_text(*event));
+        if (!task.failed()) found.description += fmt::format("; restart {} is pending", task.restarts());
+    }
+    found.description = summary_line(found.description);
+    return found;
+}
+
+// Diagnoses the most recently modified allocation of a job that `matches`.
+Diagnosis diagnose_latest(const State& state, const std::string& key,
+                          const std::function<bool(const AllocRecord&)>& matches) {
+    AllocPtr latest;
+    state.allocs.each_in(Allocs::ByJob, key, [&](const AllocPtr& record) {
+        if ((!latest || record->brief.modify_index > latest->brief.modify_index) && matches(*record))
+            latest = record;
+    });
+    return latest ? diagnose_alloc(*latest) : Diagnosis();
+}
+
+std::string placement_obstacles(const model::AllocationMetric& metric) {
+    std::vector<std::string> reasons;
+    for (const auto& limit : metric.quota_exhausted()) reasons.push_back("quota limit reached: " + limit);
+    for (const auto& [dimension, nodes] : metric.dimension_exhausted())
+        reasons.push_back(dimension.find(' ') == std::string::npos ? "not enough " + dimension : dimension);
+    // Constraints are the obstacle only if no node meets them.
+    if (reasons.empty())
+        for (const auto& [constraint, nodes] : metric.constraint_filtered())
+            reasons.push_back(
+                fmt::format("{} node{} excluded by {}", nodes, nodes == 1 ? "" : "s", constraint));
+    std::ranges::sort(reasons);
+    if (!reasons.empty()) return join(reasons, "; ");
+    return metric.nodes_evaluated() == 0 ? "no eligible node is available" : "not enough capacity";
+}
+
+Diagnosis diagnose_placement(const State& state, const model::Job& job) {
+    EvalPtr latest;
+    bool blocked = model::runs_on_every_node(job.type());  // these need no blocked evaluation
+    for (const auto& eval : state.job_evals(job.namespace_(), job.id())) {
+        blocked = blocked || eval->status() == model::kEvalStatusBlocked;
+        if (!eval->failed_tg_allocs().empty() && (!latest || eval->modify_index() > latest->modify_index()))
+            latest = eval;
+    }
+    if (!blocked) return {};
+    if (!latest) return {Diagnosis::Cause::Placement, "Waiting for capacity", job.submit_time()};
+    std::vector<std::string> groups;
+    for (const auto& [group, metric] : latest->failed_tg_allocs())
+        groups.push_back(fmt::format("Cannot place group {:?}: {}", group, placement_obstacles(metric)));
+    std::ranges::sort(groups);
+    return {Diagnosis::Cause::Placement, summary_line(join(groups, ". ")), latest->create_time()};
+}
+
+Diagnosis diagnose_checks(const State& state, const model::Job& job) {
+    for (const auto& service : failing_services(state, job))
+        for (const auto& check : service->checks()) {
+            if (check.status() != model::kServiceCritical) continue;
+            const auto text =
+                fmt::format("Check {:?} of service {:?} is failing{}{}", check.name(),
+                            service->service_name(), check.output().empty() ? "" : ": ", check.output());
+            return {Diagnosis::Cause::Check, summary_line(text), 0, service->alloc_id(),
+                    service->task_name()};
+        }
+    return {};
+}
+
+// Returns true if the allocation is one of those that `health` counts as failed, unknown or restarting.
+bool impairs(const model::JobHealth& health, const AllocRecord& record) {
+    const auto& alloc = record.brief;
+    if (alloc.server_terminal || alloc.over) return false;
+    if (alloc.client_status == model::kAllocClientFailed) return health.failed() > 0;
+    if (alloc.client_status == model::kAllocClientUnknown) return health.unknown() > 0;
+    return awaits_restart(record);
+}
+
+Diagnosis diagnose_own_health(const State& state, const model::Job& job, const model::JobHealth& health) {
+    const bool impaired = is_impaired(health.status());
+    if (!impaired && health.status() != "waiting" && health.status() != "skipped" && health.unhealthy() == 0)
+        return {};
+    if (const auto hold = dependency_hold(state, job); !hold.empty())
+        return {Diagnosis::Cause::Dependency, summary_line(hold), job.submit_time()};
+    const auto key = Jobs::key(job);
+    auto found =
+        diagnose_latest(state, key, [&](const AllocRecord& record) { return impairs(health, record); });
+    if (found.description.empty()) found = diagnose_checks(state, job);
+    if (found.description.empty() && health.queued() > 0) found = diagnose_placement(state, job);
+    if (!found.description.empty() || !impaired) return found;
+    // The scheduler may have stopped the allocation that failed, as it does in a gang.
+    found = diagnose_latest(state, key, [](const AllocRecord& record) {
+        return !record.brief.over && record.brief.client_terminal;
+    });
+    if (!found.description.empty()) return found;
+    return {Diagnosis::Cause::Allocation,
+            fmt::format("{} of {} allocations are running or complete", health.running() + health.complete(),
+                        health.desired())};
+}
+
+}  // namespace
+
+std::string summary_line(std::string_view text) {
+    text = trim(text);
+    const auto line = valid_utf8(replace_all(text.substr(0, kSummaryBytesMax), "\n", " "));
+    return text.size() > kSummaryBytesMax ? line + "..." : line;
+}
+
+Diagnosis diagnose_job(const State& state, const model::Job& job, const model::JobHealth& health) {
+    if (is_impaired(health.last_run_status())) {
+        const auto run = state.job(job.namespace_(), health.last_run_id());
+        return diagnose_own_health(state, *run, job_health(state, *run));
+    }
+    return diagnose_own_health(state, job, health);
+}
+
+Diagnosis diagnose_deployment(const State& state, const model::Deployment& deployment) {
+    return diagnose_latest(state, job_key(deployment.namespace_(), deployment.job_id()),
+                           [&](const AllocRecord& record) {
+                               return record.brief.deployment_id == deployment.id() &&
+                                      record.brief.client_status == model::kAllocClientFailed;
+                           });
+}
+
+}  // namespace drover::server
