@@ -39,6 +39,7 @@ drover_room(NAME cli PCH FULL
     job/job_verbs.cpp
     job/job_versions.cpp
     job/monitor.cpp
+    job/queue_command.cpp
     namespace/namespace_commands.cpp
     namespace/quota_commands.cpp
     namespace/quota_text.cpp

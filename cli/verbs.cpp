@@ -55,6 +55,7 @@ std::vector<Command> plugin_check_commands();
 std::vector<Command> plugin_commands();
 std::vector<Command> plugin_new_commands();
 std::vector<Command> plugin_run_commands();
+std::vector<Command> queue_commands();
 std::vector<Command> quota_commands();
 std::vector<Command> raft_commands();
 std::vector<Command> service_commands();
@@ -122,6 +123,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     plugin_commands,
     plugin_new_commands,
     plugin_run_commands,
+    queue_commands,
     quota_commands,
     raft_commands,
     service_commands,

@@ -5,6 +5,7 @@
 #include "api/server/router.h"
 #include "base/strings.h"
 #include "proto/cluster/identities.pb.h"
+#include "proto/cluster/queue.pb.h"
 #include "proto/cluster/regions.pb.h"
 #include "proto/cluster/search.pb.h"
 
@@ -50,6 +51,16 @@ void collect_garbage(const ExchangePtr& exchange) {
 // Summaries are counted with each change, so there is nothing to reconcile; scripts may still ask.
 void reconcile_summaries(const ExchangePtr& exchange) {
     exchange->reply_empty();
+}
+
+void batch_queue(const ExchangePtr& exchange) {
+    cluster::QueueRequest request;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    if (const auto job = exchange->request.param("job")) request.set_job_id(std::string(*job));
+    ask<cluster::QueueResponse>(
+        exchange, "Queue.List", std::move(request), [](const ExchangePtr& on, auto& response) {
+            on->reply_json(model::json::encode(response.queue()), meta_headers(response.meta()));
+        });
 }
 
 void scheduler_config(const ExchangePtr& exchange) {
@@ -196,6 +207,7 @@ constexpr Route kClusterRoutes[] = {
     {"GET", "/v1/operator/scheduler/configuration", scheduler_config},
     {"PUT", "/v1/operator/scheduler/configuration", set_scheduler_config},
     {"GET", "/v1/operator/upgrade-check/vault-workload-identity", check_vault_identities},
+    {"GET", "/v1/queue", batch_queue},
     {"PUT", "/v1/search", search},
     {"GET", "/.well-known/jwks.json", signing_keys},
     {"GET", "/.well-known/openid-configuration", openid_configuration},

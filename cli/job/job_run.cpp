@@ -7,6 +7,7 @@
 #include "cli/job/job_run_wait.h"
 #include "cli/job/job_submit.h"
 #include "cli/job/monitor.h"
+#include "cli/job/queue_command.h"
 #include "cli/output/diff_text.h"
 #include "cli/output/show.h"
 #include "model/canonicalize.h"
@@ -170,7 +171,7 @@ std::string dry_run_text(Invocation& in, const cluster::JobPlanResponse& plan, c
 }
 
 // Where the first allocation of each group would go, and why there.
-std::string explained_text(const cluster::JobPlanResponse& plan) {
+std::string explained_text(const cluster::JobPlanResponse& plan, int64_t now_ns) {
     std::string out;
     for (const auto& alloc : plan.explained()) {
         const auto& metrics = alloc.metrics();
@@ -179,7 +180,12 @@ std::string explained_text(const cluster::JobPlanResponse& plan) {
                            quoted(alloc.task_group()), alloc.name(), alloc.node_name(),
                            fit == 1 ? "1 node" : fmt::format("{} nodes", fit), scores_table(metrics));
     }
-    return out.empty() ? "\nNothing would be placed.\n" : out;
+    if (out.empty()) out = "\nNothing would be placed.\n";
+    if (!plan.has_queued()) return out;
+    if (const auto place = plan.queued().position(); place > 0)
+        out += fmt::format("The job would take place {} in the queue of batch jobs\n", place);
+    for (const auto& line : wait_explanation(plan.queued(), now_ns)) out += line + "\n";
+    return out;
 }
 
 std::string preemptions_text(const cluster::JobPlanResponse& plan) {
@@ -239,7 +245,8 @@ int job_plan(Invocation& in) {
     if (in.on("diff")) in.io.line(diff_text(plan.diff(), {in.on("verbose"), in.io.colour}) + "\n");
     in.io.line(in.io.bold("Scheduler dry-run:"));
     in.io.line(dry_run_text(in, plan, job));
-    if (in.on("explain")) in.io.line(in.io.bold("Scores of the best nodes:") + explained_text(plan));
+    if (in.on("explain"))
+        in.io.line(in.io.bold("Scores of the best nodes:") + explained_text(plan, in.io.clock()));
     print_warnings(in, plan.warnings());
     if (auto text = preemptions_text(plan); !text.empty()) in.io.line(text);
     in.io.line(run_hint(in, plan.job_modify_index()));

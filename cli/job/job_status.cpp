@@ -4,6 +4,7 @@
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/queue_command.h"
 #include "cli/output/format.h"
 #include "cli/output/show.h"
 #include "model/dependencies.h"
@@ -230,7 +231,8 @@ void JobStatus::show_failures(const JobFacts& facts) {
     if (!latest || !blocked) return;
     title("Placement Failure");
     for (const auto& eval : facts.evals)
-        if (const auto place = queue_place_text(eval); !place.empty()) in_.io.line(place + "\n");
+        if (const auto lines = queue_explanation(client_, eval, in_.io.clock()); !lines.empty())
+            in_.io.line(join(lines, "\n") + "\n");
     std::map<std::string, const model::AllocationMetric*> groups;
     for (const auto& [name, metrics] : latest->failed_tg_allocs()) groups[name] = &metrics;
     constexpr size_t kGroupsMax = 5;

@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "cli/framework/follow.h"
 #include "cli/job/first_failure.h"
+#include "cli/job/queue_command.h"
 #include "cli/output/show.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
@@ -150,7 +151,7 @@ void EvalMonitor::show_end(const model::Evaluation& eval) {
     model::Evaluation blocked;
     if (eval.type() == model::kJobTypeBatch &&
         client_.get_message("/v1/evaluation/" + eval.blocked_eval(), blocked))
-        if (const auto place = queue_place_text(blocked); !place.empty()) output(place);
+        for (const auto& line : queue_explanation(client_, blocked, in_.io.clock())) output(line);
 }
 
 // Whether there is a deployment to follow: not one that had ended before, nor that of a job that is stopped.

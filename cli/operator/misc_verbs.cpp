@@ -290,6 +290,8 @@ int operator_scheduler_get(Invocation& in) {
          {"Preemption Batch Scheduler", true_or_false(preemption.batch_scheduler_enabled())},
          {"Preemption SysBatch Scheduler", true_or_false(preemption.sys_batch_scheduler_enabled())},
          {"Node Limit For Feasibility Checks", std::to_string(config.node_limit_for_feasibility_checks())},
+         {"Batch Queue Order",
+          config.batch_queue_order().empty() ? "fair-share" : config.batch_queue_order()},
          {"Modify Index", std::to_string(config.modify_index())}}));
     return kExitOk;
 }
@@ -303,6 +305,7 @@ int operator_scheduler_set(Invocation& in) {
     auto& config = *current.mutable_scheduler_config();
     auto algorithm = in.text("scheduler-algorithm");
     if (!algorithm.empty()) config.set_scheduler_algorithm(algorithm);
+    if (in.given("batch-queue-order")) config.set_batch_queue_order(in.text("batch-queue-order"));
     if (in.given("memory-oversubscription"))
         config.set_memory_oversubscription_enabled(in.on("memory-oversubscription"));
     if (in.given("reject-job-registration"))
@@ -390,6 +393,8 @@ std::vector<Command> misc_commands() {
          .flags = {{"check-index", kInt, "Update only if the configuration has this modify index."},
                    {"scheduler-algorithm", kText,
                     "The placement algorithm: binpack or spread. Default: unchanged."},
+                   {"batch-queue-order", kText,
+                    "The order of waiting batch jobs: fair-share or fifo. Default: unchanged."},
                    {"memory-oversubscription", kBool,
                     "Allow tasks to use more memory than they reserve. Default: unchanged."},
                    {"reject-job-registration", kBool, "Reject job registrations. Default: unchanged."},

@@ -218,11 +218,6 @@ std::string scores_table(const model::AllocationMetric& metrics) {
     return table(rows);
 }
 
-std::string queue_place_text(const model::Evaluation& eval) {
-    if (eval.queue_place() == 0) return "";
-    return fmt::format("Place {} of {} in the queue of batch jobs", eval.queue_place(), eval.queue_length());
-}
-
 std::string waits_for(const model::Evaluation& eval) {
     const auto& quota = eval.quota_limit_reached();
     return fmt::format("waiting for {} to place remainder",

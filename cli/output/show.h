@@ -53,9 +53,6 @@ std::string scores_table(const model::AllocationMetric& metrics);
 // `waiting for additional capacity to place remainder`, or for its quota.
 std::string waits_for(const model::Evaluation& eval);
 
-// `Place 3 of 12 in the queue of batch jobs`; empty for an evaluation that stands in none.
-std::string queue_place_text(const model::Evaluation& eval);
-
 // `Task Group "g" (failed to place 2 allocations):`
 std::string failed_group_title(std::string_view group, const model::AllocationMetric& metrics);
 

@@ -83,6 +83,10 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
                 "like \"d:rwc:/var/cache/git\"\n",
                 entry);
     }
+    const auto& order = server.default_scheduler_config().batch_queue_order();
+    if (!order.empty() && order != "fair-share" && order != "fifo")
+        findings +=
+            fmt::format("server: batch_queue_order is {:?}, expected \"fair-share\" or \"fifo\"\n", order);
     const auto& algorithm = server.default_scheduler_config().scheduler_algorithm();
     if (!algorithm.empty() && algorithm != "binpack" && algorithm != "spread")
         findings += fmt::format("server: scheduler_algorithm is \"{}\", expected \"binpack\" or \"spread\"\n",

@@ -29,7 +29,9 @@ bool Redactor::can_read_nodes() const {
 
 void Redactor::redact_nodes(model::Evaluation& eval) const {
     if (eval.failed_tg_allocs().empty() || can_read_nodes()) return;
-    const auto about_nodes = [](const auto& shortage) { return !shortage.what().starts_with("gang "); };
+    const auto about_nodes = [](const auto& shortage) {
+        return !shortage.what().starts_with("gang ") && shortage.what() != "free capacity";
+    };
     for (auto& [group, metric] : *eval.mutable_failed_tg_allocs()) {
         auto& shortages = *metric.mutable_shortages();
         shortages.erase(std::remove_if(shortages.begin(), shortages.end(), about_nodes), shortages.end());

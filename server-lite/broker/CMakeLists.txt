@@ -5,7 +5,10 @@ drover_server_module(
     blocked_evals.cpp
     client_updates.cpp
     eval_broker.cpp
+    fair_share.cpp
+    freed_capacity.cpp
     plan_check.cpp
     plan_throttle.cpp
+    queue_report.cpp
     rejection_tracker.cpp
 )

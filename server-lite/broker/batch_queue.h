@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Queues batch jobs that wait for capacity, by priority and then by submission order. When capacity is freed,
-// the first job that might fit gets a turn with the scheduler, one job at a time. A later job therefore gets
-// capacity only if no earlier one can use it, and each waiting job costs just one comparison. Thread-safe,
-// and can be rebuilt from the state.
+// Queues batch jobs that wait for capacity (docs/jobs/batch-queue.md). When capacity is freed, the first job
+// that might fit gets a turn with the scheduler, one job at a time, so most waiting jobs cost one comparison.
+// The first jobs also get turns in which the scheduler forecasts their start. The queue keeps these forecasts
+// as reservations, and sends them along with every later job's evaluation, whichever server schedules it.
+// Thread-safe, and can be rebuilt from the state. Times are Unix ns.
 #pragma once
 #include <map>
 #include <mutex>
@@ -10,12 +11,16 @@
 #include <set>
 #include <vector>
 
-#include "server-lite/state/state.h"
+#include "base/clock.h"
+#include "server-lite/broker/freed_capacity.h"
 
 namespace drover::server {
 
 class BatchQueue {
  public:
+    // While jobs wait, next() should be called at least this often, to age jobs and renew forecasts.
+    static constexpr int64_t kReviewIntervalNs = 2 * kSecond;
+
     // Whether this blocked evaluation belongs in this queue rather than in BlockedEvals.
     static bool takes(const model::Evaluation& eval);
 
@@ -37,7 +42,13 @@ class BatchQueue {
     // delayed; next() returns it later.
     bool holds_back(const EvalPtr& arrival);
     // Returns the evaluations to schedule now.
-    std::vector<EvalPtr> next(const State& state);
+    std::vector<EvalPtr> next(const State& state, int64_t now);
+    // Returns what the scheduler must know about the queue. Call it before each scheduler run takes its
+    // snapshot.
+    model::QueueContext context_for(const model::Evaluation& eval, const State& state, int64_t now);
+    model::QueueContext dry_run_context(const model::Evaluation& eval, const State& state);
+    // Stores the forecast that a scheduler run produced. Call it before wait().
+    void set_forecast(model::Forecast forecast);
     // Returns the sequence number of the current turn (one queued job's scheduling attempt), or 0 if none is
     // in progress.
     uint64_t turn() const;
@@ -49,45 +60,83 @@ class BatchQueue {
     size_t count(const std::function<bool(const model::Evaluation&)>& which) const;
     // Stores the evaluation's queue position and the queue's length in `eval`. Only jobs in namespaces for
     // which `counts` returns true are counted.
-    void set_queue_position(model::Evaluation& eval,
-                            const std::function<bool(const std::string&)>& counts) const;
+    void set_queue_position(model::Evaluation& eval, const std::function<bool(const std::string&)>& counts);
+
+    struct Entry {
+        EvalPtr eval;
+        uint64_t submitted = 0;  // the log index of the job's current version
+        int64_t since = 0;       // when the job became eligible, or last had an allocation placed
+        bool aged = false;
+        std::shared_ptr<const model::Forecast> forecast = nullptr;
+
+        bool reserves() const { return forecast && forecast->outcome() == model::Forecast::FITS; }
+        bool never_fits() const { return forecast && forecast->outcome() == model::Forecast::NEVER_FITS; }
+    };
+    // Returns the queue in order. With `planned`, shows it as if that evaluation were blocked too.
+    std::vector<Entry> entries(const State& state, const EvalPtr& planned = nullptr) const;
 
  private:
-    using Rank = std::tuple<int64_t, uint64_t, JobId>;
-    struct Amounts {
-        model::Comparable plain;
-        int64_t devices = 0;
+    struct Rank {
+        int64_t negated_priority;
+        bool recent;  // not aged
+        int share;
+        uint64_t submitted;
+        JobId job;
+        auto operator<=>(const Rank&) const = default;
     };
-    struct Waiting {
-        EvalPtr eval;
-        // The job is known not to fit into the capacity that was freed up to this log index.
-        uint64_t checked_index = 0;
+    struct Waiting : Entry {
+        JobPtr job;
+        uint64_t checked = 0;  // the job does not fit into the capacity freed up to this epoch
         // The resources that each unplaced task group needs. If empty, any freed capacity may help.
         std::vector<Amounts> needs;
+        int64_t time_limit = 0;
+        bool quota_alone = false;  // it waits only for its quota
+        size_t lane = 0;           // identifies its namespace and node pool
+        uint64_t basis = 0;        // a digest of the state that the forecast depends on
     };
-    struct FreeCapacity {
-        NodePtr node;
-        Amounts free;
-        uint64_t index = 0;
+    struct Turn {
+        Waiting waiting;
+        bool wants_forecast = false;
     };
-    static Rank rank_of(const model::Evaluation& eval);
-    static std::vector<Amounts> needs_of(const model::Evaluation& eval, const State& state);
-    std::vector<FreeCapacity> free_capacity(const State& state) const;
-    bool might_fit(const Waiting& waiting, const std::vector<FreeCapacity>& freed) const;
+
+    // What is known of a scheduler run until its blocked evaluation arrives.
+    struct Attempt {
+        uint64_t epoch = 0;  // when it began
+        std::shared_ptr<const model::Forecast> forecast = nullptr;
+    };
+
+    Entry entry_for(EvalPtr eval, const State& state) const;
+    Rank rank_of(const Entry& entry) const;
+    Waiting* find(const JobId& job);
     void drop(const JobId& job);
+    model::QueueContext reservations_before(const model::Evaluation& eval, const State& state);
+    bool has_turn(const std::string& eval_id) const {
+        return current_ && current_->waiting.eval->id() == eval_id;
+    }
+    void end_turn();
+    void reorder(const State& state);
+    void replace_forecast(Waiting& waiting, std::shared_ptr<const model::Forecast> forecast);
+    void reopen(const model::Forecast& reservation);
+    bool is_outdated(const Waiting& waiting, const State& state) const;
+    bool might_fit(const Waiting& waiting, std::vector<FreedCapacity::Node>& freed, const State& state) const;
+    EvalPtr begin_turn(Waiting& waiting, bool wants_forecast);
+    EvalPtr scan(const State& state);
+    EvalPtr refresh(const State& state);
 
     mutable std::mutex mutex_;
     std::map<Rank, Waiting> queue_;
     std::map<JobId, Rank> ranks_;
-    // For each node and each quota, the log index at which it last gained capacity.
-    std::map<std::string, uint64_t> nodes_, quotas_;
-    uint64_t newest_ = 0;  // index at which capacity was last freed
-    // For capacity freed up to this log index, the queue has no record of which nodes gained it. A job that
-    // was last checked before this index is therefore always retried.
-    uint64_t untracked_until_ = 0;
-    // True while some queued jobs have not been checked against the most recently freed capacity.
+    std::map<JobId, Attempt> attempts_;
+    std::set<JobId> reserving_;
+    std::vector<JobId> outdated_;  // jobs whose forecasts are due for renewal; the last is next
+    std::map<std::pair<std::string, std::string>, size_t> lanes_;
+    std::map<std::string, int> shares_;  // see fair_share_ranks()
+    bool fair_share_ = true;
+    int64_t now_ = 0, next_ageing_ = INT64_MAX, reviewed_at_ = 0;
+    FreedCapacity freed_;
+    uint64_t index_ = 0;  // the log index at which capacity was last freed
     bool needs_scan_ = false;
-    EvalPtr current_;
+    std::optional<Turn> current_;  // its job is not in queue_
     uint64_t turns_ = 0;
     std::vector<EvalPtr> arrivals_;
 };

@@ -19,6 +19,7 @@ drover_server_module(
     job/job_status_endpoint.cpp
     job/job_version_endpoint.cpp
     job/nomad_defaults.cpp
+    job/queue_endpoint.cpp
     job/scaling_endpoint.cpp
     job/service_endpoint.cpp
     node/client_allocs.cpp

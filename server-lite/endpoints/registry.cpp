@@ -32,6 +32,7 @@ void register_node_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
 void register_operator_endpoints(Endpoints&, const Membership&, const DutyRef<HealthMonitor>&,
                                  const DutyRef<UpgradeWatcher>&);
 void register_pool_endpoints(Endpoints&);
+void register_queue_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_replication_endpoints(Endpoints&);
 void register_scaling_endpoints(Endpoints&);
 void register_search_endpoints(Endpoints&);
@@ -70,6 +71,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_node_identity_endpoints(e, duty(&Leader::signer));
     register_operator_endpoints(e, deps.membership, duty(&Leader::health), duty(&Leader::upgrades));
     register_pool_endpoints(e);
+    register_queue_endpoints(e, duty(&Leader::evaluations));
     register_replication_endpoints(e);
     register_scaling_endpoints(e);
     register_search_endpoints(e);

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/leader/bootstrapper.h"
 
+#include "base/clock.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 
@@ -46,6 +48,10 @@ void Bootstrapper::begin(const State& state) {
         out.set_enable_custom_upgrades(configured.enable_custom_upgrades());
         term_.propose_quietly(std::move(command), "write the autopilot's configuration");
     }
+    write_scheduler_config(state);
+}
+
+void Bootstrapper::write_scheduler_config(const State& state) {
     if (state.config().modify_index() != 0) return;
     const auto& wanted = replica_.config.default_scheduler_config();
     cmd::Command command;
@@ -63,6 +69,12 @@ void Bootstrapper::begin(const State& state) {
     preempts.set_batch_scheduler_enabled(preemption.batch_scheduler_enabled());
     preempts.set_service_scheduler_enabled(preemption.service_scheduler_enabled());
     out.set_node_limit_for_feasibility_checks(100);
+    out.set_batch_queue_order(wanted.batch_queue_order());
+    if (model::required_level(command).server > state::feature_level(state)) {
+        // A new cluster raises its feature level shortly after the first election.
+        term_.after(20 * kMillisecond, [this] { write_scheduler_config(*replica_.store.snapshot()); });
+        return;
+    }
     term_.propose_quietly(std::move(command), "write the default scheduler configuration");
 }
 

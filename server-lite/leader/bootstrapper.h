@@ -12,6 +12,7 @@ class Bootstrapper final : public Duty {
 
  private:
     void write_namespaces(const State& state);
+    void write_scheduler_config(const State& state);
 };
 
 }  // namespace drover::server

@@ -47,11 +47,14 @@ void EvalRunner::process(const EvalBroker::Delivery& delivery, const Planner& pl
         if (!broker.extend(id, delivery.token, evaluations_.now())) return;
         cluster::Assignment assignment;
         assignment.set_eval_id(id);
+        assignment.set_time(replica_.runtime.unix_now());
+        *assignment.mutable_queue() =
+            evaluations_.batch.context_for(*delivery.eval, *replica_.store.snapshot(), assignment.time());
         // The worker must see every earlier plan of this job, or it would place duplicates.
         assignment.set_min_index(replica_.store.snapshot()->index);
-        assignment.set_time(replica_.runtime.unix_now());
         assignment.set_contended(refused);
         auto outcome = planner(std::move(assignment));
+        if (outcome.has_forecast()) evaluations_.batch.set_forecast(std::move(*outcome.mutable_forecast()));
         if (!outcome.has_plan()) return finish_without_plan(delivery, std::move(outcome));
         const int64_t decided = replica_.runtime.mono_now();
         // Pause the nack timer while the plan commits. If the evaluation were redelivered now, another worker

@@ -9,7 +9,6 @@
 namespace drover::server {
 namespace {
 constexpr int64_t kReleaseIntervalNs = 100 * kMillisecond;
-constexpr int64_t kBatchTurnTimeoutNs = 2 * kSecond;
 }  // namespace
 
 Evaluations::Evaluations(Term& term)
@@ -109,10 +108,11 @@ void Evaluations::skip(const std::string& eval_id) {
 }
 
 void Evaluations::serve_batch(const State& state) {
-    for (auto& eval : batch.next(state)) broker.enqueue(std::move(eval), now());
+    for (auto& eval : batch.next(state, now().unix)) broker.enqueue(std::move(eval), now());
     const uint64_t turn = batch.turn();
-    if (turn == 0 || batch_watched_.exchange(true)) return;
-    term_.after(kBatchTurnTimeoutNs, [this, turn] {
+    // The same timer ends a stuck turn and keeps forecasts current.
+    if (batch.size() == 0 || batch_watched_.exchange(true)) return;
+    term_.after(BatchQueue::kReviewIntervalNs, [this, turn] {
         batch_watched_ = false;
         for (auto& eval : batch.expire_turn(turn)) broker.enqueue(std::move(eval), now());
         serve_batch(*replica_.store.snapshot());

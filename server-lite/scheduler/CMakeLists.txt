@@ -2,12 +2,14 @@
 drover_server_module(LIBS re2
   SRCS
     alloc_names.cpp
+    amounts.cpp
     array.cpp
     assign.cpp
     device_match.cpp
     disconnect.cpp
     feasible.cpp
     fit.cpp
+    forecast.cpp
     gang_ranks.cpp
     gang_recovery.cpp
     gang_topology.cpp
@@ -25,6 +27,7 @@ drover_server_module(LIBS re2
     place_explain.cpp
     place_plan.cpp
     place_rank.cpp
+    place_reserve.cpp
     place_select.cpp
     preempt.cpp
     quota_dimension.cpp
@@ -32,6 +35,7 @@ drover_server_module(LIBS re2
     quota_headroom.cpp
     reconcile.cpp
     reschedule.cpp
+    reservation.cpp
     rollout.cpp
     scheduler.cpp
     schedulers.cpp

@@ -13,6 +13,7 @@
 #include "server-lite/scheduler/feasible.h"
 #include "server-lite/scheduler/quota_guarantee.h"
 #include "server-lite/scheduler/quota_headroom.h"
+#include "server-lite/scheduler/reservation.h"
 #include "server-lite/scheduler/volume_match.h"
 #include "server-lite/state/state.h"
 
@@ -68,6 +69,12 @@ class Placer {
     void restored(const AllocRecord& record);  // a stop was withdrawn
     void placed(const model::Allocation& alloc);
     void withdrawn(const model::Allocation& alloc);  // a placement was
+
+    // Before the first placement: treats an allocation as ended, to see what will fit later.
+    void vacate(const AllocRecord& record);
+    // After vacate(): withholds the reserved capacity that the job, started at `start`, would not free in
+    // time.
+    void respect(const Reservations& reservations, int64_t start);
 
     // place_domain.cpp: topology domains
     // Limits select() to `members`, which are indexes into nodes(). The other nodes are filtered with
@@ -156,6 +163,8 @@ class Placer {
     void explain_room(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_ports(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_absence(Shortages& lacking) const;
+    // Returns true if only a reservation keeps the group off the node. In place_reserve.cpp.
+    bool explain_reservation(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_preemption(const GroupView& group, model::Shortage& shortage);
 
     // place_plan.cpp: what the plan does
@@ -201,6 +210,7 @@ class Placer {
     std::vector<Change> changes_;  // what the plan did so far; a group reads on when it is looked at
     std::map<std::string, int64_t> available_by_dc_;
     int64_t in_pool_ = 0;
+    std::set<std::string> vacated_;  // allocation IDs
     double spread_weights_ = 0;
 };
 

@@ -24,6 +24,7 @@ void Placer::count_use(GroupView& v, const model::Node& node, const std::string&
 
 // Adds the allocation to its node's usage (by = 1), or removes it (by = -1).
 void Placer::change(const model::Allocation& alloc, int by) {
+    if (vacated_.contains(alloc.id())) return;
     auto* column = column_of(alloc.node_id());
     if (column) {
         (by > 0 ? add_usage : subtract_usage)(column->change_usage(), alloc);

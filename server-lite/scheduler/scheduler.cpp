@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/forecast.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/shortage.h"
 #include "server-lite/state/dependencies.h"
@@ -368,6 +369,8 @@ Decision schedule(const ScheduleInput& input) {
     if (work.placer) {
         const auto scheduler = scheduler_of(*work.job, input.schedulers);
         if (!scheduler) return failure(eval, scheduler.error().message());
+        if (input.prepare) input.prepare(*work.placer);
+        if (input.queue) work.placer->respect(reservations_at(*input.queue, 0), input.now);
         try {
             (*scheduler)->run(work);
         } catch (const std::exception& error) {
@@ -380,6 +383,8 @@ Decision schedule(const ScheduleInput& input) {
         detail::schedule_generic(work);
     }
     detail::finish(work);
+    if (input.queue && input.queue->wants_forecast() && work.placer && plan.placements().empty())
+        work.out.forecast = make_forecast(input, *work.job, work.out.eval);
     return std::move(work.out);
 }
 

@@ -37,6 +37,7 @@ struct ScheduleInput {
     int placements_max = INT_MAX;  // of one plan: a log entry has a largest size
     std::span<const Scheduler> schedulers = all_schedulers();
     const model::QueueContext* queue = nullptr;  // for a batch job: the reservations to respect
+    std::function<void(Placer&)> prepare = nullptr;  // adjusts the placer before the scheduler runs
 };
 
 struct Decision {

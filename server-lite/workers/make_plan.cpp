@@ -27,12 +27,14 @@ cluster::PlanOutcome make_plan(const Replica& replica, ServerMetrics& metrics,
     }
     try {
         const int64_t began = replica.runtime.mono_now();
-        auto decision = schedule({state, eval, assignment.time(), replica.runtime.random(),
-                                  assignment.contended(), replica.options.plan_placements_max});
+        auto decision =
+            schedule({state, eval, assignment.time(), replica.runtime.random(), assignment.contended(),
+                      replica.options.plan_placements_max, all_schedulers(), &assignment.queue()});
         const int64_t spent = replica.runtime.mono_now() - began;
         share_time(decision.plan, spent);
         metrics.observe(ServerMetrics::scheduling(eval->type()), spent);
         outcome.set_more(decision.more);
+        if (decision.forecast) *outcome.mutable_forecast() = std::move(*decision.forecast);
         if (still_waits(*eval, decision))
             *outcome.mutable_still_blocked() = std::move(decision.eval);
         else

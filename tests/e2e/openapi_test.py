@@ -115,7 +115,7 @@ class Responses(unittest.TestCase):
             self.call("PUT /v1/job/{job_id}", {"Job": web_job("2")})
             self.ids.update(tag="good", policy_id=self.call("GET /v1/scaling/policies")[0]["ID"])
             self.call("PUT /v1/job/{job_id}/versions/{tag}/tag")
-            self.get("/v1/", "jobs?health=true", "jobs/statuses", "scaling/policy/{policy_id}")
+            self.get("/v1/", "jobs?health=true", "jobs/statuses", "queue", "scaling/policy/{policy_id}")
             self.get("/v1/job/{job_id}", "", "/summary", "/allocations", "/evaluations", "/deployments", "/deployment",
                      "/versions?diffs=true", "/submission?version=0", "/actions", "/scale")
             self.call("PUT /v1/jobs/statuses", {"Jobs": [{"ID": "web"}]})

@@ -347,14 +347,15 @@ std::string key_of(const Request& r) {
 
 }  // namespace
 
-void register_job_plan_endpoints(Endpoints& e, DriverConfigs& driver_configs);  // in job_plan_endpoint.cpp
+// In job_plan_endpoint.cpp.
+void register_job_plan_endpoints(Endpoints&, DriverConfigs&, const DutyRef<Evaluations>&);
 
 void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_evaluations) {
     using namespace cluster;
     auto& replica = e.replica();
     auto& resolver = e.resolver();
     auto& driver_configs = e.own<DriverConfigs>(replica.options);
-    register_job_plan_endpoints(e, driver_configs);
+    register_job_plan_endpoints(e, driver_configs, current_evaluations);
     e.write_at_once<JobRegisterRequest, JobRegisterResponse>(
         "Job.Register",
         [&replica, &resolver, &driver_configs](auto r, auto done) {

@@ -7,10 +7,12 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/enforce.h"
+#include "server-lite/broker/queue_report.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/fsm/apply.h"
+#include "server-lite/leader/evaluations.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
@@ -52,7 +54,8 @@ void explain_placements(const State& state, const Redactor& redactor, const cmd:
 
 // Registers the job in a private copy of the state, runs the scheduler on it and reports the plan.
 void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs,
-              const cluster::JobPlanRequest& request, Reply<cluster::JobPlanResponse> done) {
+              const DutyRef<Evaluations>& current_evaluations, const cluster::JobPlanRequest& request,
+              Reply<cluster::JobPlanResponse> done) {
     auto copy = std::make_shared<State>(*replica.store.snapshot());
     Job job = request.job();
     cluster::JobPlanResponse response;
@@ -89,8 +92,23 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
     // Periodic and parameterized jobs are scheduled here as if they had been launched, because Nomad's CLI
     // expects plan annotations in the response.
     const auto eval = copy->eval(upsert.eval().id());
-    auto decision = schedule({copy, eval, replica.runtime.unix_now(), std::hash<std::string>()(eval->id())});
+    const auto evaluations = current_evaluations();
+    if (!evaluations) return done(no_leader_error());
+    const auto queue = evaluations->batch.dry_run_context(*eval, *copy);
+    auto decision = schedule({.state = copy,
+                              .eval = eval,
+                              .now = command.time(),
+                              .seed = std::hash<std::string>()(eval->id()),
+                              .queue = &queue});
     const Redactor redactor(resolver, *copy, request.write().auth_token());
+    if (request.explain() && decision.blocked && BatchQueue::takes(*decision.blocked)) {
+        const auto report = report_queue(
+            copy, evaluations->batch.entries(*copy, std::make_shared<model::Evaluation>(decision.eval)),
+            {[&](const std::string& ns) { return ns == job.namespace_() || redactor.can_read_jobs(ns); },
+             job.namespace_(), job.id()},
+            command.time());
+        if (!report.jobs().empty()) *response.mutable_queued() = report.jobs(0);
+    }
     redactor.redact_nodes(decision.eval);
     *response.mutable_annotations() = decision.eval.plan_annotations();
     *response.mutable_failed_tg_allocs() = decision.eval.failed_tg_allocs();
@@ -139,12 +157,13 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
 
 }  // namespace
 
-void register_job_plan_endpoints(Endpoints& e, DriverConfigs& driver_configs) {
+void register_job_plan_endpoints(Endpoints& e, DriverConfigs& driver_configs,
+                                 const DutyRef<Evaluations>& current_evaluations) {
     using namespace cluster;
     auto& replica = e.replica();
     auto& resolver = e.resolver();
-    e.inquire<JobPlanRequest, JobPlanResponse>("Job.Plan",
-                                               bind_handler(job_plan, replica, resolver, driver_configs));
+    e.inquire<JobPlanRequest, JobPlanResponse>(
+        "Job.Plan", bind_handler(job_plan, replica, resolver, driver_configs, current_evaluations));
     e.inquire<JobValidateRequest, JobValidateResponse>(
         "Job.Validate", bind_handler(job_validate, replica, resolver, driver_configs));
 }

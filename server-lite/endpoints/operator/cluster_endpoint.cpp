@@ -236,6 +236,10 @@ void set_config(Replica& replica, const DutyRef<Leader>& current_leader,
     const auto& algorithm = r.config().scheduler_algorithm();
     if (!algorithm.empty() && algorithm != "binpack" && algorithm != "spread")
         return done(make_error(Code::InvalidArgument, "invalid scheduler algorithm: {}", algorithm));
+    if (const auto& order = r.config().batch_queue_order();
+        !order.empty() && order != "fair-share" && order != "fifo")
+        return done(make_error(Code::InvalidArgument,
+                               "the batch queue order is {:?}, expected fair-share or fifo", order));
     auto command = command_for(r.write());
     auto& set = *command.mutable_scheduler_config();
     *set.mutable_config() = r.config();

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/job/queue_command.h"
+
+#include "base/clock.h"
+#include "cli/framework/verb_flags.h"
+#include "model/status.h"
+#include "proto/cluster/queue.pb.h"
+
+namespace drover::cli {
+namespace {
+
+std::string queue_place_line(int64_t place, int64_t length) {
+    return fmt::format("Place {} of {} in the queue of batch jobs", place, length);
+}
+
+std::string reserved_nodes_text(const model::QueuedJob& job) {
+    return fmt::format("{} node{}", job.reserved_nodes(), job.reserved_nodes() == 1 ? "" : "s");
+}
+
+std::string expected_start_text(const model::QueuedJob& job, int64_t now_ns) {
+    if (job.expected_start() == 0) return job.reason() == "never-fits" ? "never" : "unknown";
+    return job.expected_start() < now_ns + kSecond ? "now" : relative_time(job.expected_start(), now_ns);
+}
+
+std::string queued_jobs_table(const cluster::QueueStatus& queue, int64_t now_ns) {
+    std::vector<Row> rows = {{"Place", "Job ID", "Namespace", "Priority", "Allocs", "Waiting", "Reserved",
+                              "Expected Start", "Reason"}};
+    for (const auto& job : queue.jobs()) {
+        const int64_t waited = std::max<int64_t>(0, now_ns - job.waiting_since());
+        rows.push_back({job.position() > 0 ? std::to_string(job.position()) : "-", job.job_id(),
+                        job.namespace_(), std::to_string(job.priority()), std::to_string(job.allocations()),
+                        format_duration(waited / kSecond * kSecond) + (job.aged() ? " (aged)" : ""),
+                        job.reserved_nodes() > 0 ? reserved_nodes_text(job) : "-",
+                        expected_start_text(job, now_ns),
+                        job.reason() == "capacity" ? job.reason() : job.reason() + ": " + job.description()});
+    }
+    return table(rows);
+}
+
+std::string fair_share_table(const cluster::QueueStatus& queue) {
+    std::vector<Row> rows = {{"Namespace", "Weight", "Target", "Recent Usage", "Waiting"}};
+    for (const auto& share : queue.namespaces())
+        rows.push_back({share.namespace_(), fmt::format("{:g}", share.weight()),
+                        fmt::format("{:.1f}%", 100 * share.target()),
+                        fmt::format("{:.1f}%", 100 * share.usage()), std::to_string(share.waiting())});
+    return table(rows);
+}
+
+int show_batch_queue(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto& ns = client->options().namespace_name;
+    const auto reply = client->get("/v1/queue", {{"namespace", ns.empty() ? "*" : ns}});
+    if (!reply) return fail(in, "Error querying the queue: {}", reply.error().message());
+    if (wants_data(in)) return print_data(in, reply->body);
+    cluster::QueueStatus queue;
+    if (auto decoded = model::json::decode(reply->body, queue); !decoded)
+        return fail(in, "Error querying the queue: {}", decoded.error().message());
+    in.io.line(queue.jobs().empty() ? "No batch jobs are waiting" : queued_jobs_table(queue, in.io.clock()));
+    int64_t omitted = -queue.jobs_size();
+    for (const auto& share : queue.namespaces()) omitted += share.waiting();
+    if (omitted > 0) in.io.line(fmt::format("... and {} more", omitted));
+    if (queue.order() == "fifo" || queue.namespaces().empty()) return kExitOk;
+    in.io.line("\n" + in.io.bold("Fair Share"));
+    in.io.line(fair_share_table(queue));
+    return kExitOk;
+}
+
+}  // namespace
+
+std::vector<std::string> wait_explanation(const model::QueuedJob& job, int64_t now_ns) {
+    if (job.reason() == "never-fits")
+        return {fmt::format("The job can never fit as things are: {}", job.description())};
+    std::vector<std::string> lines;
+    if (job.expected_start() == 0)
+        lines.push_back(fmt::format("Expected start: unknown ({})", job.description()));
+    else
+        lines.push_back(fmt::format("Expected start: {} ({})", format_time(job.expected_start()),
+                                    expected_start_text(job, now_ns)));
+    if (job.reserved_nodes() > 0)
+        lines.push_back("Capacity is reserved for it on " + reserved_nodes_text(job));
+    if (job.aged()) lines.emplace_back("It has waited long enough to precede newer jobs of its priority");
+    return lines;
+}
+
+std::vector<std::string> queue_explanation(api::Client& client, const model::Evaluation& eval,
+                                           int64_t now_ns) {
+    if (eval.status() != model::kEvalStatusBlocked || eval.type() != model::kJobTypeBatch) return {};
+    cluster::QueueStatus queue;
+    if (!client.get_message("/v1/queue", queue, {{"namespace", eval.namespace_()}, {"job", eval.job_id()}}) ||
+        queue.jobs().empty()) {
+        // Older servers report only the position.
+        if (eval.queue_place() == 0) return {};
+        return {queue_place_line(eval.queue_place(), eval.queue_length())};
+    }
+    const auto& job = queue.jobs(0);
+    auto lines = wait_explanation(job, now_ns);
+    if (job.position() == 0) return lines;
+    lines.insert(lines.begin(), queue_place_line(job.position(), queue.length()));
+    for (const auto& share : queue.namespaces())
+        if (queue.order() != "fifo" && share.target() < 1)
+            lines.push_back(
+                fmt::format("Namespace {} has {:.0f}% of the recent usage; its fair share is {:.0f}%",
+                            quoted(share.namespace_()), 100 * share.usage(), 100 * share.target()));
+    return lines;
+}
+
+std::vector<Command> queue_commands() {
+    return {{.name = "queue",
+             .synopsis = "Shows which batch jobs wait, why, and until when",
+             .usage = "[options]",
+             .description = "Lists all namespaces that the token can read, unless one is selected. Expected "
+                            "starts assume that jobs run to their max_run_duration.",
+             .flags = {kJson, kTemplate},
+             .run = show_batch_queue}};
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+// `drover queue`, and the explanation of one job's wait that other commands print.
+#pragma once
+#include "cli/framework/support.h"
+#include "proto/model/evaluation.pb.h"
+#include "proto/model/queue.pb.h"
+
+namespace drover::cli {
+
+// Returns lines that say why the job waits and until when.
+std::vector<std::string> wait_explanation(const model::QueuedJob& job, int64_t now_ns);
+
+// Fetches and explains the queue position of a blocked evaluation's job. Returns nothing for other
+// evaluations.
+std::vector<std::string> queue_explanation(api::Client& client, const model::Evaluation& eval,
+                                           int64_t now_ns);
+
+}  // namespace drover::cli

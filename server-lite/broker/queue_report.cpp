@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/broker/queue_report.h"
+
+#include "server-lite/broker/fair_share.h"
+#include "server-lite/scheduler/array.h"
+#include "server-lite/scheduler/forecast.h"
+#include "server-lite/state/accounting.h"
+#include "server-lite/state/dependencies.h"
+
+namespace drover::server {
+namespace {
+
+constexpr int kReportedJobsMax = 10'000;
+// A report makes at most this many forecasts, and fewer if they would visit more nodes than this in total.
+constexpr size_t kReportForecastsMax = 100, kReportNodeVisitsMax = 20'000;
+
+model::QueuedJob queued_job(const model::Job& job, std::string reason, std::string description) {
+    model::QueuedJob out;
+    out.set_namespace_(job.namespace_());
+    out.set_job_id(job.id());
+    out.set_priority(job.priority());
+    out.set_time_limit(time_limit_of(job));
+    out.set_waiting_since(job.submit_time());
+    out.set_reason(std::move(reason));
+    out.set_description(std::move(description));
+    return out;
+}
+
+model::QueuedJob queued_job(const model::Job& job, const model::Forecast& forecast) {
+    switch (forecast.outcome()) {
+        case model::Forecast::NEVER_FITS:
+            return queued_job(job, "never-fits", forecast.description());
+        case model::Forecast::QUOTA:
+            return queued_job(job, "quota", forecast.description());
+        case model::Forecast::SERVICES:
+            return queued_job(job, "services", "service or system jobs hold the capacity that it needs");
+        default:
+            return queued_job(job, "capacity",
+                              forecast.estimated() ? "waiting for jobs that have no max_run_duration"
+                                                   : "waiting for other jobs to end");
+    }
+}
+
+class QueueReport {
+ public:
+    QueueReport(const StatePtr& state, const QueueFilter& filter, int64_t now)
+        : state_(state),
+          filter_(filter),
+          now_(now),
+          forecasts_left_(std::min(kReportForecastsMax, kReportNodeVisitsMax / (state->nodes.size() + 1))) {}
+
+    cluster::QueueStatus run(const std::vector<BatchQueue::Entry>& entries) {
+        out_.set_order(uses_fair_share(*state_) ? "fair-share" : "fifo");
+        // Jobs behind the last listed one need no forecast.
+        auto to_list = std::ranges::count_if(entries, [&](const auto& entry) {
+            return lists(entry.eval->namespace_(), entry.eval->job_id());
+        });
+        for (const auto& entry : entries) {
+            if (to_list == 0) forecasts_left_ = 0;
+            to_list -= lists(entry.eval->namespace_(), entry.eval->job_id());
+            if (const auto job = state_->job(entry.eval->namespace_(), entry.eval->job_id()))
+                add_blocked(*job, entry);
+        }
+        add_held();
+        std::stable_partition(out_.mutable_jobs()->pointer_begin(), out_.mutable_jobs()->pointer_end(),
+                              [](const auto* job) { return job->position() > 0; });
+        add_shares();
+        return std::move(out_);
+    }
+
+ private:
+    bool lists(const std::string& ns) const {
+        return (filter_.ns == "*" || filter_.ns == ns) && filter_.readable(ns);
+    }
+    bool lists(const std::string& ns, const std::string& job_id) const {
+        return (filter_.job_id.empty() || filter_.job_id == job_id) && lists(ns);
+    }
+
+    void add(model::QueuedJob job) {
+        if (waiting_[job.namespace_()].insert(job.job_id()).second && out_.jobs_size() < kReportedJobsMax &&
+            lists(job.namespace_(), job.job_id()))
+            *out_.add_jobs() = std::move(job);
+    }
+
+    model::Forecast forecast_for(const model::Job& job, const BatchQueue::Entry& entry) {
+        if (entry.forecast) return *entry.forecast;
+        const bool requested = !filter_.job_id.empty() && lists(job.namespace_(), job.id());
+        if (!requested && !waits_for_quota_alone(*entry.eval)) {
+            if (forecasts_left_ == 0) return {};
+            --forecasts_left_;
+        }
+        return make_forecast({.state = state_, .eval = entry.eval, .now = now_, .queue = &ahead_}, job,
+                             *entry.eval);
+    }
+
+    void add_blocked(const model::Job& job, const BatchQueue::Entry& entry) {
+        const auto forecast = forecast_for(job, entry);
+        auto row = queued_job(job, forecast);
+        row.set_waiting_since(entry.since);
+        row.set_aged(entry.aged);
+        for (const auto& [group, metric] : entry.eval->failed_tg_allocs())
+            row.set_allocations(row.allocations() + metric.coalesced_failures() + 1);
+        if (forecast.outcome() != model::Forecast::NEVER_FITS && filter_.readable(job.namespace_())) {
+            out_.set_length(out_.length() + 1);
+            row.set_position(out_.length());
+        }
+        const std::pair lane(job.namespace_(), job.node_pool());
+        if (forecast.outcome() == model::Forecast::FITS && uses_fair_share(*state_)) {
+            if (!forecast.estimated() && !unpredictable_.contains(lane))
+                row.set_expected_start(std::max(now_, forecast.start()));
+            std::set<std::string_view> nodes;
+            for (const auto& placed : forecast.placements()) nodes.insert(placed.node_id());
+            if (entry.reserves()) row.set_reserved_nodes(std::ssize(nodes));
+            *ahead_.add_reservations() = forecast;
+        }
+        if (row.reason() == "capacity" && row.allocations() > forecast.placements_size())
+            unpredictable_.insert(lane);
+        add(std::move(row));
+    }
+
+    // Adds the jobs that do not request capacity yet.
+    void add_held() {
+        for (const auto& job : jobs_awaiting_dependencies(*state_)) {
+            auto row = queued_job(*job, "dependency", dependency_hold(*state_, *job));
+            for (const auto& group : job->task_groups())
+                row.set_allocations(row.allocations() + group.count());
+            add(std::move(row));
+        }
+        state_->jobs.each([&](std::string_view, const JobPtr& job) {
+            const int64_t held = lists(job->namespace_(), job->id()) ? held_by_array_limit(*state_, *job) : 0;
+            if (held == 0) return;
+            auto row =
+                queued_job(*job, "array-limit", "it runs as many allocations as max_concurrent allows");
+            row.set_allocations(held);
+            add(std::move(row));
+        });
+    }
+
+    void add_shares() {
+        double weights = 0, usages = 0;
+        state_->namespaces.each([&](std::string_view, const auto& ns) {
+            const double usage = recent_usage(*state_, ns->name(), now_);
+            const double weight = fair_share_weight(*state_, ns->name());
+            const auto waiting = std::ssize(waiting_[ns->name()]);
+            if (usage <= 0 && waiting == 0) return;
+            weights += weight;
+            usages += usage;
+            if (!lists(ns->name())) return;
+            auto& share = *out_.add_namespaces();
+            share.set_namespace_(ns->name());
+            share.set_weight(weight);
+            share.set_usage(usage);
+            share.set_waiting(waiting);
+        });
+        for (auto& share : *out_.mutable_namespaces()) {
+            share.set_target(share.weight() / weights);
+            if (usages > 0) share.set_usage(share.usage() / usages);
+        }
+    }
+
+    const StatePtr& state_;
+    const QueueFilter& filter_;
+    const int64_t now_;
+    size_t forecasts_left_;
+    model::QueueContext ahead_;  // the forecasts so far
+    // The namespaces and pools in which an earlier job has allocations that no forecast covers.
+    std::set<std::pair<std::string, std::string>> unpredictable_;
+    std::map<std::string, std::set<std::string>> waiting_;  // job IDs by namespace
+    cluster::QueueStatus out_;
+};
+
+}  // namespace
+
+cluster::QueueStatus report_queue(const StatePtr& state, const std::vector<BatchQueue::Entry>& entries,
+                                  const QueueFilter& filter, int64_t now) {
+    return QueueReport(state, filter, now).run(entries);
+}
+
+}  // namespace drover::server

@@ -1,0 +1,311 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/scheduler/forecast.h"
+
+#include <algorithm>
+
+#include "base/clock.h"
+#include "model/status.h"
+#include "server-lite/scheduler/amounts.h"
+#include "server-lite/scheduler/node_cache.h"
+#include "server-lite/scheduler/preempt.h"
+#include "server-lite/scheduler/reservation.h"
+
+namespace drover::server {
+namespace {
+
+// The number of nodes, beyond the gang's size, whose allocations are read in a first attempt.
+constexpr size_t kForecastNodes = 256;
+constexpr int64_t kPinnedMinNs = kHour;
+constexpr int64_t kDistantStartNs = 24 * kHour;
+
+class Forecaster {
+ public:
+    Forecaster(const ScheduleInput& input, const model::Job& job)
+        : input_(input), state_(*input.state), queue_(*input.queue), job_(job), now_(input.now) {
+        out_.set_namespace_(job.namespace_());
+        out_.set_job_id(job.id());
+        out_.set_made_at(now_);
+        out_.set_time_limit(time_limit_of(job));
+    }
+
+    model::Forecast run(const model::Evaluation& failed) {
+        if (lacks_quota(failed) || !read_demand(failed)) return out_;
+        find_candidates();
+        // Estimated ends change as allocations age. Moving to other nodes each time would drain none of them,
+        // so such a reservation stays for a while, and twice as long after each move.
+        const bool pinned =
+            now_ < queue_.previous().pinned_until() &&
+            search(static_cast<size_t>(std::ranges::count(nodes_, true, &Candidate::previous)));
+        const size_t few = std::min(nodes_.size(), kForecastNodes + wanted_);
+        if (!pinned && !search(few) && (few == nodes_.size() || !search(nodes_.size()))) explain_failure();
+        if (out_.outcome() != model::Forecast::FITS) return out_;
+        if (pinned)
+            out_.set_pinned_until(queue_.previous().pinned_until());
+        else if (out_.estimated())
+            out_.set_pinned_until(now_ + std::max(kPinnedMinNs, now_ - queue_.waiting_since()));
+        if (is_distant(out_)) leave_nodes_open();
+        return out_;
+    }
+
+ private:
+    struct Ending {
+        ExpectedEnd end;
+        const AllocRecord* record;
+    };
+    struct Candidate {
+        const model::Node* node;
+        const NodeUsage* usage;
+        bool previous;                     // the job's current reservation includes it
+        std::vector<Ending> endings = {};  // earliest first
+        int64_t usable_at = kNeverEnds;    // a lower bound
+    };
+
+    bool lacks_quota(const model::Evaluation& eval) {
+        if (!waits_for_quota_alone(eval)) return false;
+        const auto& metric = std::min_element(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),
+                                              [](const auto& a, const auto& b) { return a.first < b.first; })
+                                 ->second;
+        out_.set_outcome(model::Forecast::QUOTA);
+        out_.set_description(metric.quota_exhausted(0));
+        return true;
+    }
+
+    // Finds the smallest step that the job can take: one allocation, or a whole gang.
+    bool read_demand(const model::Evaluation& failed) {
+        for (const auto& group : job_.task_groups()) {
+            const auto failure = failed.failed_tg_allocs().find(group.name());
+            if (failure == failed.failed_tg_allocs().end()) continue;
+            const auto need = Amounts::needed_by(group);
+            if (groups_.empty()) need_ = need;
+            need_.lower_to(need);
+            groups_.push_back(&group);
+            if (group.gang().empty())
+                wanted_ = 1;
+            else
+                gangs_[group.gang()] += static_cast<size_t>(failure->second.coalesced_failures()) + 1;
+        }
+        for (const auto& [name, size] : gangs_) wanted_ = std::min(wanted_, size);
+        return !groups_.empty();
+    }
+
+    void find_candidates() {
+        const auto cache = node_cache_of(state_);
+        std::vector<bool> feasible(cache->entries.size());
+        for (const auto* group : groups_) {
+            GroupFeasibility feasibility(job_, *group, &state_);
+            const bool by_kind = feasibility.same_for_a_kind();
+            std::vector<std::optional<bool>> kinds(cache->kinds.size());
+            for (size_t i = 0; i < feasible.size(); ++i) {
+                const auto& node = *cache->entries[i].node;
+                auto& known = kinds[cache->entries[i].kind];
+                if (!known || !by_kind)
+                    known = in_pool(job_, node) && node_ready(node) && in_datacenters(job_, node) &&
+                            feasibility.reason(node).empty();
+                if (*known) feasible[i] = true;
+            }
+        }
+        std::set<std::string_view> previous;
+        for (const auto& placed : queue_.previous().placements()) previous.insert(placed.node_id());
+        for (size_t i = 0; i < feasible.size(); ++i)
+            if (const auto& entry = cache->entries[i];
+                feasible[i] && entry.available.exhausted_by(need_.plain).empty())
+                nodes_.push_back({entry.node.get(), &state_.usage_of(entry.id), previous.contains(entry.id)});
+        std::ranges::stable_sort(
+            nodes_, {}, [](const Candidate& one) { return std::pair(!one.previous, one.usage->allocs); });
+        for (const auto& reservation : queue_.reservations())
+            for (const auto& placed : reservation.placements())
+                reserved_[placed.node_id()].emplace_back(&reservation, &placed);
+    }
+
+    // Returns true for a running member of a gang that waits. It must stay.
+    bool is_fellow_member(const AllocRecord& record) const {
+        if (record.brief.job_id != job_.id() || record.brief.ns != job_.namespace_()) return false;
+        const auto* group = model::find_group(job_, record.alloc->task_group());
+        return group && gangs_.contains(group->gang()) && !record.brief.server_terminal &&
+               record.job->version() == job_.version();
+    }
+
+    void read_endings(Candidate& candidate) const {
+        const bool preempts = may_preempt(state_.config(), job_.type());
+        state_.allocs.each_in(Allocs::ByNode, candidate.node->id(), [&](const AllocPtr& record) {
+            if (!holds_resources(*record) || is_fellow_member(*record)) return;
+            const bool victim = preempts && is_preemptible(*record, job_);
+            candidate.endings.push_back(
+                {victim ? ExpectedEnd{now_} : expected_end(*record, now_), record.get()});
+        });
+        std::ranges::sort(candidate.endings, {}, [](const Ending& one) { return one.end.time; });
+    }
+
+    // Returns the end of the last reservation that leaves too little of the node.
+    int64_t reserved_until(const model::Node& node) const {
+        int64_t until = now_;
+        const auto on_node = reserved_.find(node.id());
+        if (on_node == reserved_.end()) return until;
+        for (const auto& [reservation, placed] : on_node->second) {
+            auto rest = Amounts::free_on(node, {});
+            rest.add(*placed, -1);
+            if (!rest.covers(need_) && conflicts(*reservation, node.id(), {now_, out_.time_limit()}))
+                until = std::max(until, expected_end(*reservation).time);
+        }
+        return until;
+    }
+
+    // Returns the time before which the resource totals rule out a start.
+    int64_t lower_bound() {
+        std::vector<int64_t> slots;  // when each further allocation could fit
+        for (auto& candidate : nodes_) {
+            auto free = Amounts::free_on(*candidate.node, *candidate.usage);
+            int64_t time = reserved_until(*candidate.node);
+            auto next = candidate.endings.begin();
+            for (size_t count = 0; count < wanted_;) {
+                if (free.covers(need_, static_cast<int64_t>(count) + 1)) {
+                    if (count++ == 0) candidate.usable_at = time;
+                    slots.push_back(time);
+                    continue;
+                }
+                if (next == candidate.endings.end() || next->end.time == kNeverEnds) break;
+                time = std::max(time, next->end.time);
+                free.add(*next++->record->alloc);
+            }
+        }
+        if (slots.size() < wanted_) return kNeverEnds;
+        const auto last = slots.begin() + static_cast<ptrdiff_t>(wanted_) - 1;
+        std::ranges::nth_element(slots, last);
+        return *last;
+    }
+
+    // Runs the scheduler as if everything that is expected to end by `time` had ended.
+    Decision schedule_at(int64_t time) const {
+        ScheduleInput input = input_;
+        input.queue = nullptr;
+        input.contended = false;
+        input.placements_max = 1;  // a gang is still placed whole
+        input.prepare = [&](Placer& placer) {
+            for (const auto& candidate : nodes_)
+                for (const auto& [end, record] : candidate.endings)
+                    if (std::max(end.time, candidate.usable_at) <= time) placer.vacate(*record);
+            placer.respect(reservations_at(queue_, time), time);
+        };
+        return schedule(input);
+    }
+
+    // Looks for the earliest start, waiting only for allocations on the first `count` candidates. Returns
+    // true if the outcome is settled.
+    bool search(size_t count) {
+        for (; nodes_read_ < count; ++nodes_read_) read_endings(nodes_[nodes_read_]);
+        std::vector<int64_t> times = {lower_bound()};
+        if (times[0] == kNeverEnds) return false;
+        if (try_start(times[0])) return true;
+        const auto add = [&](ExpectedEnd end) {
+            if (end.time > times[0] && end.time != kNeverEnds) times.push_back(end.time);
+        };
+        for (const auto& candidate : nodes_)
+            for (const auto& ending : candidate.endings) add(ending.end);
+        for (const auto& reservation : queue_.reservations()) add(expected_end(reservation));
+        std::ranges::sort(times);
+        times.erase(std::unique(times.begin(), times.end()), times.end());
+        // An exponential search, because the start is usually close to the bound.
+        size_t too_early = 0, fits = times.size();
+        for (size_t step = 1; too_early + 1 < fits && out_.outcome() != model::Forecast::QUOTA; step *= 2) {
+            const size_t at = too_early + std::min(step, (fits - too_early) / 2);
+            (try_start(times[at]) ? fits : too_early) = at;
+        }
+        return fits < times.size();
+    }
+
+    bool try_start(int64_t time) {
+        const auto decision = schedule_at(time);
+        if (decision.plan.placements().empty())
+            return out_.placements().empty() && lacks_quota(decision.eval);
+        out_.set_outcome(model::Forecast::FITS);
+        out_.set_start(time);
+        out_.clear_placements();
+        std::set<std::string_view> chosen;
+        for (const auto& alloc : decision.plan.placements()) {
+            auto& placed = *out_.add_placements();
+            placed.set_node_id(alloc.node_id());
+            *placed.mutable_allocated_resources() = alloc.allocated_resources();
+            chosen.insert(alloc.node_id());
+        }
+        out_.set_estimated(std::ranges::any_of(nodes_, [&](const Candidate& candidate) {
+            return chosen.contains(candidate.node->id()) && relies_on_estimate(candidate, time);
+        }));
+        return true;
+    }
+
+    bool relies_on_estimate(const Candidate& candidate, int64_t start) const {
+        const auto guessed = [&](ExpectedEnd end) { return end.estimated && end.time <= start; };
+        const auto on_node = reserved_.find(candidate.node->id());
+        return std::ranges::any_of(candidate.endings, guessed, &Ending::end) ||
+               (on_node != reserved_.end() && std::ranges::any_of(on_node->second, [&](const auto& one) {
+                    return guessed(expected_end(*one.first));
+                }));
+    }
+
+    // Classifies a job that does not fit even after all batch work has ended.
+    void explain_failure() {
+        if (!nodes_.empty()) {
+            const auto on_empty_nodes = schedule_at(kNeverEnds);
+            if (!on_empty_nodes.plan.placements().empty()) return out_.set_outcome(model::Forecast::SERVICES);
+            const auto& failures = on_empty_nodes.eval.failed_tg_allocs();
+            if (failures.empty() || lacks_quota(on_empty_nodes.eval)) return;
+            // The release of a CSI volume's claims is not simulated.
+            for (const auto& [group, metric] : failures)
+                if (metric.constraint_filtered().contains(std::string(kNoCsiVolumes))) return;
+        }
+        out_.set_outcome(model::Forecast::NEVER_FITS);
+        out_.set_description(
+            nodes_.empty() || wanted_ == 1
+                ? "no ready node meets its requirements, even when empty"
+                : fmt::format("the ready nodes cannot hold its gang of {}, even when empty", wanted_));
+    }
+
+    static bool is_distant(const model::Forecast& forecast) {
+        return forecast.start() - forecast.made_at() > kDistantStartNs;
+    }
+
+    // Jobs without a time limit cannot backfill, so one allocation that never ends could let a large job keep
+    // them out of an idle cluster. Distant reservations therefore close at most half of the nodes to them.
+    void leave_nodes_open() {
+        std::vector<const Candidate*> own;
+        size_t closed = 0;
+        for (const auto& candidate : nodes_) {
+            const auto& id = candidate.node->id();
+            const auto on_node = reserved_.find(id);
+            if (on_node != reserved_.end() && std::ranges::any_of(on_node->second, [&](const auto& one) {
+                    return is_distant(*one.first) && conflicts(*one.first, id, {});
+                }))
+                ++closed;
+            else if (reserves_node(out_, id))
+                own.push_back(&candidate);
+        }
+        std::ranges::stable_sort(own, std::greater(), &Candidate::usable_at);
+        for (const auto* candidate : own)
+            if (++closed > nodes_.size() / 2) out_.add_open_nodes(candidate->node->id());
+    }
+
+    const ScheduleInput& input_;
+    const State& state_;
+    const model::QueueContext& queue_;
+    const model::Job& job_;
+    const int64_t now_;
+    std::vector<const model::TaskGroup*> groups_;  // those with unplaced allocations
+    std::map<std::string, size_t> gangs_;          // unplaced members, by gang
+    Amounts need_;                                 // the least that one allocation takes
+    size_t wanted_ = SIZE_MAX;                     // the fewest allocations that can start
+    std::vector<Candidate> nodes_;                 // the current reservation's first, then the emptiest
+    size_t nodes_read_ = 0;
+    // Earlier jobs' reservations, by node ID.
+    std::map<std::string_view, std::vector<std::pair<const model::Forecast*, const model::Allocation*>>>
+        reserved_;
+    model::Forecast out_;
+};
+
+}  // namespace
+
+model::Forecast make_forecast(const ScheduleInput& input, const model::Job& job,
+                              const model::Evaluation& failed) {
+    return Forecaster(input, job).run(failed);
+}
+
+}  // namespace drover::server

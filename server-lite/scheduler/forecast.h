@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds the earliest time at which a waiting batch job's next allocation or gang fits, and its nodes.
+// Resource totals give a lower bound. The job's own scheduler then runs on the cluster as it will be at that
+// time, so a forecast obeys every placement rule. Pure.
+#pragma once
+#include "server-lite/scheduler/scheduler.h"
+
+namespace drover::server {
+
+// `failed` is the evaluation with its latest placement failures. `input.queue` must be set.
+model::Forecast make_forecast(const ScheduleInput& input, const model::Job& job,
+                              const model::Evaluation& failed);
+
+}  // namespace drover::server

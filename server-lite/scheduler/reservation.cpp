@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/scheduler/reservation.h"
+
+#include <algorithm>
+
+#include "base/clock.h"
+#include "model/status.h"
+
+namespace drover::server {
+namespace {
+
+// Longer limits count as none. This also keeps the sum over a chain of reservations from overflowing.
+constexpr int64_t kTimeLimitMaxNs = kHour * 24 * 366;
+constexpr int64_t kAssumedRunNs = kHour;  // of a waiting job without a time limit
+
+int64_t group_time_limit(const model::TaskGroup& group) {
+    return group.max_run_duration() > kTimeLimitMaxNs ? 0 : group.max_run_duration();
+}
+
+// Stays within the node's capacity, so that running allocations can still be updated in place.
+void raise_usage(NodeUsage& usage, const NodeUsage& peak, const model::Node& node) {
+    const auto raise = [](int64_t& value, int64_t to, int64_t capacity) {
+        value = std::max(value, std::min(to, capacity));
+    };
+    const auto unite = [](auto& set, const auto& more) {
+        for (const auto& item : more)
+            if (!set.contains(item)) set.insert(item);
+    };
+    const auto capacity = model::available(node);
+    raise(usage.used.cpu, peak.used.cpu, capacity.cpu);
+    raise(usage.used.memory_mb, peak.used.memory_mb, capacity.memory_mb);
+    raise(usage.used.disk_mb, peak.used.disk_mb, capacity.disk_mb);
+    raise(usage.allocs, peak.allocs, node.node_max_allocs());
+    for (const auto& [key, held] : peak.devices) raise(usage.devices[key].parts, held.parts, kDeviceParts);
+    for (const auto& [numa, mb] : peak.bound_memory_mb) raise(usage.bound_memory_mb[numa], mb, mb);
+    unite(usage.ports, peak.ports);
+    unite(usage.cores, peak.cores);
+}
+
+}  // namespace
+
+int64_t time_limit_of(const model::Job& job) {
+    int64_t longest = 0;
+    for (const auto& group : job.task_groups()) {
+        if (group_time_limit(group) == 0) return 0;
+        longest = std::max(longest, group_time_limit(group));
+    }
+    return longest;
+}
+
+ExpectedEnd expected_end(const AllocRecord& record, int64_t now) {
+    if (record.brief.server_terminal) return {now};
+    if (!record.job || !model::runs_to_completion(record.job->type())) return {};
+    const int64_t placed = record.brief.create_time;
+    const auto& job = *record.job;
+    const auto* group = job.task_groups_size() == 1 ? &job.task_groups(0)
+                                                    : model::find_group(job, record.alloc->task_group());
+    if (const int64_t limit = group ? group_time_limit(*group) : 0) return {std::max(now, placed + limit)};
+    return {now + std::clamp<int64_t>(now - placed, 0, kTimeLimitMaxNs), true};
+}
+
+ExpectedEnd expected_end(const model::Forecast& reservation) {
+    if (reservation.time_limit() == 0) return {reservation.start() + kAssumedRunNs, true};
+    return {reservation.start() + reservation.time_limit(), reservation.estimated()};
+}
+
+Reservations reservations_at(const model::QueueContext& queue, int64_t time) {
+    Reservations out;
+    for (const auto& reservation : queue.reservations())
+        if (expected_end(reservation).time > time) out.push_back(&reservation);
+    return out;
+}
+
+bool reserves_node(const model::Forecast& reservation, const std::string& node_id) {
+    return std::ranges::any_of(reservation.placements(),
+                               [&](const auto& placed) { return placed.node_id() == node_id; });
+}
+
+bool conflicts(const model::Forecast& reservation, const std::string& node_id, RunWindow window) {
+    if (window.time_limit > 0) return window.start + window.time_limit > reservation.start();
+    const auto& open = reservation.open_nodes();
+    return std::find(open.begin(), open.end(), node_id) == open.end();
+}
+
+void add_reserved_usage(NodeUsage& usage, const State& state, const model::Node& node,
+                        const Reservations& reservations, const std::set<std::string>& vacated) {
+    const NodeUsage current = usage;
+    auto running = state.node_allocs(node.id());
+    std::erase_if(running, [&](const AllocPtr& record) {
+        return !holds_resources(*record) || vacated.contains(record->alloc->id());
+    });
+    for (const auto* reservation : reservations) {
+        const int64_t start = reservation->start();
+        NodeUsage peak = current;
+        for (const auto& record : running) {
+            const auto end = expected_end(*record, reservation->made_at());
+            const bool unforeseen = end.estimated && record->brief.create_time > reservation->made_at();
+            if (end.time <= start && !unforeseen) subtract_usage(peak, *record->alloc);
+        }
+        for (const auto* other : reservations) {
+            if (other->start() > start || expected_end(*other).time <= start) continue;
+            for (const auto& placed : other->placements())
+                if (placed.node_id() == node.id()) add_usage(peak, placed);
+        }
+        raise_usage(usage, peak, node);
+    }
+}
+
+}  // namespace drover::server
