@@ -117,12 +117,16 @@ class EightH200(Machines):
                                 r".*gpu 0000:11:00.0  nvidia/gpu/NVIDIA H200\[GPU-0\], nvlink0  ← training/train ")
         self.assertRegex(drawn, r"(?s)NUMA node 0, .*\[GPU-3\].*NUMA node 1, .*\[GPU-4\]")
 
-        # A replacement inherits its predecessor's rank, and the other gang member learns its address.
+        # When rank 0 is replaced, both members restart with its new address.
         first.cli("alloc", "stop", "-detach", workers[0]["ID"])
-        new, = wait_for("another", lambda: [a for a in first.wait_running("training", 2) if a["ID"] != workers[0]["ID"]
-                                            and a["Name"] == workers[0]["Name"]])
-        gangs = [first.get("/v1/allocation/" + alloc["ID"])["Gang"] for alloc in (new, workers[1])]
-        self.assertEqual(([gang["Rank"] for gang in gangs], gangs[0]["Members"]), ([0, 1], gangs[1]["Members"]))
+        first.wait_status("training", "complete", 2)
+        workers = sorted(first.wait_running("training", 2), key=lambda alloc: str(alloc["Name"]))
+        port = first.get("/v1/allocation/" + workers[0]["ID"])["AllocatedResources"]["Shared"]["Ports"][0]
+        for rank, alloc in enumerate(workers):
+            self.assertIn(f"rank {rank} of 2 meets at {port['HostIP']}:{port['Value']} ", self.logs(first, alloc))
+
+        first.cli("job", "run", "-wait", os.path.join(EXAMPLES, "sweep.nomad.hcl"))
+        self.assertEqual(sorted(self.logs(first, alloc).split()[1] for alloc in first.allocs("sweep")), list("012345"))
 
     def test_a_gpu_that_fails_moves_its_task_and_gets_no_other(self) -> None:
         agent = self.machine()

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "model/status.h"
+#include "tests/sim/cluster/gang_checks.h"
 
 namespace drover::server::sim {
 namespace {
@@ -28,6 +29,9 @@ void Checks::check(const State& state, int64_t now) {
         if (eval->status() == model::kEvalStatusPending && eval->wait_until() <= now)
             note_transient(fmt::format("evaluation {} of {} is pending", id, eval->job_id()), now);
     });
+    const auto gangs = check_gangs_and_arrays(state);
+    findings_.insert(findings_.end(), gangs.violations.begin(), gangs.violations.end());
+    for (const auto& what : gangs.incomplete) note_transient(what, now);
     // Allocation names must be unique, except that a canary or an allocation with the status "unknown" may
     // share its name with another allocation.
     std::set<std::string> names;
