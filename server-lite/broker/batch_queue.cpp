@@ -6,6 +6,7 @@
 #include "server-lite/broker/eval_broker.h"
 #include "server-lite/broker/fair_share.h"
 #include "server-lite/scheduler/preempt.h"
+#include "server-lite/scheduler/quota_guarantee.h"
 #include "server-lite/scheduler/quota_headroom.h"
 #include "server-lite/state/dependencies.h"
 
@@ -117,9 +118,11 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     if (waiting.job) {
         waiting.needs = minimum_needs(*eval, *waiting.job, state);
         waiting.time_limit = time_limit_of(*waiting.job);
+        waiting.guaranteed = QuotaHeadroom(state, *waiting.job).has_guarantee();
     }
     const std::lock_guard lock(mutex_);
     static_cast<Entry&>(waiting) = entry_for(eval, state);
+    waiting.exceeds_quota = waiting.quota_alone && waiting.job && exceeds_quota_alone(state, *waiting.job);
     const bool had_turn = has_turn(eval->id());
     EvalPtr other = ranks_.contains(id) ? find(id)->eval : nullptr;
     if (other && other->id() == eval->id()) other = nullptr;
@@ -291,6 +294,7 @@ bool BatchQueue::might_fit(const Waiting& waiting, std::vector<FreedCapacity::No
     const auto& eval = *waiting.eval;
     if (freed_.in_quota_since(eval.quota_limit_reached(), waiting.checked)) return true;
     if (waiting.quota_alone) return false;
+    if (waiting.guaranteed && may_reclaim(state, *waiting.job)) return true;
     return std::ranges::any_of(freed, [&](FreedCapacity::Node& node) {
         const auto fits = [&](const Amounts& need) {
             return node.might_fit(need, {now_, waiting.time_limit}, state);

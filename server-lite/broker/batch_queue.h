@@ -67,10 +67,13 @@ class BatchQueue {
         uint64_t submitted = 0;  // the log index of the job's current version
         int64_t since = 0;       // when the job became eligible, or last had an allocation placed
         bool aged = false;
+        bool exceeds_quota = false;  // even if nothing else used it
         std::shared_ptr<const model::Forecast> forecast = nullptr;
 
         bool reserves() const { return forecast && forecast->outcome() == model::Forecast::FITS; }
-        bool never_fits() const { return forecast && forecast->outcome() == model::Forecast::NEVER_FITS; }
+        bool never_fits() const {
+            return exceeds_quota || (forecast && forecast->outcome() == model::Forecast::NEVER_FITS);
+        }
     };
     // Returns the queue in order. With `planned`, shows it as if that evaluation were blocked too.
     std::vector<Entry> entries(const State& state, const EvalPtr& planned = nullptr) const;
@@ -91,6 +94,7 @@ class BatchQueue {
         std::vector<Amounts> needs;
         int64_t time_limit = 0;
         bool quota_alone = false;  // it waits only for its quota
+        bool guaranteed = false;   // its quota has a guarantee
         size_t lane = 0;           // identifies its namespace and node pool
         uint64_t basis = 0;        // a digest of the state that the forecast depends on
     };

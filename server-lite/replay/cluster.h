@@ -3,7 +3,7 @@
 // no consensus, RPCs or heartbeats, which would dominate the cost of simulating months.
 #pragma once
 #include "base/clock.h"
-#include "server-lite/broker/batch_queue.h"
+#include "server-lite/broker/queue_report.h"
 #include "server-lite/replay/replay.h"
 #include "server-lite/scheduler/scheduler.h"
 
@@ -27,6 +27,9 @@ class Cluster {
 
     // Returns the jobs that were placed since the last call.
     std::vector<JobId> take_started() { return std::exchange(started_, {}); }
+    cluster::QueueStatus queue_status() const {
+        return report_queue(state_, queue_.entries(*state_), {[](const auto&) { return true; }}, now_);
+    }
 
  private:
     static constexpr int64_t kEpoch = 1'609'459'200 * kSecond;  // 2021; the state treats time 0 as unset

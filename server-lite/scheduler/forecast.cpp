@@ -65,7 +65,7 @@ class Forecaster {
         const auto& metric = std::min_element(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),
                                               [](const auto& a, const auto& b) { return a.first < b.first; })
                                  ->second;
-        out_.set_outcome(model::Forecast::QUOTA);
+        out_.set_outcome(exceeds_quota_alone(metric) ? model::Forecast::NEVER_FITS : model::Forecast::QUOTA);
         out_.set_description(metric.quota_exhausted(0));
         return true;
     }
@@ -129,7 +129,8 @@ class Forecaster {
         const bool preempts = may_preempt(state_.config(), job_.type());
         state_.allocs.each_in(Allocs::ByNode, candidate.node->id(), [&](const AllocPtr& record) {
             if (!holds_resources(*record) || is_fellow_member(*record)) return;
-            const bool victim = preempts && is_preemptible(*record, job_);
+            const bool victim =
+                preempts && is_preemptible(*record, job_) && !guarantees_.protects(*victims_.of(record));
             candidate.endings.push_back(
                 {victim ? ExpectedEnd{now_} : expected_end(*record, now_), record.get()});
         });
@@ -206,7 +207,7 @@ class Forecaster {
         times.erase(std::unique(times.begin(), times.end()), times.end());
         // An exponential search, because the start is usually close to the bound.
         size_t too_early = 0, fits = times.size();
-        for (size_t step = 1; too_early + 1 < fits && out_.outcome() != model::Forecast::QUOTA; step *= 2) {
+        for (size_t step = 1; too_early + 1 < fits && out_.description().empty(); step *= 2) {
             const size_t at = too_early + std::min(step, (fits - too_early) / 2);
             (try_start(times[at]) ? fits : too_early) = at;
         }
@@ -289,6 +290,8 @@ class Forecaster {
     const model::QueueContext& queue_;
     const model::Job& job_;
     const int64_t now_;
+    const Victims victims_{state_};
+    const Guarantees guarantees_{state_, job_};
     std::vector<const model::TaskGroup*> groups_;  // those with unplaced allocations
     std::map<std::string, size_t> gangs_;          // unplaced members, by gang
     Amounts need_;                                 // the least that one allocation takes

@@ -60,6 +60,7 @@ std::vector<AllocPtr> Placer::preemptible(const Column& column) const {
 std::vector<VictimPtr> Placer::victims_on(const Column& column, const QuotaDimensions& claim) const {
     std::vector<VictimPtr> out;
     if (!preempts_ && claim.empty()) return out;
+    if (column.reserved) return out;  // what the victims free may belong to the reservation
     state_.allocs.each_in(Allocs::ByNode, column.node->id(), [&](const AllocPtr& record) {
         const bool own = record->brief.job_id == job_.id() && record->brief.ns == job_.namespace_();
         if (own || !holds_resources(*record) || (claim.empty() && !is_preemptible(*record, job_)) ||

@@ -14,8 +14,11 @@ void Placer::vacate(const AllocRecord& record) {
 void Placer::respect(const Reservations& reservations, int64_t start) {
     if (reservations.empty()) return;
     const RunWindow window{start, time_limit_of(job_)};
+    // A quota's guarantee takes precedence over other namespaces' reservations.
+    const bool guaranteed = has_guarantee() && may_reclaim(state_, job_);
     std::map<std::string_view, Reservations> by_node;
     for (const auto* reservation : reservations) {
+        if (guaranteed && reservation->namespace_() != job_.namespace_()) continue;
         for (const auto& placed : reservation->placements()) {
             if (!conflicts(*reservation, placed.node_id(), window)) continue;
             auto& on_node = by_node[placed.node_id()];
