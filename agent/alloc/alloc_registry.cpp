@@ -17,10 +17,17 @@
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "model/csi.h"
+#include "model/gangs.h"
 #include "model/status.h"
 
 namespace drover::agent {
 namespace {
+
+std::string gang_key(const model::Allocation& alloc) {
+    if (!model::recovers_together(alloc.job(), alloc.task_group())) return "";
+    return fmt::format("{}/{}/{}", alloc.namespace_(), alloc.job_id(),
+                       model::find_group(alloc.job(), alloc.task_group())->gang());
+}
 
 constexpr int64_t kKeepDiskNsMax = 24 * kHour;  // for a replacement that never starts
 
@@ -67,6 +74,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         entry.terminal_at_ns = one.alloc->terminal_at_ns();
         if (entry.terminal && one.alloc->acknowledged()) ended_.emplace(entry.terminal_at_ns, id);
         entry.mounts_for_others = model::runs_csi_node_plugin(alloc->job(), alloc->task_group());
+        entry.gang = gang_key(*alloc);
         entry.runner = make(std::move(alloc));
         AllocRunner::Orphans orphans;
         if (auto found = orphans_.extract(id)) orphans = std::move(found.mapped());
@@ -111,6 +119,7 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
             continue;
         }
         found->second.index = index;
+        found->second.gang = gang_key(alloc);
         found->second.stopping = model::server_terminal(alloc);
         auto shared = std::make_shared<const model::Allocation>(std::move(alloc));
         run_on(found->second.runner->strand(),
@@ -152,6 +161,11 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     std::set<std::string> before(alloc.preempted_allocations().begin(), alloc.preempted_allocations().end());
     std::vector<std::string> predecessors = {alloc.previous_allocation()};
     for (const auto& one : alloc.handover().predecessors()) predecessors.push_back(one.alloc_id());
+    // When a gang restarts, a member may get the devices or ports of any earlier member on this node.
+    const auto gang = gang_key(alloc);
+    if (!gang.empty())
+        for (const auto& [other, entry] : entries_)
+            if (entry.stopping && entry.gang == gang) predecessors.push_back(other);
     const auto has_ended = [this](const std::string& other) {
         const auto found = entries_.find(other);
         return found == entries_.end() || found->second.terminal;
@@ -186,6 +200,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
         orphans_.erase(found);
     }
     entry.mounts_for_others = model::runs_csi_node_plugin(alloc.job(), alloc.task_group());
+    entry.gang = gang;
     entry.runner = make(std::make_shared<const model::Allocation>(std::move(alloc)));
     if (follows) {
         for (const auto& other : before) waiters_.emplace(other, id);

@@ -71,6 +71,7 @@ class AllocRegistry {
         bool collect = false;  // asked for before the servers knew of its end
         bool destroying = false;
         bool mounts_for_others = false;  // it runs a storage plugin
+        std::string gang;                // identifies its gang, if that recovers together
     };
     using Lock = std::lock_guard<std::mutex>;
 

@@ -70,6 +70,23 @@ class GangsAndArrays(unittest.TestCase):
         self.agent.wait_status("fails", "complete")
         self.assertEqual(self.agent.get("/v1/job/fails")["Status"], "dead")
 
+    def test_new_members_wait_for_all_old_ones_on_their_node(self) -> None:
+        leader, other = self.start("moves", RING, first="trap '' INT TERM; touch ../alloc/ready;")
+        for alloc in (leader, other):
+            wait_for("the trap", lambda: os.path.exists(self.agent.alloc_dir(alloc["ID"]) + "/alloc/ready"))
+        self.agent.cli("alloc", "stop", leader["ID"])
+        self.wait_shown("moves", "restarted all members because rank 0 was stopped")
+        self.end(leader, 0)
+        self.agent.wait_status("moves", "complete")
+        self.end(other, 0)
+        old = self.agent.wait_status("moves", "complete", 2)
+        ended = max(event["Time"] for alloc in old for event in alloc["TaskStates"]["t"]["Events"]
+                    if event["Type"] == "Terminated")
+        for alloc in self.agent.wait_running("moves", 2):
+            started, = (event["Time"] for event in alloc["TaskStates"]["t"]["Events"] if event["Type"] == "Started")
+            self.assertGreater(started, ended)
+            self.end(alloc, 0)
+
     def test_a_service_gang_replaces_only_rank_0_and_keeps_metrics(self) -> None:
         leader, other = self.start("serves", RING + 'network {\nport "p" {}\n}', kind="service")
         path = "/v1/allocation/" + other["ID"]

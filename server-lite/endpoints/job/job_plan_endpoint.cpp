@@ -2,6 +2,7 @@
 // The Job service's dry runs: plan and validate.
 #include "model/canonicalize.h"
 #include "model/diff.h"
+#include "model/gangs.h"
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "model/validate.h"
@@ -136,6 +137,7 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     keep_parent(*state, job);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(replica.config, *state, job.namespace_()));
+    model::set_default_gang_recovery(job, state->job(job.namespace_(), job.id()).get());
     note_unmet_requirements(*state, job,
                             Redactor(resolver, *state, request.write().auth_token()).can_read_nodes(), notes);
     cluster::JobValidateResponse response;
