@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "model/canonicalize.h"
 #include "model/cron.h"
+#include "model/dependencies.h"
 #include "model/expression_budget.h"
 #include "model/limits.h"
 #include "model/status.h"
@@ -33,7 +34,6 @@ std::string format_warnings(const std::vector<std::string>& warnings) {
 namespace {
 
 constexpr int64_t kKeptRunsMax = 1000;
-constexpr int64_t kGangMax = 10'000;  // allocations: they travel in one entry of the log
 
 void check_multiregion(const Job& job, Findings& findings) {
     const auto& strategy = job.multiregion().strategy();
@@ -46,19 +46,6 @@ void check_multiregion(const Job& job, Findings& findings) {
         if (region.name().empty() || !seen.insert(region.name()).second)
             findings.add("multiregion has the region \"{}\" twice, or one without a name", region.name());
         if (region.count() < 0) findings.add("multiregion region \"{}\" has a negative count", region.name());
-    }
-}
-
-void check_gangs(const Job& job, Findings& findings) {
-    std::map<std::string, int64_t> sizes;
-    for (const auto& group : job.task_groups())
-        if (!group.gang().empty()) sizes[group.gang()] += std::clamp<int64_t>(group.count(), 0, INT32_MAX);
-    for (const auto& [name, size] : sizes) {
-        if (runs_on_every_node(job.type()))
-            findings.add("gang \"{}\": gangs are for service and batch jobs, this is a {} job", name,
-                         job.type());
-        if (size > kGangMax)
-            findings.add("gang \"{}\" has {} allocations, at most {} are allowed", name, size, kGangMax);
     }
 }
 
@@ -185,9 +172,30 @@ void check_parameterized(const Job& job, Findings& findings) {
                      both);
 }
 
+void check_dependencies(const Job& job, Findings& findings) {
+    constexpr int kDependenciesMax = 1000;
+    if (job.dependencies_size() > kDependenciesMax) {
+        findings.add("the job has {} dependencies, at most {} are allowed", job.dependencies_size(),
+                     kDependenciesMax);
+        return;
+    }
+    if (!job.dependencies().empty() && !runs_to_completion(job.type()))
+        findings.add("a {} job cannot have dependencies: expected type batch or sysbatch", job.type());
+    std::set<std::string_view> seen;
+    for (const auto& dependency : job.dependencies()) {
+        const auto& id = dependency.job_id();
+        if (id.empty()) findings.add("a dependency has no job ID");
+        if (id == job.id()) findings.add("dependency {:?} is a cycle: a job cannot depend on itself", id);
+        if (!seen.insert(id).second) findings.add("dependency {:?} is listed twice: remove one", id);
+        if (!one_of(dependency.after(), {kAfterSuccess, kAfterFailure, kAfterAny}))
+            findings.add("dependency {:?}: after is {:?}, expected success, failure or any", id,
+                         dependency.after());
+    }
+}
+
 void check_extras(const Job& job, Findings& findings) {
     check_multiregion(job, findings);
-    check_gangs(job, findings);
+    findings.append(check_gangs(job));
     if (job.periodic().keep_runs() < 0 || job.periodic().keep_runs() > kKeptRunsMax)
         findings.add("periodic keep_runs is {}: 0 to {} is expected", job.periodic().keep_runs(),
                      kKeptRunsMax);
@@ -206,6 +214,7 @@ std::vector<std::string> validation_errors(const Job& job, const ValidateOptions
     check_groups(job, options, findings);
     check_periodic(job, findings);
     check_parameterized(job, findings);
+    check_dependencies(job, findings);
     check_extras(job, findings);
     return findings.all();
 }

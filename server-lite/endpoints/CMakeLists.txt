@@ -8,6 +8,9 @@ drover_server_module(
     acl/identity_endpoint.cpp
     acl/login_endpoint.cpp
     common.cpp
+    health/health_endpoint.cpp
+    health/problems.cpp
+    health/utilization.cpp
     job/alloc_endpoint.cpp
     job/deployment_endpoint.cpp
     job/dispatch_endpoint.cpp
@@ -19,6 +22,7 @@ drover_server_module(
     job/job_status_endpoint.cpp
     job/job_version_endpoint.cpp
     job/nomad_defaults.cpp
+    job/queue_endpoint.cpp
     job/scaling_endpoint.cpp
     job/service_endpoint.cpp
     node/client_allocs.cpp
@@ -29,6 +33,7 @@ drover_server_module(
     node/node_eval_endpoint.cpp
     node/node_identity_endpoint.cpp
     node/pool_endpoint.cpp
+    operator/accounting_endpoint.cpp
     operator/admission_endpoint.cpp
     operator/cluster_endpoint.cpp
     operator/event_endpoint.cpp

@@ -16,7 +16,9 @@ drover_server_module(
     apply_services.cpp
     apply_variables.cpp
     apply_volumes.cpp
+    dependencies.cpp
     fsm.cpp
+    ledger.cpp
     proposal_cache.cpp
     snapshot.cpp
     state_writer.cpp

@@ -2,10 +2,12 @@
 #include "server-lite/fsm/apply.h"
 
 #include "base/clock.h"
+#include "model/dependencies.h"
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/key_order.h"
+#include "server-lite/state/dependencies.h"
 
 namespace drover::server {
 
@@ -26,8 +28,11 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command) {
                 "Enforcing job modify index {}: job exists with conflicting job modify index: {}", wanted,
                 existing->job_modify_index());
     }
-    const bool changed = !existing || model::spec_changed(*existing, job);
-    if (changed) {
+    // Resubmitting a skipped job retries it.
+    const bool skipped =
+        model::dependencies_status(w.state().summary(ns, id).get()) == model::kDependencyUnsatisfiable;
+    if (!existing || skipped || model::spec_changed(*existing, job)) {
+        DROVER_TRY(const auto dependencies, initial_dependencies(w.state(), job, w.time()));
         job.set_version(existing ? existing->version() + 1 : 0);
         job.set_create_index(existing ? existing->create_index() : w.index());
         job.set_modify_index(w.index());
@@ -48,6 +53,8 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command) {
         }
         if (command.is_launched()) keep_schedule(w, existing.get(), job);
         w.put_job(std::move(job), command.versions_kept());
+        w.put_dependencies({ns, id}, dependencies);
+        if (existing) keep_array_progress(w, *existing);
     }
     if (command.has_eval()) {
         auto eval = command.eval();
@@ -300,6 +307,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kFeatureLevel:
             DROVER_CHECK(w.set_feature_level(command.feature_level()));
             migrate_node_pools(w);
+            start_accounting(w);
             return {};
         case Command::kServiceUpdate:
             return service_update(w, command.service_update());
@@ -315,6 +323,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return autopilot_set(w, command.autopilot_set());
         case Command::kRestore:  // fsm.cpp has put the state here, of which this is the first entry
             migrate_node_pools(w);
+            start_accounting(w);
             return {};
         case Command::kAccessChange:
             return access_change(w, command.access_change());

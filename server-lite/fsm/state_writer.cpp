@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/fsm/state_writer.h"
 
+#include "model/dependencies.h"
 #include "model/status.h"
 #include "server-lite/state/canaries.h"
+#include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {
@@ -134,6 +136,7 @@ void StateWriter::remove_job(const std::string& ns, const std::string& id) {
         remove<Versions>(Versions::key(*version));
         remove<Submissions>(Versions::key(*version));
     }
+    if (const auto* known = summary({ns, id})) unindex_dependencies(s_, *known);
     summaries_.erase({ns, id});
     remove<Summaries>(job_key(ns, id));
     for (const auto& deployment : s_.job_deployments(ns, id)) remove<Deployments>(deployment->id());
@@ -174,7 +177,9 @@ void StateWriter::finish() {
     nodes_.clear();
     for (auto& [ns, use] : quota_use_) s_.quota_use.set(ns, freeze(std::move(use)));
     quota_use_.clear();
+    ledger_.commit(*this);
     for (const auto& id : stale_) refresh_status(id);
+    resolve_dependencies();
     stale_.clear();
     for (auto& [id, summary] : summaries_) {
         summary.set_modify_index(index_);
@@ -194,6 +199,11 @@ std::string StateWriter::job_status(const model::Job& job) const {
         return !live;
     });
     if (live) return std::string(model::kJobStatusRunning);
+    if (!stopped && !job.dependencies().empty()) {
+        const auto status = model::dependencies_status(summary({job.namespace_(), job.id()}));
+        if (status == model::kDependencyWaiting) return std::string(model::kJobStatusPending);
+        if (status == model::kDependencyUnsatisfiable) return std::string(model::kJobStatusDead);
+    }
     for (const auto& deployment : s_.job_deployments(job.namespace_(), job.id()))
         if (!stopped && deployment->job_version() == job.version() &&
             model::deployment_active(deployment->status()))
@@ -297,9 +307,9 @@ void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* 
 
 void StateWriter::put_alloc(const model::Allocation& alloc, JobPtr job, bool handed_over,
                             std::string_view rest) {
-    const auto record =
-        std::make_shared<const AllocRecord>(packed_alloc(alloc, rest), std::move(job), handed_over);
+    const auto record = std::make_shared<AllocRecord>(packed_alloc(alloc, rest), std::move(job), handed_over);
     auto before = s_.allocs.put(record);
+    ledger_.note(s_, before.get(), record.get(), rest.empty() ? &alloc : nullptr);
     count_resources(before.get(), record.get(), rest.empty() ? &alloc : nullptr);
     const auto& brief = record->brief;
     if (is_placement(before.get(), record.get())) on_node(brief.node_id).placed.emplace_back(brief.id);
@@ -375,6 +385,7 @@ void StateWriter::count_deployment(const AllocRecord* before, const AllocRecord&
 void StateWriter::remove_alloc(const std::string& id) {
     const auto found = s_.alloc(id);
     if (!found) return;
+    ledger_.note(s_, found.get(), nullptr, nullptr);
     count_resources(found.get(), nullptr, nullptr);
     on_node(found->brief.node_id).placed.push_back(id);
     remove_services(ServiceRegistrations::ByAlloc, id);

@@ -2,12 +2,17 @@
 drover_server_module(LIBS re2
   SRCS
     alloc_names.cpp
+    amounts.cpp
+    array.cpp
     assign.cpp
     device_match.cpp
     disconnect.cpp
     feasible.cpp
     fit.cpp
+    forecast.cpp
     gang_ranks.cpp
+    gang_recovery.cpp
+    gang_topology.cpp
     generic.cpp
     handover.cpp
     hardware.cpp
@@ -17,14 +22,20 @@ drover_server_module(LIBS re2
     node_cache.cpp
     node_ranking.cpp
     place.cpp
+    place_domain.cpp
+    place_evict.cpp
     place_explain.cpp
     place_plan.cpp
     place_rank.cpp
+    place_reserve.cpp
     place_select.cpp
     preempt.cpp
+    quota_dimension.cpp
+    quota_guarantee.cpp
     quota_headroom.cpp
     reconcile.cpp
     reschedule.cpp
+    reservation.cpp
     rollout.cpp
     scheduler.cpp
     schedulers.cpp

@@ -11,7 +11,9 @@
 #include <vector>
 
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/quota_guarantee.h"
 #include "server-lite/scheduler/quota_headroom.h"
+#include "server-lite/scheduler/reservation.h"
 #include "server-lite/scheduler/volume_match.h"
 #include "server-lite/state/state.h"
 
@@ -39,6 +41,8 @@ struct PlaceRequest {
     std::string preferred_node;           // tried first (sticky disks)
     std::string only_node;                // system jobs
     std::string name = {};                // of the allocation: its volumes may depend on it
+    GroupCounts rest_of_gang = {};        // the members that need quota after this one
+    std::string held_node = {};           // where a gang member's predecessor holds capacity for it
 };
 
 struct PlaceOption {
@@ -46,6 +50,7 @@ struct PlaceOption {
     model::AllocatedResources resources;
     VolumeMatch::Assigned volumes = {};
     std::vector<AllocPtr> victims = {};  // it fits only when these have left
+    bool reclaims = false;               // they have borrowed what its quota guarantees
 };
 
 class Placer {
@@ -65,6 +70,21 @@ class Placer {
     void placed(const model::Allocation& alloc);
     void withdrawn(const model::Allocation& alloc);  // a placement was
 
+    // Before the first placement: treats an allocation as ended, to see what will fit later.
+    void vacate(const AllocRecord& record);
+    // After vacate(): withholds the reserved capacity that the job, started at `start`, would not free in
+    // time.
+    void respect(const Reservations& reservations, int64_t start);
+
+    // place_domain.cpp: topology domains
+    // Limits select() to `members`, which are indexes into nodes(). The other nodes are filtered with
+    // `reason`. An empty reason lifts the limit.
+    void confine(const std::vector<size_t>& members, std::string reason);
+    // Estimates for each of nodes() how many of the group's allocations with these names fit on it.
+    std::vector<int64_t> capacity(const model::TaskGroup& group, const std::vector<std::string>& names,
+                                  bool preempting);
+    bool may_evict(const model::TaskGroup& group);
+
     // Whether the node has room for it now.
     bool fits(const PlaceRequest& request, const model::Node& node);
     // Whether the allocation's node could ever run this version of its group.
@@ -77,6 +97,7 @@ class Placer {
     std::map<std::string, bool> class_eligibility() const;
     bool escaped() const;
     const std::string& quota() const { return quota_.name(); }  // of the job's namespace, if that has one
+    bool has_guarantee() const { return quota_.has_guarantee(); }
     size_t candidates() const { return nodes_.size(); }
     const std::vector<NodePtr>& nodes() const { return nodes_; }
 
@@ -110,30 +131,46 @@ class Placer {
     std::vector<Candidate> best(const PlaceRequest& request);
 
     // place_select.cpp: the choice
+    std::optional<PlaceOption> select_node(const PlaceRequest& request, model::AllocationMetric& metric);
     std::optional<PlaceOption> select_among_all(const PlaceRequest& request, model::AllocationMetric& metric);
     std::optional<PlaceOption> select_only(const PlaceRequest& request, model::AllocationMetric& metric);
     // What the node lacks after all; empty when `out` has what the allocation gets there.
     std::string take(const GroupView& group, const Column& column, const NodeUsage& usage,
                      std::optional<PlaceOption>& out);
-    Eviction eviction(const GroupView& group, const Column& column);
+    void note_score(const PlaceRequest& request, GroupView& group, const Column& column, const Scored& scored,
+                    model::AllocationMetric& metric) const;
+
+    // place_evict.cpp: preemption. `claim` is what the job may reclaim; see QuotaHeadroom::claim().
+    bool evicts() const { return preempts_ || has_guarantee(); }
+    QuotaDemand demand(const PlaceRequest& request, const PlaceOption* option = nullptr) const;
+    QuotaDimensions claim_on(const PlaceRequest& request, const Column& column) const;
+    bool may_evict(const Victim& victim, const QuotaDimensions& claim,
+                   std::span<const VictimPtr> taken) const;
+    std::vector<AllocPtr> preemptible(const Column& column) const;  // by priority, even if that is disabled
+    std::vector<VictimPtr> victims_on(const Column& column, const QuotaDimensions& claim) const;
+    Eviction eviction(const PlaceRequest& request, const GroupView& group, const Column& column);
     std::optional<PlaceOption> evict(const PlaceRequest& request, const Column& column,
                                      model::AllocationMetric& metric);
     std::optional<PlaceOption> evict_somewhere(const PlaceRequest& request, model::AllocationMetric& metric);
-    void note_score(const PlaceRequest& request, GroupView& group, const Column& column, const Scored& scored,
-                    model::AllocationMetric& metric) const;
+    std::vector<AllocPtr> quota_victims(QuotaHeadroom headroom, const QuotaDemand& needed,
+                                        const std::vector<AllocPtr>& chosen);
+    // Adds the victims that bring `option` within the quota, or returns the limits that it exceeds.
+    std::vector<std::string> fit_quota(const PlaceRequest& request, std::optional<PlaceOption>& option,
+                                       model::AllocationMetric& metric);
 
     // place_explain.cpp: why there was no place, in numbers; see shortage.h
     void explain(const PlaceRequest& request, model::AllocationMetric& metric);
     void explain_room(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_ports(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_absence(Shortages& lacking) const;
+    // Returns true if only a reservation keeps the group off the node. In place_reserve.cpp.
+    bool explain_reservation(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_preemption(const GroupView& group, model::Shortage& shortage);
 
     // place_plan.cpp: what the plan does
     void change(const model::Allocation& alloc, int by);
     // An allocation of the job came to the node or left it: for what is shared out by the nodes' properties.
     void count_use(GroupView& view, const model::Node& node, const std::string& group, int by);
-    std::vector<AllocPtr> preemptible(const Column& column) const;
 
     // assign.cpp
     std::string assign(const GroupView& group, const Column& column, const NodeUsage& usage,
@@ -145,6 +182,9 @@ class Placer {
     const model::Job& job_;
     Seeded& seeded_;
     QuotaHeadroom quota_;
+    Guarantees guarantees_{state_, job_};
+    Victims victims_{state_};
+    std::optional<std::vector<VictimPtr>> quota_candidates_;  // listed on first use
     bool contended_ = false;
     int64_t now_ = 0;
     bool spread_algorithm_ = false;
@@ -152,6 +192,8 @@ class Placer {
     bool preempts_ = false;
     std::shared_ptr<const NodeCache> node_cache_;
     std::vector<NodePtr> nodes_;
+    std::vector<bool> in_domain_;  // per node; see confine()
+    std::string outside_domain_;
     // Of nodes_, then of others that take nothing new and have some of the job's allocations.
     std::vector<Column> columns_;
     std::vector<std::pair<std::string_view, size_t>> by_id_;  // the columns, in the order of their nodes' ids
@@ -168,6 +210,7 @@ class Placer {
     std::vector<Change> changes_;  // what the plan did so far; a group reads on when it is looked at
     std::map<std::string, int64_t> available_by_dc_;
     int64_t in_pool_ = 0;
+    std::set<std::string> vacated_;  // allocation IDs
     double spread_weights_ = 0;
 };
 

@@ -37,6 +37,7 @@ struct ScheduleInput {
     int placements_max = INT_MAX;  // of one plan: a log entry has a largest size
     std::span<const Scheduler> schedulers = all_schedulers();
     const model::QueueContext* queue = nullptr;  // for a batch job: the reservations to respect
+    std::function<void(Placer&)> prepare = nullptr;  // adjusts the placer before the scheduler runs
 };
 
 struct Decision {
@@ -80,6 +81,8 @@ struct Work {
     std::map<std::string, int64_t> queued;
     std::map<std::string, model::DesiredUpdates> desired;
     std::string deployment_id;  // that is being rolled out
+    std::vector<std::string> notes = {};       // for PlanAnnotations
+    std::set<std::string> awaited_evals = {};  // delayed evaluations that a gang still needs
 };
 // `steer` may change each request before the placer gets it.
 using Steer = std::function<void(Placer&, PlaceRequest&)>;

@@ -8,7 +8,8 @@ QuotaUse::QuotaUse(const model::AllocatedResources& of_one) : allocs(1), sum(mod
     for (const auto& [name, task] : of_one.tasks()) {
         cores += task.cpu().reserved_cores_size();
         for (const auto& device : task.devices())
-            devices[{device.vendor(), device.type(), device.name()}] += device.device_ids_size();
+            devices[{device.vendor(), device.type(), device.name()}] +=
+                device.device_ids_size() * device_parts(device.share());
     }
 }
 
@@ -21,7 +22,7 @@ void QuotaUse::add(const QuotaUse& other, int by) {
 }
 
 bool takes_quota(const AllocRecord& record) {
-    return !record.brief.terminal();
+    return !record.brief.terminal() || held_for_replacement(record);
 }
 
 Rows<Namespaces> initial_namespaces() {
