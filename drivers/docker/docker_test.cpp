@@ -260,6 +260,23 @@ TEST_F(SpecTest, GpusAreAskedForByRuntimeOrRequest) {
     EXPECT_EQ(error(), "runtime: the task has NVIDIA devices, which need \"nvidia\", found \"runc\"");
 }
 
+TEST_F(SpecTest, GpusUseCdiOnlyIfTheDaemonSupportsIt) {
+    task_.device_env = {{"NVIDIA_VISIBLE_DEVICES", "GPU-1"}};
+    task_.cdi_devices = {"nvidia.com/gpu=GPU-1"};
+    facts_.runtimes = {"runc", "nvidia"};
+    EXPECT_EQ(host()["Runtime"], "nvidia");
+    facts_.daemon_supports_cdi = true;
+    EXPECT_FALSE(host().contains("Runtime"));
+    EXPECT_EQ(host()["DeviceRequests"],
+              json::parse(R"([{"Driver":"cdi","DeviceIDs":["nvidia.com/gpu=GPU-1"]}])"));
+}
+
+TEST_F(SpecTest, CdiHooksNeedTheDaemon) {
+    task_.cdi_devices = {"x.com/y=0"};
+    facts_.cdi_edits.hooks.emplace_back().path = "/hook";
+    EXPECT_TRUE(error().starts_with("CDI device x.com/y=0: hook /hook requires a Docker daemon with CDI"));
+}
+
 TEST_F(SpecTest, AnImageCannotAskForGpus) {
     const auto env = [&] { return container_spec(task_, config_, plugin_, facts_).value()["Env"]; };
     EXPECT_EQ(env(), json({"NVIDIA_VISIBLE_DEVICES=void"}));

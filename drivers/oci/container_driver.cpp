@@ -349,7 +349,10 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     }
 
     DROVER_CHECK(make_dirs(dir, 0700));  // trusted path: driver state
-    DROVER_CHECK(pis_task_writable(host, join_path(dir, kPinnedSources), bundle)
+    if (edits_root) DROVER_CHECK(add_setup_layers(host, join_path(dir, kSetupLayers), bundle));
+    if (std::ranges::count(bundle.hooks, "poststop", &cdi::Hook::stage) > 0)
+        DROVER_CHECK(write_file(join_path(dir, kPoststopMarker), ""));  // trusted path: driver state
+    DROVER_CHECK(pin_task_writable(host, join_path(dir, kPinnedSources), bundle)
                      .context(isolation.image_dir.empty() ? "task directory" : "image_dir"));
     if (bundle.id_map) {
         bundle.root = walkable_root(dir);

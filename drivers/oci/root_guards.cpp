@@ -47,7 +47,7 @@ std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& hos
     return paths;
 }
 
-Status pis_task_writable(const HostView& host, const std::string& dir, Bundle& bundle) {
+Status pin_task_writable(const HostView& host, const std::string& dir, Bundle& bundle) {
     PinnedFiles pins(dir);
     const auto pin = [&](std::string& source) -> Status {
         if (!host.is_task_writable(source)) return {};

@@ -14,6 +14,6 @@ std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& hos
 // Protects mounts of files that lie inside the allocation directory, where a task could replace a
 // mount's source with a symlink. Each such source is bind-mounted into `dir`, and the bundle uses that path
 // instead (see PinnedFiles).
-Status pis_task_writable(const HostView& host, const std::string& dir, Bundle& bundle);
+Status pin_task_writable(const HostView& host, const std::string& dir, Bundle& bundle);
 
 }  // namespace drover::drivers::oci
