@@ -34,6 +34,7 @@ model::Attribute to_model(const sdk::Attribute& in) {
 
 void locate(const sdk::Device& device, const model::NodeTopology& topology, model::NodeDevice& out) {
     if (!device.link_group.empty()) out.mutable_locality()->set_link_group(device.link_group);
+    for (const auto& [peer, count] : device.links) (*out.mutable_locality()->mutable_links())[peer] = count;
     if (device.pci_bus_id.empty()) return;
     auto& locality = *out.mutable_locality();
     locality.set_pci_bus_id(device.pci_bus_id);

@@ -323,8 +323,10 @@ void clear_device_fault(const ExchangePtr& exchange) {
     model::DeviceClearRequest body;
     if (!read_body(exchange, body)) return;
     const auto clear = [id = body.device_id()](const ExchangePtr& on, ports::NodePort& node) {
-        if (auto status = node.clear_device_fault(id); !status) return fail_client(on, status.error());
-        on->reply_empty();
+        const auto status = node.clear_device_fault(id);
+        if (status) return on->reply_empty();
+        if (status.error().code() == Code::FailedPrecondition) return on->fail(400, status.error().message());
+        fail_client(on, status.error());
     };
     at_node(exchange, clear, body.node_id());
 }

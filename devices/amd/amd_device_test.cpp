@@ -47,6 +47,37 @@ TEST_F(Amd, ReportsGpusAndSkipsOtherTopologyNodes) {
     EXPECT_EQ(device_.reserve({"GPU-0000000000000001"}).error().code(), Code::FailedPrecondition);
 }
 
+TEST_F(Amd, EachPartitionIsADevice) {
+    add_card(1, 0x1b);
+    ASSERT_EQ(device_.fingerprint()->front().devices.size(), 1u);
+    for (int i = 0; i < 4; ++i) {
+        put(fmt::format("/sys/class/kfd/kfd/topology/nodes/{}/properties", 1 + i),
+            fmt::format("simd_count 304\nsimd_per_cu 4\ndrm_render_minor {}\nlocation_id {}\nunique_id "
+                        "1\ngfx_target_version 90402\n",
+                        128 + i, 0x1b00 + i));
+        put(fmt::format("/dev/dri/renderD{}", 128 + i), "");
+    }
+    const auto groups = device_.fingerprint().value();
+    ASSERT_EQ(groups.size(), 1u);
+    EXPECT_EQ(groups[0].name, "gfx942 76CU");
+    EXPECT_EQ(groups[0].sharing.memory_mb, 196592 / 4);
+    ASSERT_EQ(groups[0].devices.size(), 4u);
+    const std::string id = "GPU-0000000000000001-p2";
+    EXPECT_EQ(groups[0].devices[2], (sdk::Device{id, true, "", "0000:1b:00.0"}));
+    const auto reserved = device_.reserve({id}).value();
+    EXPECT_EQ(reserved.devices.at(1).task_path, "/dev/dri/renderD130");
+    EXPECT_TRUE(reserved.env.empty());
+    put("/sys/class/drm/renderD128/device/ras/umc_err_count", "ue: 3\n");
+    EXPECT_FALSE(device_.reserve({id}));
+}
+
+TEST_F(Amd, CardsOfDifferentSizesAreDifferentGroups) {
+    add_card(1, 1);
+    add_card(2, 2);
+    put("/sys/class/drm/renderD128/device/mem_info_vram_total", "8589934592\n");
+    EXPECT_EQ(device_.fingerprint()->at(1).name, "gfx942 8GB");
+}
+
 TEST_F(Amd, ReadsNameAndEccErrorsFromAmdSmi) {
     link("/opt/rocm/lib/libamd_smi.so",
          fmt::format("{}/lib/drover/fake-amd-smi/libamd_smi.so", ::getenv("DROVER_BUILD_DIR")));

@@ -140,8 +140,7 @@ void GpuWatch::apply_faults(const std::vector<GpuFault>& events, GpuScan& scan) 
             if (gpu.pci_bus_id != event.pci_bus_id ||
                 (gpu.mig && event.gpu_instance && gpu.mig->gpu != event.gpu_instance))
                 continue;
-            log::warn(kWatchLog, "GPU reported an error",
-                      {{"gpu", gpu.uuid}, {"xid", std::to_string(event.xid)}});
+            log::warn(kWatchLog, "GPU reported an error", {{"gpu", gpu.uuid}, {"xid", event.xid}});
             if (event.xid > 0 && policy_.severity(event.xid) != Severity::None)
                 faults_.add(gpu.uuid, event.xid);
         }

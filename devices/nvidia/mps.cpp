@@ -22,7 +22,7 @@ Result<pid_t> listener_pid(const std::string& path) {
     address.sun_family = AF_UNIX;
     if (path.size() >= sizeof address.sun_path) return Error::from_errno(path, ENAMETOOLONG);
     path.copy(address.sun_path, path.size());
-    const Fd connection(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    const UniqueFd connection(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
     if (::connect(connection.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
         // A full backlog or another socket type still proves that the socket has an owner.
         if (errno == EAGAIN || errno == EPROTOTYPE) return 0;

@@ -3,14 +3,22 @@
 #include "devices/nvidia/nvidia_device.h"
 
 #include <dlfcn.h>
-#include <gtest/gtest.h>
+#include <gmock/gmock.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <sys/un.h>
 
 #include "base/files.h"
 #include "devices/nvidia/gpu_nodes.h"
+#include "devices/testing.h"
 
 namespace drover::devices {
 namespace {
 
+using testing::ElementsAre, testing::HasSubstr;
+
+constexpr char kBootId[] = "/proc/sys/kernel/random/boot_id";
 constexpr char kTwoGpus[] =
     "gpu uuid=GPU-a name=NVIDIA_H100 bus=59 minor=0 mib=81559 used_mib=512 power_limit_mw=700000 "
     "power_mw=90500 "
@@ -21,12 +29,11 @@ std::string msgpack(const sdk::Value::Map& config) {
     return sdk::config_detail::encode_msgpack(config);
 }
 
-class Nvidia : public testing::Test {
+class Nvidia : public FakeRoot {
  protected:
     Nvidia() {
-        char name[] = "/tmp/drover-nvidia-XXXXXX";
-        dir_ = ::mkdtemp(name);
-        ::setenv("DROVER_FAKE_GPUS", (dir_ + "/gpus").c_str(), 1);
+        put(kBootId, "first\n");
+        ::setenv("DROVER_FAKE_GPUS", (root_ + "/gpus").c_str(), 1);
         // By its path once; the plugin then finds it by its name, as it finds NVIDIA's in the system's
         // directories.
         const std::string build = ::getenv("DROVER_BUILD_DIR");
@@ -35,15 +42,33 @@ class Nvidia : public testing::Test {
         EXPECT_NE(library_, nullptr) << ::dlerror();
         say(kTwoGpus);
     }
-    ~Nvidia() override {
-        ::dlclose(library_);
-        EXPECT_TRUE(remove_tree(dir_));
-    }
-    void say(const std::string& gpus) { ASSERT_TRUE(write_file(dir_ + "/gpus", gpus)); }
+    ~Nvidia() override { ::dlclose(library_); }
+    void say(const std::string& gpus) { ASSERT_TRUE(write_file(root_ + "/gpus", gpus)); }
 
-    std::string dir_;
+    // Returns a letter for each GPU: h for healthy, d for draining, and f for failed.
+    static std::string states(NvidiaDevice& plugin) {
+        std::string out;
+        const auto groups = plugin.fingerprint();
+        for (const auto& group : groups.value())
+            for (const auto& gpu : group.devices) out += gpu.healthy ? 'h' : gpu.draining ? 'd' : 'f';
+        return out;
+    }
+    std::string states_with(const std::vector<std::string>& gpus) {
+        std::string text;
+        for (size_t i = 0; i < gpus.size(); ++i)
+            text += fmt::format("gpu uuid=g{0} name=X bus={0} minor={0} {1}\n", i, gpus[i]);
+        say(text);
+        return states(device_);
+    }
+    std::string states_after_restart(const sdk::Value::Map& config = {}) {
+        NvidiaDevice restarted(root_);
+        EXPECT_TRUE(restarted.set_config(msgpack(config)));
+        return states(restarted);
+    }
+    sdk::DeviceGroup first_group() { return device_.fingerprint().value().at(0); }
+
     void* library_ = nullptr;
-    NvidiaDevice device_;
+    NvidiaDevice device_{root_};
 };
 
 TEST_F(Nvidia, GpusOfANameAreAGroupWithWhatTheDriverTells) {
@@ -64,7 +89,11 @@ TEST_F(Nvidia, GpusOfANameAreAGroupWithWhatTheDriverTells) {
         {"driver_version", {std::string("550.54.15"), ""}},
     };
     EXPECT_EQ(h100.attributes, expected);
-    EXPECT_EQ(groups->back().attributes.size(), 1u);  // of the other one the driver tells nothing more
+    // The other GPU reports no memory of its own, like a GB10.
+    const int64_t host_mib = ::sysconf(_SC_PHYS_PAGES) * ::sysconf(_SC_PAGESIZE) >> 20;
+    EXPECT_EQ(groups->back().attributes.size(), 2u);
+    EXPECT_EQ(groups->back().attributes.at("memory"), (sdk::Attribute{host_mib, "MiB"}));
+    EXPECT_EQ(groups->back().sharing.memory_mb, host_mib);
 }
 
 TEST_F(Nvidia, MigInstancesAreDevicesInPlaceOfTheirGpu) {
@@ -160,9 +189,111 @@ TEST_F(Nvidia, ErrorsOfTheGpuMakeItUnhealthyAndThoseOfAProgramDoNot) {
     EXPECT_EQ(machine("", "", ""), "");
     EXPECT_EQ(machine("xid=31", "uncorrected=2", ""),
               "b: its memory has ECC errors that could not be corrected; reset it; ");
-    EXPECT_EQ(machine("xid=79", "", "xid=94"),
-              "a: the driver has reported Xid 79; c2: the driver has reported Xid 94; ");
-    EXPECT_EQ(machine("", "", ""), "a: the driver has reported Xid 79; c2: the driver has reported Xid 94; ");
+    const auto marked =
+        fmt::format("a: the driver has reported Xid 79{0}c2: the driver has reported Xid 95{0}",
+                    "; reset the GPU, then run `drover node device clear`; ");
+    EXPECT_EQ(machine("xid=79", "", "xid=95"), marked);
+    EXPECT_EQ(machine("", "", ""), marked);
+}
+
+TEST_F(Nvidia, XidsFollowTheirClasses) {
+    ASSERT_EQ(states_with({"", "", ""}), "hhh");
+    EXPECT_EQ(states_with({"xid=63", "xid=92", "xid=121"}), "hhh");
+    EXPECT_EQ(states_with({"xid=8", "xid=32", "xid=94"}), "hhh");
+    EXPECT_EQ(states_with({"xid=119", "xid=74", "xid=900"}), "fdd");
+    EXPECT_EQ(states_with({"xid=74", "xid=79", ""}), "ffd");
+}
+
+TEST_F(Nvidia, XidClassesCanBeOverridden) {
+    using List = sdk::Value::List;
+    ASSERT_TRUE(device_.set_config(
+        msgpack({{"ignored_xids", List{79}}, {"drain_xids", List{119}}, {"fatal_xids", List{63}}})));
+    ASSERT_EQ(states_with({"", "", ""}), "hhh");
+    EXPECT_EQ(states_with({"xid=79", "xid=119", "xid=63"}), "hdf");
+    EXPECT_EQ(
+        device_.set_config(msgpack({{"ignored_xids", List{79}}, {"fatal_xids", List{79}}})).error().message(),
+        "fatal_xids: Xid 79 is listed more than once");
+}
+
+TEST_F(Nvidia, AFaultLastsUntilItIsClearedOrTheGpuIsResetOrTheMachineReboots) {
+    ASSERT_TRUE(device_.set_config(msgpack({})));
+    ASSERT_EQ(states_with({"", "", ""}), "hhh");
+    ASSERT_EQ(states_with({"xid=79", "xid=119 recovery=1", "xid=79 recovery=0"}), "fff");
+    ASSERT_EQ(states_with({"", "recovery=1", "recovery=0"}), "fff");
+    EXPECT_EQ(states_after_restart(), "fff");
+    EXPECT_EQ(states_after_restart({{"ignored_xids", sdk::Value::List{79}}}), "hfh");
+    EXPECT_TRUE(device_.clear_fault("g0"));
+    EXPECT_EQ(device_.clear_fault("g1").error().message(),
+              "g1 is still unhealthy: the driver requests a reset of the GPU");
+    EXPECT_EQ(states_after_restart(), "hff");
+    EXPECT_EQ(states_with({"", "recovery=0", "recovery=0"}), "hhf");
+    EXPECT_EQ(states_after_restart(), "hhf");
+    put(kBootId, "second\n");
+    EXPECT_EQ(states_after_restart(), "hhh");
+}
+
+TEST_F(Nvidia, RemappingFailuresUnreadyFabricsAndLostGpusAreListed) {
+    EXPECT_EQ(
+        states_with({"remap_failed=1", "fabric_state=2", "fabric_state=3", "fabric_state=0", "error=15"}),
+        "ddhhf");
+    EXPECT_THAT(first_group().devices[0].health_description, HasSubstr("remapping"));
+    EXPECT_THAT(first_group().devices[1].health_description, HasSubstr("fabric is not ready"));
+    EXPECT_EQ(device_.reserve({"index-4"}).error().message(), "index-4: GPU: GPU is lost");
+}
+
+TEST_F(Nvidia, CardsOfDifferentSizesAreDifferentGroups) {
+    states_with({"mib=16380", "mib=8188", "mib=15360"});
+    const auto groups = device_.fingerprint().value();
+    ASSERT_EQ(groups.size(), 2u);
+    EXPECT_EQ(groups[0].name, "X");
+    EXPECT_EQ(groups[0].attributes.at("memory"), (sdk::Attribute{int64_t{15360}, "MiB"}));
+    EXPECT_EQ(groups[1].name, "X 8GB");
+    EXPECT_EQ(device_.stats().value().at(1).name, "X 8GB");
+}
+
+TEST_F(Nvidia, OnlyDirectLinksAreCounted) {
+    states_with({"nvlink=1,1", "nvlink=0,0,2", "nvlink=1", "nvlink=200"});
+    const auto gpus = first_group().devices;
+    EXPECT_THAT(gpus[0].links, ElementsAre(testing::Pair("g1", 2u)));
+    EXPECT_EQ(gpus[1].links.size(), 2u);
+    EXPECT_TRUE(gpus[3].links.empty());
+}
+
+TEST_F(Nvidia, OnlyAMultiNodeFabricIsADomainAndGetsAnImexChannel) {
+    put("/dev/nvidia-caps-imex-channels/channel0", "");
+    states_with({"fabric_state=3"});
+    EXPECT_FALSE(first_group().attributes.contains("nvlink_domain"));
+    EXPECT_EQ(device_.reserve({"g0"})->devices.size(), 0u);
+    states_with({"fabric_state=3 cluster=171 clique=7"});
+    EXPECT_EQ(first_group().attributes.at("nvlink_domain").text(), "00000000-0000-0000-0000-0000000000ab.7");
+    EXPECT_EQ(device_.reserve({"g0"})->devices.size(), 1u);
+}
+
+TEST_F(Nvidia, TheUvmNodeIsCreatedOrTheGpuIsWithheld) {
+    put("/dev/nvidiactl", "");
+    put("/sbin/modprobe", fmt::format("#!/bin/sh\necho $1 >>{}/loaded\n", root_));
+    ASSERT_EQ(::chmod((root_ + "/sbin/modprobe").c_str(), 0700), 0);
+    EXPECT_EQ(states_with({""}), "d");
+    EXPECT_THAT(first_group().devices[0].health_description, HasSubstr("kernel module is not loaded"));
+    EXPECT_EQ(read_file(root_ + "/loaded").value_or(""), "nvidia-uvm\n");
+    put("/proc/devices", "Character devices:\n195 nvidia\n509 nvidia-uvm\n");
+    const bool may_mknod = ::mknod((root_ + "/null").c_str(), S_IFCHR, makedev(1, 3)) == 0;
+    ASSERT_EQ(states(device_), may_mknod ? "h" : "d");
+    struct stat node {};
+    ::stat((root_ + "/dev/nvidia-uvm").c_str(), &node);
+    EXPECT_EQ(node.st_rdev, may_mknod ? makedev(509, 0) : 0);
+}
+
+TEST_F(Nvidia, CdiNamesFollowDeviceNodesAndSkipStaleEntries) {
+    states_with({"", ""});
+    put("/etc/cdi/nvidia.yaml",
+        "cdiVersion: 0.5.0\nkind: nvidia.com/gpu\ndevices:\n"
+        "- {name: 7, containerEdits: {deviceNodes: [{path: /dev/nvidia0}]}}\n"
+        "- {name: g1, containerEdits: {deviceNodes: [{path: /dev/nvidia0}]}}\n");
+    EXPECT_THAT(device_.reserve({"g0"})->cdi_devices, ElementsAre("nvidia.com/gpu=7"));
+    EXPECT_THAT(device_.reserve({"g1"})->cdi_devices, ElementsAre());
+    ASSERT_TRUE(device_.set_config(msgpack({{"cdi", false}})));
+    EXPECT_THAT(device_.reserve({"g0"})->cdi_devices, ElementsAre());
 }
 
 TEST_F(Nvidia, ADriverThatLiesOrHangsGivesNoGpuAway) {
@@ -187,16 +318,28 @@ TEST_F(Nvidia, SharesAreHeldToTheirSizeByMpsAlone) {
     EXPECT_FALSE(env.contains("CUDA_MPS_PINNED_DEVICE_MEM_LIMIT"));
 
     ASSERT_TRUE(device_.set_config(msgpack(
-        {{"replicas", 4}, {"shared_gpu_ids", sdk::Value::List{"GPU-a"}}, {"mps_pipe_directory", dir_}})));
+        {{"replicas", 4}, {"shared_gpu_ids", sdk::Value::List{"GPU-a"}}, {"mps_pipe_directory", root_}})));
     const auto groups = device_.fingerprint();
     EXPECT_EQ(groups->front().name, "NVIDIA H100 shared");
     EXPECT_EQ(groups->front().sharing, (sdk::DeviceSharing{4, 81559, true}));
     EXPECT_EQ(groups->back().sharing.replicas, 0);
     EXPECT_EQ(device_.reserve_share({"GPU-a"}, {0.25, 20389}).error().code(), Code::FailedPrecondition);
-    ASSERT_TRUE(write_file(dir_ + "/control", ""));
+    ASSERT_TRUE(write_file(root_ + "/control", ""));
+    EXPECT_THAT(device_.reserve_share({"GPU-a"}, {0.25, 20389}).error().message(),
+                HasSubstr("is not a socket"));
+    sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+    (root_ + "/control").copy(address.sun_path, sizeof address.sun_path - 1);
+    ASSERT_EQ(::unlink(address.sun_path), 0);
+    const UniqueFd control(::socket(AF_UNIX, SOCK_SEQPACKET, 0));
+    ASSERT_EQ(::bind(control.get(), reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
+    EXPECT_THAT(device_.reserve_share({"GPU-a"}, {0.25, 20389}).error().message(), HasSubstr("refused"));
+    ASSERT_EQ(::listen(control.get(), 8), 0);
     env = device_.reserve_share({"GPU-a"}, {0.25, 20389})->env;
     EXPECT_EQ(env["CUDA_MPS_PINNED_DEVICE_MEM_LIMIT"], "0=20389M");
     EXPECT_EQ(env["CUDA_MPS_ACTIVE_THREAD_PERCENTAGE"], "25");
+    ASSERT_TRUE(device_.set_config(msgpack({{"mps_pipe_directory", root_}, {"mps_shm_directory", root_}})));
+    EXPECT_THAT(device_.reserve_share({"GPU-a"}, {0.25, 20389}).error().message(),
+                HasSubstr("/dev/shm is not"));
     EXPECT_EQ(device_.set_config(msgpack({{"replicas", 0}})).error().message(),
               "replicas: expected 1 to 256, found 0");
 }
@@ -204,19 +347,19 @@ TEST_F(Nvidia, SharesAreHeldToTheirSizeByMpsAlone) {
 // Files stand in for the nodes.
 TEST_F(Nvidia, AMigInstanceGetsItsGpusNodeAndItsOwnTwo) {
     for (const char* path : {"/dev/nvidia-caps", "/proc/driver/nvidia-caps"})
-        ASSERT_TRUE(make_dirs(dir_ + path));
+        ASSERT_TRUE(make_dirs(root_ + path));
     for (const char* path :
          {"/dev/nvidiactl", "/dev/nvidia0", "/dev/nvidia1", "/dev/nvidia-caps/nvidia-cap66",
           "/dev/nvidia-caps/nvidia-cap67", "/dev/nvidia-caps/nvidia-cap12"})
-        ASSERT_TRUE(write_file(dir_ + path, ""));
-    ASSERT_TRUE(write_file(dir_ + "/proc/driver/nvidia-caps/mig-minors",
+        ASSERT_TRUE(write_file(root_ + path, ""));
+    ASSERT_TRUE(write_file(root_ + "/proc/driver/nvidia-caps/mig-minors",
                            "config 1\ngpu0/gi1/access 12\ngpu0/gi7/access 66\ngpu0/gi7/ci0/access 67\n"));
     Gpu gpu;
     gpu.minor = 0;
     gpu.mig = Gpu::Instance{7, 0};
     std::vector<std::string> paths;
-    for (const sdk::DeviceNode& node : gpu_nodes({gpu, gpu}, dir_)) {
-        EXPECT_EQ(node.host_path, dir_ + node.task_path);
+    for (const sdk::DeviceNode& node : gpu_nodes({gpu, gpu}, root_)) {
+        EXPECT_EQ(node.host_path, root_ + node.task_path);
         paths.push_back(node.task_path);
     }
     EXPECT_EQ(paths,

@@ -68,6 +68,19 @@ TEST_F(Pci, ACharacterDeviceHasTheLocalityOfItsController) {
     EXPECT_EQ(devices(), "ft232 /dev/ttyUSB0 at 0000:02:00.0: the device is no longer present\n");
 }
 
+TEST_F(Pci, RdmaAdaptersShareTheConnectionManager) {
+    for (const int i : {1, 2}) {
+        const auto address = fmt::format("0000:0{}:00.0", i);
+        add_card(address, "0x15b3", "mlx5_core", i);
+        put(fmt::format("/sys/bus/pci/devices/{}/infiniband_verbs/uverbs{}/uevent", address, i),
+            fmt::format("DEVNAME=infiniband/uverbs{}\n", i));
+    }
+    put("/dev/infiniband/rdma_cm", "");
+    ASSERT_TRUE(rules({Rule{{"name", "mellanox/rdma/cx7"}, {"vendor_id", "15b3"}}}));
+    EXPECT_EQ(nodes("0000:01:00.0"), "/dev/infiniband/uverbs1 /dev/infiniband/rdma_cm ");
+    EXPECT_EQ(nodes("0000:02:00.0"), "/dev/infiniband/uverbs2 /dev/infiniband/rdma_cm ");
+}
+
 TEST_F(Pci, InvalidRulesAreReported) {
     const auto error = [this](Rule rule) { return rules({std::move(rule)}).error().message(); };
     EXPECT_EQ(error({{"name", "fpga"}}), "rule[0]: name: expected \"vendor/type/model\", found \"fpga\"");
