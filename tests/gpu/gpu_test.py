@@ -143,6 +143,35 @@ class EightH200(Machines):
             self.assertNotEqual(self.logs(agent, agent.wait_running(name, 1)[0]).split()[0], lost)
         self.assertIn("unhealthy: the driver has reported Xid 79", agent.cli("node", "status", "-self").stdout)
 
+    def test_a_fault_outlives_the_agent_until_the_operator_clears_it(self) -> None:
+        agent = self.machine()
+
+        def unhealthy() -> list[str]:
+            return [use["Device"]["ID"] for use in agent.get(agent.node + "/devices") if not use["Device"]["Healthy"]]
+        self.submit(agent, "work", Name="nvidia/gpu/NVIDIA H200")
+        alloc, = agent.wait_running("work", 1)
+        gpu = self.logs(agent, alloc).split()[0]
+        self.change(agent, f"uuid={gpu} ", f"uuid={gpu} xid=74 ")
+        wait_for("the fault", lambda: unhealthy() == [gpu])
+        agent.kill9()
+        self.change(agent, "xid=74 ", "")
+        self.change(agent, "uuid=GPU-7 ", "uuid=GPU-7 remap_failed=1 ")  # proves that the next report is a new one
+        agent.start()
+        partitions = ["MIG-7-0", "MIG-7-1", "MIG-7-2"]
+        wait_for("the fault again", lambda: unhealthy() == [gpu, *partitions])
+        for device, error in (("MIG-7-0", "400.*still unhealthy: remapping"), ("GPU-9", "404.*has no device")):
+            self.assertRegex(agent.cli("node", "device", "clear", device, ok=False).stderr, error)
+        agent.cli("node", "device", "clear", "-node-id", alloc["NodeID"][:8], gpu)
+        wait_for("a healthy GPU", lambda: unhealthy() == partitions)
+        self.assertEqual([each["ClientStatus"] for each in agent.allocs("work")], ["running"])
+
+    def test_links_and_the_nvlink_domain_reach_the_server(self) -> None:
+        agent = self.machine()
+        self.change(agent, "(uuid=GPU-0 .*)nvlink=200", r"\1nvlink=18,18 fabric_state=3 cluster=1 clique=4")
+        domain = wait_for("the domain", lambda: agent.get(agent.node)["Attributes"].get("gpu.nvlink_domain"))
+        self.assertEqual(domain, "00000000-0000-0000-0000-000000000001.4")
+        self.assertEqual(agent.get(agent.node + "/devices")[0]["Device"]["Locality"]["Links"], {"GPU-1": 2})
+
     def test_a_task_sees_its_own_use_of_a_shared_card(self) -> None:
         agent = self.machine('replicas = 2\n shared_gpu_ids = ["GPU-5"]')
         self.submit(agent, "replicas", count=3, Name="nvidia/gpu/NVIDIA H200 shared")

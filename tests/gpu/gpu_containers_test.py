@@ -1,0 +1,184 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What containers receive for their devices, under real runc and dockerd: CDI edits, shared memory and MPS."""
+import json
+import os
+import socket
+import stat
+import subprocess
+import sys
+import tempfile
+import unittest
+import uuid
+from pathlib import Path
+from typing import Any
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
+from dockerd import IMAGE, Dockerd, busybox_root, missing  # noqa: E402
+from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
+from require import require, require_program  # noqa: E402
+
+H100, T4, CARD = {"Name": "nvidia/gpu/H100"}, {"Name": "nvidia/gpu/T4"}, {"Name": "acme/card"}
+STAGES = ["prestart", "createRuntime", "createContainer", "poststart", "poststop"]
+# Like NVIDIA's hooks, this finds the container's root through the state on stdin, and creates a link in it.
+HOOK = """#!/bin/sh -e
+echo "$1$FROM_JOB" >>"$(dirname "$0")/stages"
+[ "$1" = createContainer ] || exit 0
+bundle=$(sed 's/.*"bundle":"\\([^"]*\\)".*/\\1/')
+root=$(sed -n '/"root": {/{n;s/.*: "\\(.*\\)",/\\1/p}' "$bundle/config.json")
+ln -s libcard.so.1 "${root:?}/etc/card/libcard.so"
+"""
+CONFIG = """
+plugin "nvidia" {{
+  config {{
+    mps_pipe_directory = "{dir}/mps"
+  }}
+}}
+plugin "pci" {{
+  config {{
+    rule {{
+      name     = "acme/card/one"
+      paths    = ["/dev/full"]
+      cdi_kind = "example.com/card"
+    }}
+  }}
+}}
+plugin "exec" {{
+  config {{
+    image_paths = ["{dir}"]
+  }}
+}}
+plugin "docker" {{
+  config {{
+    endpoint = "unix://{docker}"
+  }}
+}}
+"""
+
+
+class Containers(unittest.TestCase):
+    agent: Any
+    dir: Path
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        require(not missing(), str(missing()))
+        cls.dir = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        for name in ("image", "mps"):
+            (cls.dir / name).mkdir()
+        subprocess.run(["tar", "x", "-C", cls.dir / "image"], input=busybox_root(), check=True)
+        (cls.dir / "library").write_text("library\n")
+        (cls.dir / "hook").write_text(HOOK)
+        (cls.dir / "hook").chmod(0o755)
+        os.mknod(cls.dir / "node", stat.S_IFCHR | 0o644, os.stat("/dev/zero").st_rdev)
+        (cls.dir / "gpus").write_text("gpu uuid=GPU-a name=H100 bus=1 mib=81920\n"
+                                      "gpu uuid=GPU-b name=T4 bus=2 mib=16384\n")
+        daemon = cls.enterClassContext(Dockerd(gpus=True))
+        env = {"LD_LIBRARY_PATH": f"{BUILD}/lib/drover/fake-nvml", "DROVER_FAKE_GPUS": str(cls.dir / "gpus")}
+        cls.agent = cls.enterClassContext(Agent(CONFIG.format(dir=cls.dir, docker=daemon.socket), env=env))
+
+    def install(self, kind: str, devices: dict[str, Any], **common: Any) -> Path:
+        """Installs a CDI specification for the duration of the test."""
+        path = Path("/run/cdi/drover-test.json")
+        path.parent.mkdir(exist_ok=True)
+        self.addCleanup(path.unlink)
+        path.write_text(json.dumps({"cdiVersion": "0.7.0", "kind": kind, "containerEdits": common, "devices": [
+            {"name": name, "containerEdits": edits} for name, edits in devices.items()]}))
+        return path
+
+    def install_cards(self, kind: str, names: list[str], stages: list[str]) -> None:
+        devices: Any = {name: {"env": [f"CARD={i}"],
+                               "deviceNodes": [{"path": f"/dev/card{i}", "hostPath": f"{self.dir}/node"}]}
+                        for i, name in enumerate(names)}
+        if kind == "example.com/card":
+            devices[names[0]]["deviceNodes"] = [{"path": "/dev/card0", "hostPath": "/dev/full"}]
+        self.install(kind, devices, additionalGids=[4242], mounts=[
+            {"hostPath": f"{self.dir}/library", "containerPath": "/etc/card/libcard.so.1", "options": ["ro", "bind"]},
+            {"hostPath": "tmpfs", "containerPath": "/scratch", "type": "tmpfs", "options": ["mode=1777"]},
+        ], hooks=[{"hookName": stage, "path": f"{self.dir}/hook", "args": ["hook", stage]} for stage in stages])
+
+    def submit(self, script: str, devices: list[Any], driver: str = "exec", env: Any = None, **config: Any) -> str:
+        name = uuid.uuid4().hex
+        if driver == "docker":
+            config.update(image=IMAGE, network_mode="none")
+        if script:
+            config.update(command="/bin/sh", args=["-ec", script])
+        spec = task(driver=driver, Config=config, Env=env, User="root",
+                    Resources={"CPU": 1000, "MemoryMB": 256, "Devices": devices})
+        self.agent.run_job(job(name, [spec], kind="batch", RestartPolicy={"Attempts": 0, "Mode": "fail"},
+                               ReschedulePolicy={"Attempts": 0, "Unlimited": False}))
+        return name
+
+    def result(self, name: str) -> str:
+        """Returns the output of a job that completes, or the events and errors of one that fails."""
+        alloc, = wait_for("the job to end", lambda: [
+            alloc for alloc in self.agent.allocs(name) if alloc["ClientStatus"] in ("complete", "failed")])
+        if alloc["ClientStatus"] == "failed":
+            events = [event["DisplayMessage"] for event in alloc["TaskStates"]["t"]["Events"]]
+            return "\n".join([*events, self.agent.cli("alloc", "logs", "-stderr", alloc["ID"], ok=False).stdout])
+        return str(wait_for("its output", lambda: self.agent.cli("alloc", "logs", alloc["ID"]).stdout)).strip()
+
+    def test_exec_applies_the_edits_and_hooks_of_its_own_gpu(self) -> None:
+        self.install_cards("nvidia.com/gpu", ["GPU-a", "GPU-b"], STAGES)
+        script = ("touch /scratch/x; id -G | grep -q 4242; head -c1 /dev/card1 >/dev/null;"
+                  "echo $CARD /dev/card* $(cat /etc/card/libcard.so) $(touch /etc/card/x && echo rw || echo ro)")
+        image, stages = f"{self.dir}/image", self.dir / "stages"
+        roots: list[Any] = [({}, "ro"), ({"image_dir": image}, "ro"),
+                            ({"image_dir": image, "readonly_rootfs": False}, "rw")]
+        for config, mode in roots:
+            with self.subTest(config):
+                stages.write_text("")
+                name = self.submit(script, [T4], env={"FROM_JOB": " has the job's environment"}, **config)
+                self.assertEqual(self.result(name), f"1 /dev/card1 library {mode}")
+                wait_for("the last hook", lambda: "poststop" in stages.read_text())
+                self.assertEqual(stages.read_text().splitlines(), STAGES)
+        self.assertFalse(Path("/etc/card").exists() or Path(image, "etc/card").exists())
+
+    def test_java_applies_the_edits(self) -> None:
+        require_program("java")
+        self.install("nvidia.com/gpu", {"GPU-a": {"env": ["JAVA_TOOL_OPTIONS=-XX:+PrintCommandLineFlags"]}})
+        config: Any = {"class": "Unused", "jvm_options": ["-version"]}
+        self.assertIn("-XX:+PrintCommandLineFlags", self.result(self.submit("", [H100], "java", **config)))
+
+    def test_docker_applies_the_edits(self) -> None:
+        self.install_cards("example.com/card", ["0", "1"], [])
+        script = "touch /scratch/x; id -G | grep -q 4242; echo $CARD /dev/card* $(cat /etc/card/libcard.so.1)"
+        self.assertEqual(self.result(self.submit(script, [CARD], "docker")), "0 /dev/card0 library")
+
+    def test_a_job_cannot_name_cdi_devices(self) -> None:
+        self.install_cards("nvidia.com/gpu", ["GPU-a"], [])
+        script, name = "echo /dev/card*", "nvidia.com/gpu=GPU-a"
+        env = {"NVIDIA_VISIBLE_DEVICES": name}
+        mount = {"type": "tmpfs", "target": "/var/run/nvidia-container-devices/cdi/nvidia.com/gpu/GPU-a"}
+        self.assertEqual(self.result(self.submit(script, [], env=env)), "/dev/card*")
+        self.assertIn("names a CDI device", self.result(self.submit(script, [], "docker", env)))
+        self.assertIn("names a CDI device", self.result(self.submit(script, [], "docker", mount=[mount])))
+        self.assertIn("does not exist", self.result(self.submit(script, [], "docker", devices=[{"host_path": name}])))
+
+    def test_a_failing_hook_or_an_invalid_file_fails_the_task_with_the_reason(self) -> None:
+        hook = {"hookName": "createRuntime", "path": "/bin/sh", "args": ["sh", "-c", "echo no firmware >&2; exit 1"]}
+        path = self.install("example.com/card", {"0": {"deviceNodes": [{"path": "/dev/full"}], "hooks": [hook]}})
+        self.assertIn("no firmware", self.result(self.submit("echo ran", [CARD])))
+        path.write_text('{"cdiVersion": "0.7.0",\n"kind": "card"}')
+        self.assertIn("json: line 2: kind: expected vendor/class", self.result(self.submit("echo ran", [CARD])))
+
+    def test_two_device_blocks_and_shared_memory_as_large_as_the_task(self) -> None:
+        script = ("dd if=/dev/zero of=/dev/shm/batch bs=1M count=100;"
+                  "echo $CUDA_VISIBLE_DEVICES $NVIDIA_VISIBLE_DEVICES")
+        for driver in ("exec", "docker"):
+            self.assertEqual(self.result(self.submit(script, [H100, T4], driver)), "GPU-a,GPU-b GPU-a,GPU-b")
+
+    def test_mps_clients_share_memory_with_a_listening_daemon(self) -> None:
+        shares = [{**H100, "Memory": "2 GiB"}, {**T4, "Memory": "1 GiB"}]
+        self.assertIn("no MPS daemon listens", self.result(self.submit("echo ran", shares)))
+        control = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET))
+        control.bind(f"{self.dir}/mps/control")
+        control.listen()
+        segment = self.enterContext(tempfile.NamedTemporaryFile(dir="/dev/shm"))
+        script = (f"test -f {segment.name}; test -S $CUDA_MPS_PIPE_DIRECTORY/control;"
+                  "echo $CUDA_MPS_PINNED_DEVICE_MEM_LIMIT")
+        for driver in ("exec", "docker"):
+            self.assertEqual(self.result(self.submit(script, shares, driver)), "0=2048M,1=1024M")
+
+
+if __name__ == "__main__":
+    unittest.main()
