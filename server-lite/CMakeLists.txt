@@ -57,6 +57,7 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite simulation
     broker/eval_broker_test.cpp
     broker/plan_throttle_test.cpp
     fsm/fsm_test.cpp
+    fsm/ledger_test.cpp
     fsm/state_writer_test.cpp
     keyring/keyring_test.cpp
     log/peers_file_test.cpp

@@ -43,7 +43,7 @@ class Story {
         if (verb == "configure") return configure(name, args);
         if (verb == "volume") return volume(name, args);
         if (verb == "evals") return evals(name);
-        if (verb == "quota") return quota(args);
+        if (verb == "quota") return quota(name, args);
         if (verb == "stop") return stop(name);
         if (verb == "client") return client(name, args);
         if (verb == "eval") return eval(name, args);
@@ -173,22 +173,14 @@ class Story {
         return out;
     }
 
-    // Of the namespace in which all of this happens.
-    std::string quota(Args args) {
-        cmd::Command command, of;
-        auto& quota = *command.mutable_namespace_change()->add_quotas();
-        quota.set_name("small");
-        auto& limit = *quota.add_limits()->mutable_region_limit();
-        limit.set_cpu(number(args, "cpu", 0));
-        limit.set_allocations(number(args, "allocations", 0));
-        if (args.contains("gpus")) {
-            limit.add_devices()->set_name("acme/gpu");
-            limit.mutable_devices(0)->set_count(static_cast<uint64_t>(number(args, "gpus", 0)));
-        }
+    // Attaches the quota to `namespace=`, or to the default namespace.
+    std::string quota(const std::string& name, Args args) {
+        cmd::Command command;
+        *command.mutable_namespace_change()->add_quotas() = quota_of(name, args);
+        auto& ns = *command.mutable_namespace_change()->add_namespaces();
+        ns.set_name(args.contains("namespace") ? args["namespace"] : "default");
+        ns.set_quota(name);
         apply(std::move(command));
-        of.mutable_namespace_change()->add_namespaces()->set_name("default");
-        of.mutable_namespace_change()->mutable_namespaces(0)->set_quota("small");
-        apply(std::move(of));
         return "";
     }
 
@@ -202,7 +194,8 @@ class Story {
 
     std::vector<AllocPtr> named(const std::string& name) {
         std::vector<AllocPtr> out;
-        for (const auto& record : state_.job_allocs("default", name.substr(0, name.find('.'))))
+        const auto job = name.substr(0, name.find('.'));
+        for (const auto& record : state_.job_allocs(namespace_of(job), job))
             if (record->alloc->name() == name && !model::client_terminal(*record->alloc))
                 out.push_back(record);
         return out;
@@ -362,7 +355,7 @@ class Story {
     }
 
     std::string unblock(const std::string& name) {
-        for (const auto& eval : state_.job_evals("default", name))
+        for (const auto& eval : state_.job_evals(namespace_of(name), name))
             if (eval->status() == "blocked") return process(eval->id());
         return "nothing is blocked\n";
     }

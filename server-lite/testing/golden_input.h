@@ -9,6 +9,7 @@
 #include "model/devices.h"
 #include "model/volumes.h"
 #include "proto/model/host_volume.pb.h"
+#include "proto/model/quota.pb.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/feasible.h"
 
@@ -234,6 +235,24 @@ inline model::Job job_of(const std::string& name, Args& args) {
         request.set_per_alloc(args.contains("per_alloc"));
     }
     return j;
+}
+
+inline model::QuotaSpec quota_of(const std::string& name, Args& args) {
+    model::QuotaSpec quota;
+    quota.set_name(name);
+    auto& limit = *quota.add_limits();
+    limit.mutable_region_limit()->set_cpu(number(args, "cpu", 0));
+    limit.mutable_region_limit()->set_allocations(number(args, "allocations", 0));
+    const auto set_gpus = [&](model::QuotaResources& resources, const std::string& key) {
+        auto& device = *resources.add_devices();
+        device.set_name(args.contains("model") ? "acme/gpu/" + args["model"] : "acme/gpu");
+        device.set_count(static_cast<uint64_t>(number(args, key, 0)));
+    };
+    if (args.contains("gpus")) set_gpus(*limit.mutable_region_limit(), "gpus");
+    if (args.contains("guaranteed")) set_gpus(*limit.mutable_guaranteed(), "guaranteed");
+    if (args.contains("guaranteed_cpu"))
+        limit.mutable_guaranteed()->set_cpu(number(args, "guaranteed_cpu", 0));
+    return quota;
 }
 
 inline model::HostVolume volume_of(const std::string& name, Args& args) {

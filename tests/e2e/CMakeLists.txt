@@ -57,6 +57,7 @@ drover_python_test(NAME backup_page LABEL e2e SCRIPT backup_page_test.py TIMEOUT
 drover_python_test(NAME admission_policies LABEL e2e SCRIPT admission_policies_test.py TIMEOUT 600)
 drover_python_test(NAME node_pools LABEL e2e SCRIPT node_pools_test.py TIMEOUT 600)
 drover_python_test(NAME namespaces LABEL e2e SCRIPT namespaces_test.py TIMEOUT 600)
+drover_python_test(NAME shared_gpu_cluster LABEL e2e SCRIPT shared_gpu_cluster_test.py TIMEOUT 600)
 drover_python_test(NAME access LABEL e2e SCRIPT access_test.py TIMEOUT 600)
 drover_python_test(NAME identities LABEL e2e SCRIPT identities_test.py TIMEOUT 600)
 drover_python_test(NAME visibility LABEL e2e SCRIPT visibility_test.py TIMEOUT 600)

@@ -293,6 +293,7 @@ class Responses(unittest.TestCase):
                 self.call(f"PUT /v1/{path}", {"Name": "team", "Quota": "team"})
             self.get("/v1/namespace", "s", "/{name}")
             self.get("/v1/quota", "s", "/{name}", "-usages", "/usage/{name}")
+            self.get("/v1/usage", "?namespace=*&by=job&period=hour")
             self.call("DELETE /v1/namespace/{name}")
             self.call("DELETE /v1/quota/{name}")
 

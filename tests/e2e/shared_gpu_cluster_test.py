@@ -1,0 +1,160 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the commands of docs/start/shared-gpu-cluster.md on two clients with simulated GPUs, with ACLs and a server
+crash."""
+import csv
+import json
+import os
+import re
+import subprocess
+import sys
+import unittest
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from drover import BUILD, DEADLINE, DROVER, job, task, wait_for  # noqa: E402
+from token_agent import TokenAgent  # noqa: E402
+
+GUIDE = (Path(__file__).resolve().parents[2] / "docs/start/shared-gpu-cluster.md").read_text()
+ACL = "acl { enabled = true }"
+
+
+def code_blocks(language: str) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", GUIDE, re.M | re.S)
+
+
+class SharedGpuCluster(unittest.TestCase):
+    def setUp(self) -> None:
+        server = self.server = TokenAgent(ACL, client=False)
+        self.addCleanup(server.destroy)
+        server.start(ready=False)
+        server.token = wait_for("the ACL bootstrap", lambda: server.put("/v1/acl/bootstrap"))["SecretID"]
+        clients = [self.start_client(name) for name in "ab"]
+        for client in clients:
+            client.wait_ready()
+        wait_for("the GPUs", lambda: all(server.get(f"/v1/node/{node['ID']}")["NodeResources"]["Devices"]
+                                         for node in server.get("/v1/nodes")))
+        wait_for("the feature level", lambda: "raised the feature level" in server.log())
+        server.job_file(code_blocks("hcl")[0], "train.nomad.hcl")
+        self.steps = code_blocks("sh")
+        self.functions = self.steps.pop(2)
+
+    def start_client(self, name: str) -> TokenAgent:
+        client = TokenAgent(ACL, server=False, servers=[f"127.0.0.1:{self.server.rpc}"])
+        self.addCleanup(client.destroy)
+        client.token = self.server.token
+        gpus = Path(client.dir, "gpus")
+        gpus.write_text("".join(f"gpu uuid=GPU-{name}{i} name=H100 bus={i + 1} minor={i} mib=81920 used_mib=0\n"
+                                for i in range(4)))
+        client.start(ready=False,
+                     env={"LD_LIBRARY_PATH": f"{BUILD}/lib/drover/fake-nvml", "DROVER_FAKE_GPUS": str(gpus)})
+        return client
+
+    def shell(self, script: str) -> str:
+        env = self.server.env | {"DROVER_ADDR": self.server.address, "DROVER_TOKEN": self.server.token,
+                                 "PATH": f"{os.path.dirname(DROVER)}:{os.environ['PATH']}"}
+        done = subprocess.run(["sh", "-ec", self.functions + script], cwd=self.server.dir, env=env,
+                              capture_output=True, text=True, timeout=DEADLINE)
+        self.assertEqual(done.returncode, 0, script + done.stdout + done.stderr)
+        return done.stdout
+
+    def next_step(self) -> str:
+        return self.shell(self.steps.pop(0))
+
+    def allocs(self, job_id: str = "") -> list[Any]:
+        return [one for one in self.server.get("/v1/allocations?namespace=*") if job_id in ("", one["JobID"])]
+
+    def wait_only_running(self, **counts: int) -> None:
+        wanted = sorted((name, "running") for name, count in counts.items() for _ in range(count))
+        wait_for(f"only {counts} running", lambda: wanted == sorted(
+            (one["JobID"], one["ClientStatus"]) for one in self.allocs() if one["ClientStatus"] != "complete"))
+
+    def expected_start(self, job_id: str) -> float:
+        text = wait_for(f"an expected start of {job_id}", lambda: next(
+            (one.get("ExpectedStart") for one in self.server.get(f"/v1/queue?namespace=*&job={job_id}")["Jobs"]), None))
+        return datetime.fromisoformat(text).timestamp()
+
+    def gpu_seconds(self, who: str = "drover") -> dict[str, int]:
+        rows = json.loads(self.shell(f"{who} usage -namespace '*' -by job -json"))["Rows"]
+        return {row["JobID"]: round(row["GPUHours"] * 3600) for row in rows}
+
+    def test_guide(self) -> None:
+        self.assertEqual(self.next_step().count("ready"), 2)
+        self.next_step()
+        self.borrow_and_reclaim()
+        self.backfill_across_a_restart()
+        self.report_usage()
+        self.assertEqual(self.steps, [])
+        self.check_csv_escaping()
+        self.check_bad_input()
+
+    def borrow_and_reclaim(self) -> None:
+        self.next_step()
+        self.wait_only_running(pretrain=2)
+        for line in self.shell("vision quota status vision").splitlines()[-2:]:
+            self.assertIn(f"\n    {line}\n", GUIDE)
+        wait_for("a running job is charged", lambda: self.gpu_seconds().get("pretrain"))
+        self.next_step()
+        self.wait_only_running(finetune=1)
+        for victim in self.allocs("pretrain"):
+            self.assertIn("to reclaim guaranteed quota", victim["DesiredDescription"])
+
+    def backfill_across_a_restart(self) -> None:
+        start = self.expected_start("pretrain")
+        self.assertAlmostEqual(start, self.allocs("finetune")[0]["CreateTime"] / 1e9 + 7200, delta=DEADLINE)
+        self.next_step()
+        self.wait_only_running(finetune=1, short=3)
+        self.assertRegex(self.next_step(), r"(?s)\bpretrain\b.*\blong\b")
+        self.assertNotIn("pretrain", self.shell("speech queue -namespace '*'"))
+        before = wait_for("short is charged", lambda: "short" in (used := self.gpu_seconds()) and used)
+        self.server.kill9()
+        self.server.start(ready=False)
+        self.assertAlmostEqual(self.expected_start("pretrain"), start, delta=DEADLINE)
+        self.assertEqual(self.gpu_seconds()["pretrain"], before["pretrain"])
+        self.next_step()
+        self.wait_only_running(pretrain=2)
+        self.assertEqual(self.allocs("long"), [])
+
+    def report_usage(self) -> None:
+        used = self.gpu_seconds("speech")
+        self.assertEqual(set(used), {"finetune", "short"})
+
+        def collected() -> bool:
+            self.server.put("/v1/system/gc")
+            return not self.allocs("finetune") + self.allocs("short")
+        wait_for("garbage collection", collected)
+        self.assertEqual(self.gpu_seconds("speech"), used)
+        self.assertRegex(self.next_step(), r"speech +finetune .*\nspeech +short .*\nvision +pretrain ")
+        rows = csv.DictReader(Path(self.server.dir, "speech.csv").read_text().splitlines())
+        self.assertEqual(round(sum(float(row["gpu_hours"]) for row in rows) * 3600), sum(used.values()))
+        token = Path(self.server.dir, "speech.token").read_text().strip()
+        self.assertEqual(self.server.status("GET", "/v1/usage?namespace=vision", token=token), 403)
+        self.shell("drover namespace apply -fair-share-weight 2 vision")
+        self.assertIn("Weight = 2", self.shell("vision namespace status vision"))
+
+    def check_csv_escaping(self) -> None:
+        name = '=SUM(1,"2")'
+        self.server.run_job(job(name, [task()]))
+        rows = wait_for("a row", lambda: list(csv.DictReader(
+            self.server.cli("usage", "-csv", "-job", name).stdout.splitlines())))
+        self.assertEqual([row["job"] for row in rows], ["'" + name])
+
+    def check_bad_input(self) -> None:
+        for command, message in {"usage -period week": "expected hour, day or month",
+                                 "usage -by team": "expected namespace or job",
+                                 "usage -start yesterday": "expected YYYY-MM-DD",
+                                 "usage -period hour -start 2020-01-01": "kept for 192 hours",
+                                 "usage -csv -json": "cannot be combined",
+                                 "namespace apply -fair-share-weight 0 vision": "must be from 0.001",
+                                 "namespace apply -fair-share-weight nan vision": "expected a number"}.items():
+            self.assertIn(message, self.server.cli(*command.split(), ok=False).stderr)
+        for guaranteed, message in (({"CPU": 200}, "must not exceed the limit of 100"), ({"CPU": -1}, "positive"),
+                                    ({"Allocations": 1}, "can be guaranteed")):
+            limit = {"Region": "global", "RegionLimit": {"CPU": 100}, "Guaranteed": guaranteed}
+            spec = json.dumps({"Name": "bad", "Limits": [limit]})
+            self.assertIn(message, self.server.cli("quota", "apply", "-json", "-", stdin=spec, ok=False).stderr)
+
+
+if __name__ == "__main__":
+    unittest.main()
