@@ -4,6 +4,7 @@
 Lookups wait until the element exists. Elements are never cached, since the web UI updates live.
 """
 import base64
+import contextlib
 import json
 import os
 import shutil
@@ -13,7 +14,7 @@ import sys
 import tempfile
 import urllib.error
 import urllib.request
-from typing import Any, Callable
+from typing import Any, Callable, Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import BUILD, wait_for  # noqa: E402
@@ -120,6 +121,29 @@ class Browser:
         self.call("POST", "/url", {"url": address})
         self.until("the page is drawn", lambda: self.count("main"))
 
+    def url(self) -> str:
+        return str(self.call("GET", "/url"))
+
+    @contextlib.contextmanager
+    def other_tab(self) -> Iterator[None]:
+        """Switches to the tab that the page has opened, and closes it afterwards."""
+        first = self.call("GET", "/window")
+        other, = self.until("another tab", lambda: set(self.call("GET", "/window/handles")) - {first})
+        self.call("POST", "/window", {"handle": other})
+        try:
+            yield
+        finally:
+            self.call("DELETE", "/window")
+            self.call("POST", "/window", {"handle": first})
+
+    def element(self, selector: str) -> str:
+        """Returns an element's WebDriver path."""
+        found = self.until(selector, lambda: self.script("return document.querySelector(arguments[0])", selector))
+        return f"/element/{next(iter(found.values()))}"
+
+    def value(self, selector: str) -> str:
+        return str(self.call("GET", self.element(selector) + "/property/value"))
+
     def text(self, selector: str = "main") -> str:
         return str(self.script(
             "return [...document.querySelectorAll(arguments[0])].map((e) => e.innerText).join('\\n')", selector))
@@ -189,6 +213,12 @@ class Browser:
     def fill(self, selector: str, text: str) -> None:
         self.click("", selector)
         self.paste(text)
+
+    def select(self, selector: str, value: str) -> None:
+        self.call("POST", self.element(f'{selector} option[value="{value}"]') + "/click")
+
+    def upload(self, path: str) -> None:
+        self.call("POST", self.element("input[type=file]") + "/value", {"text": path})
 
     def tab_to(self, text: str, selector: str = CONTROLS) -> None:
         def reached() -> bool:

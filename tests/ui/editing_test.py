@@ -38,16 +38,16 @@ class Editing(PageTest):
         self.agent.put("/v1/var/shared", {"Items": {"a": "first", "b": "kept"}})
         page = self.visit("/ui/variables/var/shared@default")
         page.click("Show values")
-        for action in ("Change", "Remove", "Delete"):
+        for action in ("Edit", "Remove", "Delete"):
             page.click(action)
             page.see(action, within="dialog")
             theirs = {"a": f"written during {action}", "b": "kept"}
             self.agent.put("/v1/var/shared", {"Items": theirs})
             page.see(theirs["a"], within=".item > pre")
-            page.click(action, "dialog button")
-            page.see("changed meanwhile", within=".toast")
+            page.click("", "dialog .primary")
+            page.see("was modified", within="dialog")
             self.assertEqual(self.agent.get("/v1/var/shared")["Items"], theirs)
-            page.click("Close", ".toast button")
+            page.click("Cancel")
 
     def test_scale_and_revert_reject_a_concurrent_change(self) -> None:
         self.register("raced", 60)
@@ -58,7 +58,7 @@ class Editing(PageTest):
             self.register("raced", priority)
             page.see(shown)
             page.click(action, "dialog button")
-            page.see("changed meanwhile", within=".toast")
+            page.see("was modified", within="dialog")
         self.assertEqual(self.stored("raced")["Version"], 2)
 
     def test_editor_asks_before_overwriting_a_concurrent_change(self) -> None:

@@ -1,11 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The web UI with ACLs, on a server-only agent that forwards logs, statistics and exec sessions to the client."""
-import json
-import urllib.request
-from typing import Any
-
 from browser import ENTER, Browser
-from ui_fixture import PageTest, client_of, job, main, node, shell, start, wait_for
+from ui_fixture import AclPageTest, client_of, job, main, node, shell, start, wait_for
 
 ACL = "acl {\n enabled = true\n}\n"
 BRANDING = """
@@ -18,18 +14,23 @@ ui {
   vault { ui_url = "javascript:document.title=1" }
 }
 """
+MIXED = """
+namespace "*" { policy = "write" }
+namespace "default" { policy = "deny" }
+namespace "sh*" {
+  capabilities = ["dispatch-job"]
+  variables {
+    path "open/*" { capabilities = ["write"] }
+    path "open/not" { capabilities = ["deny"] }
+  }
+}
+node { policy = "read" }
+node_pool "d*" { policy = "read" }
+"""
 
 
-class Tokens(PageTest):
-    root: str
+class Tokens(AclPageTest):
     alloc: str
-
-    @classmethod
-    def api(cls, method: str, path: str, body: Any = None) -> Any:
-        data = json.dumps(body).encode() if body else None
-        request = urllib.request.Request(cls.agent.address + path, data, {"X-Nomad-Token": cls.root}, method=method)
-        with urllib.request.urlopen(request, timeout=60) as answer:
-            return json.loads(answer.read() or "null")
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -45,10 +46,6 @@ class Tokens(PageTest):
         cls.alloc = wait_for("the till runs", lambda: [
             alloc["ID"] for alloc in cls.api("GET", "/v1/allocations?namespace=shop")
             if alloc["ClientStatus"] == "running"])[0]
-
-    def token(self, name: str, rules: str) -> str:
-        self.api("PUT", f"/v1/acl/policy/{name}", {"Name": name, "Rules": rules})
-        return str(self.api("PUT", "/v1/acl/token", {"Name": name, "Type": "client", "Policies": [name]})["SecretID"])
 
     def sign_in(self, secret: str) -> Browser:
         page = self.visit("/ui/tokens")
@@ -73,35 +70,43 @@ class Tokens(PageTest):
 
     def test_anonymous_users_see_nothing(self) -> None:
         page = self.visit("/ui/")
-        page.see("A token is needed to read nodes")
-        page.click("Sign in")
+        page.see("Sign in")
+        self.assertEqual(page.text(".side nav a").strip(), "Tokens")
         page.fill("input[type=password]", "8e0f2a4c-0000-4000-8000-000000000001")
         page.type(ENTER)
-        page.see("That token was not taken")
+        page.see("Could not sign in")
 
     def test_a_token_that_may_read_one_namespace(self) -> None:
         page = self.sign_in(self.token("reader", 'namespace "shop" {\n capabilities = ["list-jobs", "read-job"]\n}'))
-        for name, what in (("Cluster", "nodes"), ("Nodes", "nodes"), ("Servers", "servers"), ("Plugins", "plugins")):
-            page.click(name, ".side a")
-            page.see(name, f"Your token may not read {what}")
+        menu = page.text(".side nav a").splitlines()
+        self.assertIn("Jobs", menu)
+        self.assertFalse({"Run a job", "Nodes", "Servers", "Plugins", "Variables", "Agent log"} & set(menu))
         page.click("Jobs")
         page.see("till")
         self.assertNotIn("payroll", page.text())
         page.click("till")
-        page.click("Stop")
-        page.click("Stop", "dialog button")
-        page.see("Your token may not do that", within=".toast")
+        page.see("till.g[0]")
+        self.assertNotRegex(page.text("main :is(button, .button)"), "Edit|Stop|Scale")
         page.click("till.g[0]")
         page.see("of 16 MiB")
-        page.click("Logs")
-        page.see("Your token may not read this log")
-        page.click("Terminal")
-        page.click("Open")
-        page.see("No terminal")
+        self.assertNotRegex(page.text("main :is(button, .tabs a)"), "Restart|Stop|Logs|Files|Terminal")
+        self.visit(f"/ui/allocations/{self.alloc}/logs").see("Your token may not read this log")
+        self.visit("/ui/clients").see("Your token may not read nodes")
         page.click("Tokens")
         page.click("Sign out")
-        page.click("Jobs")
-        page.see("A token is needed")
+        page.see("Sign in")
+
+    def test_capabilities_follow_globs_deny_rules_and_variable_paths(self) -> None:
+        secret = self.token("mixed", MIXED)
+        granted = self.api("GET", "/v1/acl/capabilities", secret=secret)
+        self.assertEqual(granted, {
+            "ACLEnabled": True, "Region": "global", "Cluster": ["node:read", "node_pool:read"],
+            "Namespaces": {"shop": ["dispatch-job", "variables:write"]}, "NodePools": {"default": ["node_pool:read"]}})
+        for path, expected in (("open/a", True), ("open/not", False), ("other", False)):
+            granted = self.api("GET", f"/v1/acl/capabilities?path={path}", secret=secret)
+            self.assertEqual("variables:write" in granted["Namespaces"]["shop"], expected, path)
+        anonymous = self.api("GET", "/v1/acl/capabilities", secret="")
+        self.assertEqual([anonymous[key] for key in ("Cluster", "Namespaces", "NodePools")], [[], {}, {}])
 
     def test_without_events_blocking_queries_keep_it_live(self) -> None:
         rules = 'namespace "shop" {\n variables {\n path "*" {\n capabilities = ["list"]\n }\n }\n}'
@@ -114,13 +119,13 @@ class Tokens(PageTest):
         page.see("Your token may not read this variable")
 
     def test_a_management_token_has_logs_a_terminal_and_all_tokens(self) -> None:
-        page = self.sign_in(self.root)
         self.api("PUT", "/v1/acl/policy/some", {"Name": "some", "Rules": 'node {\n policy = "read"\n}'})
+        page = self.sign_in(self.root)
         page.click("Create")
         page.fill("[name=Name]", "visitor")
-        page.fill("[name=policies]", "some")
-        page.type(ENTER)
-        page.see("The secret of visitor")
+        page.click("some", "label")
+        page.click("Create")
+        page.see("Secret ID of visitor")
         page.see("visitor", within="tbody")
         page.click("Revoke")
         page.see("Revoke visitor?", within="dialog")

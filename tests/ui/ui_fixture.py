@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import unittest
+import urllib.request
 from typing import Any
 
 from browser import PACKAGES, Browser
@@ -134,6 +135,26 @@ class PageTest(unittest.TestCase):
             finally:
                 page.resize(*size)
             self.assertFalse(findings, "\n".join(findings))
+
+
+class AclPageTest(PageTest):
+    """For a cluster with ACLs, whose management token is `root`."""
+    root: str
+
+    @classmethod
+    def api(cls, method: str, path: str, body: Any = None, secret: str | None = None) -> Any:
+        data = json.dumps(body).encode() if body else None
+        headers = {"X-Nomad-Token": cls.root if secret is None else secret}
+        request = urllib.request.Request(cls.agent.address + path, data, headers, method=method)
+        with urllib.request.urlopen(request, timeout=60) as response:
+            return json.loads(response.read() or "null")
+
+    @classmethod
+    def token(cls, name: str, rules: str) -> str:
+        """Creates a policy and a token with it, and returns the token's secret."""
+        cls.api("PUT", f"/v1/acl/policy/{name}", {"Name": name, "Rules": rules})
+        token = {"Name": name, "Type": "client", "Policies": [name], "Global": True}
+        return str(cls.api("PUT", "/v1/acl/token", token)["SecretID"])
 
 
 def main() -> None:

@@ -52,7 +52,7 @@ export const SECTIONS = [
     { path: 'clients', name: 'Nodes', key: 'n', need: 'node:read', List: Nodes, One: Node },
     { path: 'pools', name: 'Node pools', key: 'w', need: 'node_pool:read', ...pools },
     { path: 'servers', name: 'Servers', key: 'm', need: 'node:read', List: Servers },
-    { path: 'plugins', name: 'Plugins', key: 'p', need: 'node:read', List: Plugins },
+    { path: 'plugins', name: 'Plugins', key: 'p', need: 'plugin:list', List: Plugins },
     { path: 'monitor', name: 'Agent log', key: 'l', need: 'agent:read', List: Monitor },
   ]),
   ...group('Access', [
