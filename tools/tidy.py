@@ -22,7 +22,7 @@ HEADED = (".hcl", ".mod")  # have an SPDX line too, but for the tests' data, whi
 DATA = ("/seeds/", "/fuzz_seeds/", "tests/golden/", "tests/released/e55347d7/")
 # Banned in rooms that must be pure: no clock, thread, randomness, environment or file of their own.
 PURE = ("server-lite/membership/gossip/", "server-lite/log/raft/", "server-lite/fsm/", "server-lite/state/",
-        "server-lite/admission/",
+        "server-lite/admission/", "server-lite/replay/",
         "server-lite/scheduler/", "lib/hcl/", "lib/template/", "agent/task/task_machine", "agent/task/restart_policy",
         "agent/alloc/alloc_machine", "agent/alloc/coordinator", "agent/alloc/diff", "agent/alloc/health")
 IMPURE = re.compile(r"\b(unix_now|mono_now|new_uuid|getenv|std::thread|random_device|system_clock::now|"
@@ -37,7 +37,7 @@ CONFINED = ("agent/alloc/", "agent/allocdir/", "agent/artifacts/", "agent/logs/f
             "agent/remote/", "agent/task/", "agent/templates/", "agent/storage/volumes/disk",
             "agent/storage/volumes/volume_access",
             "drivers/common/alloc_files", "drivers/common/command_path", "drivers/docker/container_",
-            "drivers/docker/log_collector", "drivers/exec/", "drivers/java/", "drivers/oci/bundle.",
+            "drivers/docker/log_collector", "drivers/exec/", "drivers/java/", "drivers/oci/bundle.", "drivers/oci/cdi_edits",
             "drivers/oci/container_driver", "drivers/oci/root_guards", "drivers/oci/task_bundle",
             "drivers/qemu/qemu_command", "drivers/qemu/qemu_image", "drivers/raw_exec/",
             "plugin-sdk/process/process_driver")

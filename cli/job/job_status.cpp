@@ -4,8 +4,11 @@
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/first_failure.h"
+#include "cli/job/queue_command.h"
 #include "cli/output/format.h"
 #include "cli/output/show.h"
+#include "model/dependencies.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -37,6 +40,8 @@ class JobStatus {
     std::string one_as_json(const std::string& id, const std::string& namespace_name, Error& error);
     bool fetch(const JobName& name, JobFacts& facts);
     void show_basics(const JobFacts& facts);
+    void show_dependencies(const JobFacts& facts);
+    void show_health(const model::Job& job);
     void show_children(const JobFacts& facts);
     void show_summary(const JobFacts& facts);
     void show_evaluations(const JobFacts& facts);
@@ -141,6 +146,44 @@ void JobStatus::show_basics(const JobFacts& facts) {
     in_.io.line(key_values(pairs));
 }
 
+void JobStatus::show_dependencies(const JobFacts& facts) {
+    if (facts.summary.dependencies().empty()) return;
+    std::vector<Row> rows = {{"Job ID", "After", "Status", "Outcome"}};
+    for (const auto& dependency : facts.summary.dependencies())
+        rows.push_back({dependency.job_id(), dependency.after(), dependency.status(), dependency.outcome()});
+    title("Dependencies");
+    in_.io.line(table(rows));
+    const auto status = model::dependencies_status(&facts.summary);
+    if (status == model::kDependencyMet || facts.job.stop()) return;
+    in_.io.line(fmt::format("\nThe job is {}.", model::describe_dependencies(facts.summary)));
+    if (status == model::kDependencyUnsatisfiable)
+        in_.io.line("It will never run. To retry, run that job again and then resubmit this one.");
+}
+
+// Explains a failed or degraded job. Prints nothing if the servers are too old to compute health.
+void JobStatus::show_health(const model::Job& job) {
+    // An exact ID sorts first among prefix matches.
+    const auto jobs = get_list<model::JobListStub>(
+        client_, "/v1/jobs",
+        {{"prefix", job.id()}, {"namespace", job.namespace_()}, {"per_page", "1"}, {"health", "true"}});
+    if (!jobs || jobs->empty() || jobs->front().id() != job.id()) return;
+    const auto& health = jobs->front().health();
+    // Other sections explain why a job waits.
+    if (health.description().empty() || health.status() == "waiting" || health.status() == "skipped") return;
+    KeyValues pairs = {{"Health", health.status()}};
+    if (!health.last_run_id().empty())
+        pairs.emplace_back("Last Run",
+                           fmt::format("{} ({})", health.last_run_id(), health.last_run_status()));
+    pairs.emplace_back("Cause", health.description());
+    auto text = key_values(pairs);
+    if (!health.task().empty()) {
+        auto agent = client_for_extras(client_);
+        text += log_tail(in_, agent, health.alloc_id(), health.task(), "");
+    }
+    title("Needs Attention");
+    in_.io.line(text);
+}
+
 // Of periodic and parameterized jobs: what their children do.
 void JobStatus::show_children(const JobFacts& facts) {
     const auto& job = facts.job;
@@ -214,7 +257,8 @@ void JobStatus::show_failures(const JobFacts& facts) {
     if (!latest || !blocked) return;
     title("Placement Failure");
     for (const auto& eval : facts.evals)
-        if (const auto place = queue_place_text(eval); !place.empty()) in_.io.line(place + "\n");
+        if (const auto lines = queue_explanation(client_, eval, in_.io.clock()); !lines.empty())
+            in_.io.line(join(lines, "\n") + "\n");
     std::map<std::string, const model::AllocationMetric*> groups;
     for (const auto& [name, metrics] : latest->failed_tg_allocs()) groups[name] = &metrics;
     constexpr size_t kGroupsMax = 5;
@@ -284,7 +328,9 @@ int JobStatus::show(const JobName& name) {
     JobFacts facts;
     if (!fetch(name, facts)) return kExitError;
     show_basics(facts);
+    show_dependencies(facts);
     if (!in_.on("short")) {
+        show_health(facts.job);
         if (model::is_periodic(facts.job) || model::is_parameterized(facts.job)) {
             show_children(facts);
         } else {

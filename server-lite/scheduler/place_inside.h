@@ -26,6 +26,7 @@ struct Placer::Column {
     const NodeUsage* usage;                     // with the plan so far
     std::map<std::string, int64_t> job_groups = {};  // allocations of this job, by group
     std::unique_ptr<NodeUsage> own_usage = nullptr;  // for the few nodes on which the plan does something
+    bool reserved = false;                           // `usage` includes another job's reservation
 
     NodeUsage& change_usage() {
         if (!own_usage) usage = (own_usage = std::make_unique<NodeUsage>(*usage)).get();
@@ -61,9 +62,13 @@ inline double final_score(double sum, int parts, bool penalty, double spread) {
 
 struct Placer::Eviction {
     bool known = false;
-    std::vector<AllocPtr> victims;  // none: that does not help
-    int64_t priority = 0;           // the highest of theirs
-    Scored scored;                  // without them
+    std::vector<VictimPtr> victims;  // empty if preemption does not help
+    // The cost, most significant first.
+    int64_t rank = 0;      // the victims' highest; see PreemptionInput
+    size_t elsewhere = 0;  // gang members on other nodes
+    size_t allocs = 0;
+    uint64_t age = 0;  // of the oldest victim, in log entries; only when reclaiming
+    Scored scored;     // without the victims
 };
 
 // Nodes that take no allocation of a group, counted as metrics show them.

@@ -6,8 +6,10 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/forecast.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/shortage.h"
+#include "server-lite/state/dependencies.h"
 
 namespace drover::server {
 
@@ -45,7 +47,8 @@ model::Evaluation blocked_eval(const model::Evaluation& of, const Placer* placer
     if (placer) {
         for (const auto& [computed_class, eligible] : placer->class_eligibility())
             (*blocked.mutable_class_eligibility())[computed_class] = eligible;
-        blocked.set_escaped_computed_class(placer->escaped());
+        // An allocation that ends on any node can bring the job within its quota's guarantee.
+        blocked.set_escaped_computed_class(placer->escaped() || placer->has_guarantee());
     }
     return blocked;
 }
@@ -70,7 +73,9 @@ model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::stri
     alloc.mutable_volumes()->insert(option.volumes.begin(), option.volumes.end());
     for (const auto& victim : option.victims) {
         alloc.add_preempted_allocations(victim->alloc->id());
-        add_stop(work, *victim, "Preempted by alloc ID " + alloc.id());
+        add_stop(
+            work, *victim,
+            "Preempted by alloc ID " + alloc.id() + (option.reclaims ? " to reclaim guaranteed quota" : ""));
         auto& stop = *work.out.plan.mutable_stops()->rbegin();
         stop.set_desired_status(std::string(model::kAllocDesiredEvict));
         stop.set_preempted_by(alloc.id());
@@ -186,6 +191,27 @@ void note_preemptions(Work& work, model::Evaluation& eval) {
         }
 }
 
+// A victim can free capacity for later placements too, on any node. Listing it in them makes their client
+// wait until it has stopped.
+void link_shared_victims(Work& work) {
+    auto& plan = work.out.plan;
+    std::map<std::string_view, std::vector<std::string>> stopping;  // by node
+    for (auto& placed : *plan.mutable_placements()) {
+        const int own = placed.preempted_allocations_size();
+        if (const auto earlier = stopping.find(placed.node_id()); earlier != stopping.end())
+            for (const auto& id : earlier->second) placed.add_preempted_allocations(id);
+        for (int i = 0; i < own; ++i) {
+            const auto node_id = work.state.alloc(placed.preempted_allocations(i))->brief.node_id;
+            stopping[node_id].push_back(placed.preempted_allocations(i));
+        }
+    }
+    // The leader accepts plans node by node, which could stop part of a gang or exceed a quota.
+    for (const auto& placed : plan.placements())
+        for (const auto& id : placed.preempted_allocations())
+            if (work.state.alloc(id)->brief.node_id != placed.node_id()) plan.set_all_at_once(true);
+    if (!stopping.empty() && !work.placer->quota().empty()) plan.set_all_at_once(true);
+}
+
 // A deployment in several regions begins by waiting for its turn, and is evaluated again when it has that.
 void keep_only_deployment(Work& work) {
     auto& plan = work.out.plan;
@@ -232,6 +258,7 @@ void finish(Work& work) {
     if (plan.deployment().status() == model::kDeploymentPending && !eval.annotate_plan())
         keep_only_deployment(work);
     note_preemptions(work, eval);
+    link_shared_victims(work);
     eval.set_snapshot_index(work.state.index);
     if (!work.deployment_id.empty())
         eval.set_deployment_id(work.deployment_id);
@@ -292,6 +319,17 @@ Decision failure(const model::Evaluation& eval, std::string why) {
     return out;
 }
 
+// Completes the evaluation of a job with unmet dependencies. The FSM creates another once they are met.
+Decision hold_for_dependencies(detail::Work& work, std::string reason) {
+    auto& eval = work.out.eval = work.eval;
+    eval.set_status(std::string(model::kEvalStatusComplete));
+    eval.set_status_description(std::move(reason));
+    eval.clear_failed_tg_allocs();
+    for (const auto& group : work.job->task_groups()) (*eval.mutable_queued_allocations())[group.name()] = 0;
+    *work.out.plan.add_final_evals() = eval;
+    return std::move(work.out);
+}
+
 }  // namespace
 
 Decision schedule(const ScheduleInput& input) {
@@ -311,6 +349,9 @@ Decision schedule(const ScheduleInput& input) {
     if (!handles_trigger(eval.type(), eval.triggered_by()))
         return failure(eval,
                        fmt::format("scheduler cannot handle '{}' evaluation reason", eval.triggered_by()));
+    if (work.job && !eval.annotate_plan())
+        if (auto reason = dependency_hold(work.state, *work.job); !reason.empty())
+            return hold_for_dependencies(work, std::move(reason));
     if (work.job && still_lacks_quota(*input.state, eval, *work.job)) {
         work.out.eval = eval;
         work.out.eval.set_snapshot_index(input.state->index);
@@ -328,6 +369,8 @@ Decision schedule(const ScheduleInput& input) {
     if (work.placer) {
         const auto scheduler = scheduler_of(*work.job, input.schedulers);
         if (!scheduler) return failure(eval, scheduler.error().message());
+        if (input.prepare) input.prepare(*work.placer);
+        if (input.queue) work.placer->respect(reservations_at(*input.queue, 0), input.now);
         try {
             (*scheduler)->run(work);
         } catch (const std::exception& error) {
@@ -340,6 +383,8 @@ Decision schedule(const ScheduleInput& input) {
         detail::schedule_generic(work);
     }
     detail::finish(work);
+    if (input.queue && input.queue->wants_forecast() && work.placer && plan.placements().empty())
+        work.out.forecast = make_forecast(input, *work.job, work.out.eval);
     return std::move(work.out);
 }
 

@@ -2,18 +2,22 @@
 // The Job service's dry runs: plan and validate.
 #include "model/canonicalize.h"
 #include "model/diff.h"
+#include "model/gangs.h"
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/enforce.h"
+#include "server-lite/broker/queue_report.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/fsm/apply.h"
+#include "server-lite/leader/evaluations.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
+#include "server-lite/state/dependencies.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {
@@ -51,7 +55,8 @@ void explain_placements(const State& state, const Redactor& redactor, const cmd:
 
 // Registers the job in a private copy of the state, runs the scheduler on it and reports the plan.
 void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs,
-              const cluster::JobPlanRequest& request, Reply<cluster::JobPlanResponse> done) {
+              const DutyRef<Evaluations>& current_evaluations, const cluster::JobPlanRequest& request,
+              Reply<cluster::JobPlanResponse> done) {
     auto copy = std::make_shared<State>(*replica.store.snapshot());
     Job job = request.job();
     cluster::JobPlanResponse response;
@@ -80,11 +85,31 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
     Changes ignored;
     if (auto status = apply_command(*copy, copy->index + 1, command, ignored); !status)
         return done(std::move(status).error());
+    if (const auto hold = dependency_hold(*copy, job); !hold.empty()) {
+        auto& warnings = *response.mutable_warnings();
+        if (!warnings.empty()) warnings += "\n\n";
+        warnings += model::format_warnings({"this plan ignores dependencies; the job would be " + hold});
+    }
     // Periodic and parameterized jobs are scheduled here as if they had been launched, because Nomad's CLI
     // expects plan annotations in the response.
     const auto eval = copy->eval(upsert.eval().id());
-    auto decision = schedule({copy, eval, replica.runtime.unix_now(), std::hash<std::string>()(eval->id())});
+    const auto evaluations = current_evaluations();
+    if (!evaluations) return done(no_leader_error());
+    const auto queue = evaluations->batch.dry_run_context(*eval, *copy);
+    auto decision = schedule({.state = copy,
+                              .eval = eval,
+                              .now = command.time(),
+                              .seed = std::hash<std::string>()(eval->id()),
+                              .queue = &queue});
     const Redactor redactor(resolver, *copy, request.write().auth_token());
+    if (request.explain() && decision.blocked && BatchQueue::takes(*decision.blocked)) {
+        const auto report = report_queue(
+            copy, evaluations->batch.entries(*copy, std::make_shared<model::Evaluation>(decision.eval)),
+            {[&](const std::string& ns) { return ns == job.namespace_() || redactor.can_read_jobs(ns); },
+             job.namespace_(), job.id()},
+            command.time());
+        if (!report.jobs().empty()) *response.mutable_queued() = report.jobs(0);
+    }
     redactor.redact_nodes(decision.eval);
     *response.mutable_annotations() = decision.eval.plan_annotations();
     *response.mutable_failed_tg_allocs() = decision.eval.failed_tg_allocs();
@@ -112,6 +137,7 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     keep_parent(*state, job);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(replica.config, *state, job.namespace_()));
+    model::set_default_gang_recovery(job, state->job(job.namespace_(), job.id()).get());
     note_unmet_requirements(*state, job,
                             Redactor(resolver, *state, request.write().auth_token()).can_read_nodes(), notes);
     cluster::JobValidateResponse response;
@@ -133,12 +159,13 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
 
 }  // namespace
 
-void register_job_plan_endpoints(Endpoints& e, DriverConfigs& driver_configs) {
+void register_job_plan_endpoints(Endpoints& e, DriverConfigs& driver_configs,
+                                 const DutyRef<Evaluations>& current_evaluations) {
     using namespace cluster;
     auto& replica = e.replica();
     auto& resolver = e.resolver();
-    e.inquire<JobPlanRequest, JobPlanResponse>("Job.Plan",
-                                               bind_handler(job_plan, replica, resolver, driver_configs));
+    e.inquire<JobPlanRequest, JobPlanResponse>(
+        "Job.Plan", bind_handler(job_plan, replica, resolver, driver_configs, current_evaluations));
     e.inquire<JobValidateRequest, JobValidateResponse>(
         "Job.Validate", bind_handler(job_validate, replica, resolver, driver_configs));
 }
