@@ -4,6 +4,7 @@
 #include "base/strings.h"
 #include "model/canonicalize.h"
 #include "model/feature_level.h"
+#include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/broker/plan_check.h"
 #include "server-lite/fsm/apply.h"
@@ -89,6 +90,7 @@ model::Job make_job(const JobId& id, const TaskSpec& request, int64_t members, i
     resources.set_memory_mb(std::max(request.memory_mb, kTaskMemoryMbMin));
     if (request.gpus > 0) request_gpus(*resources.add_devices(), request);
     model::canonicalize(job);
+    model::set_default_gang_recovery(job, nullptr);
     return job;
 }
 
