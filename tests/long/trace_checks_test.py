@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The trace reader rejects bad input, and the verifier rejects bad placements. traces.py runs this first."""
+"""The trace reader rejects bad input, and the verifier rejects bad placements. trace_placements.py runs this."""
 import tempfile
 import unittest
 from pathlib import Path
 
 from openb import Node, Task, TraceError, read_tasks
-from traces import verify
+from trace_placements import verify
 
 HEADER = b"cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec"
 HALF_GPU = Task(cpu_milli=1000, memory_mib=100, gpus=1, gpu_milli=500, models=())

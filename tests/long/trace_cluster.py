@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Submits a trace's nodes and tasks to a real server. No client stands behind a node, so allocations stay pending.
 
-`drover sim` cannot do this: its nodes are identical, share no GPUs, and it reports only totals.
+Unlike `drover sim`, this goes through the API and exposes each allocation.
 """
 import struct
 import subprocess

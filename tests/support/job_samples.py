@@ -29,7 +29,7 @@ FIELDS: Overrides = {
     "GangPolicy": {"Recovery": "together", "RequiredTopology": "${meta.block}", "PreferredTopology": ["${meta.rack}"]},
     "Job": {"Region": "global", "Namespace": "default", "Type": "service", "NodePool": "all",
             **omit("Multiregion", "Periodic", "ParameterizedJob", "Update", "Reschedule", "Migrate", "Payload",
-                   "Scheduler", "Gangs")},
+                   "Scheduler", "Dependencies", "Gangs")},
     "JobUILink": {"URL": "https://docs.example"},
     "LogConfig": omit("Enabled"),
     "MigrateStrategy": {"HealthCheck": "task_states", "HealthyDeadline": MINUTE},
@@ -88,6 +88,8 @@ def job_samples() -> list[dict[str, Any]]:
     return [sample("Job", FIELDS, ID="service"),
             sample("Job", FIELDS, ID="gang", TaskGroups=[member], Gangs=[sample("GangPolicy", FIELDS)]),
             sample("Job", FIELDS, ID="mesh", TaskGroups=mesh_groups()),
+            sample("Job", FIELDS, ID="first", Type="batch", TaskGroups=[batch]),
             sample("Job", FIELDS, ID="batch", Type="batch", TaskGroups=[batch],
+                   Dependencies=[sample("JobDependency", FIELDS, JobID="first", After="any")],
                    Periodic=sample("PeriodicConfig", FIELDS),
                    ParameterizedJob=sample("ParameterizedJobConfig", FIELDS))]
