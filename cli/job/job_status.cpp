@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // job status (and `status` without an id): the list of jobs, or all about one.
+#include <set>
+
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
@@ -49,6 +51,7 @@ class JobStatus {
     void show_notes(const JobFacts& facts);
     void show_deployment(const JobFacts& facts);
     void show_reschedules(const JobFacts& facts);
+    void show_gpu_placement(const JobFacts& facts);
     void title(std::string_view text) { in_.io.line("\n" + in_.io.bold(text)); }
 
     Invocation& in_;
@@ -318,6 +321,28 @@ void JobStatus::show_reschedules(const JobFacts& facts) {
     in_.io.line(table(rows));
 }
 
+// Explains the newest placement of a group that requests devices.
+void JobStatus::show_gpu_placement(const JobFacts& facts) {
+    std::set<std::string> groups;
+    for (const auto& group : facts.job.task_groups())
+        for (const auto& task : group.tasks())
+            if (!task.resources().devices().empty()) groups.insert(group.name());
+    const model::AllocationListStub* newest = nullptr;
+    for (const auto& stub : facts.allocs)
+        if (groups.contains(stub.task_group()) && (!newest || stub.create_index() > newest->create_index()))
+            newest = &stub;
+    if (!newest) return;
+    model::Allocation alloc;  // may have been garbage collected since it was listed
+    if (!client_.get_message("/v1/allocation/" + newest->id(), alloc,
+                             {{"namespace", facts.job.namespace_()}}) ||
+        !alloc.metrics().has_gpu_fragmentation())
+        return;
+    title("Latest GPU Placement");
+    in_.io.line(fmt::format(
+        "{} was placed on {}. For the node scores, run: drover alloc status -verbose {}\n{}", alloc.name(),
+        alloc.node_name(), limit_id(alloc.id(), length_), fragmentation_text(alloc.metrics())));
+}
+
 int JobStatus::show(const JobName& name) {
     if (json()) {
         Error error;
@@ -340,6 +365,7 @@ int JobStatus::show(const JobName& name) {
             show_failures(facts);
             show_reschedules(facts);
             show_deployment(facts);
+            show_gpu_placement(facts);
             title("Allocations");
             in_.io.line(allocs_table(facts.allocs, {verbose_, in_.io.clock()}));
         }

@@ -215,7 +215,20 @@ std::string scores_table(const model::AllocationMetric& metrics) {
         row.push_back(format_float(node.norm_score()));
         rows.push_back(std::move(row));
     }
-    return table(rows);
+    if (!metrics.has_gpu_fragmentation()) return table(rows);
+    return fmt::format("{}\n\n{}", table(rows), fragmentation_text(metrics));
+}
+
+std::string fragmentation_text(const model::AllocationMetric& metrics) {
+    const auto& gpus = metrics.gpu_fragmentation();
+    const auto basis =
+        gpus.samples() == 0
+            ? std::string("assuming that each GPU needs an equal part of the node")
+            : fmt::format("estimated from {} GPU request{}", gpus.samples(), gpus.samples() == 1 ? "" : "s");
+    return fmt::format(
+        "Free GPUs on the node after this placement: {:g}, of which {:g} stranded ({:g} before).\n"
+        "Stranded capacity is what typical requests cannot use, {}.",
+        gpus.free(), gpus.stranded_after(), gpus.stranded_before(), basis);
 }
 
 std::string waits_for(const model::Evaluation& eval) {

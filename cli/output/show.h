@@ -49,6 +49,8 @@ std::string next_launch_text(const model::PeriodicConfig& periodic, int64_t now_
 
 // The best nodes, the best first, with each part of their scores.
 std::string scores_table(const model::AllocationMetric& metrics);
+// Describes how a placement changed the stranded GPU capacity of its node.
+std::string fragmentation_text(const model::AllocationMetric& metrics);
 
 // `waiting for additional capacity to place remainder`, or for its quota.
 std::string waits_for(const model::Evaluation& eval);

@@ -4,6 +4,7 @@
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/request_mix.h"
 
 namespace drover::server {
 namespace {
@@ -196,6 +197,8 @@ Status StateReader::put(ParsedRecord& record) {
         if (takes_quota(alloc))
             quota_uses_[record.with_resources->namespace_()].add(
                 QuotaUse(record.with_resources->allocated_resources()));
+        if (holds_resources(alloc))
+            count_requests(state_.request_mix, alloc, record.with_resources->allocated_resources(), 1);
         rows_.of<T>().push_back(std::move(record.alloc));
     } else {
         using Row = typename T::Row;

@@ -6,6 +6,7 @@
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/request_mix.h"
 
 namespace drover::server {
 namespace {
@@ -291,6 +292,7 @@ StateWriter::OnNode& StateWriter::on_node(std::string_view node_id) {
 // What an allocation was given stays the same for its life.
 void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* after,
                                   const model::Allocation* given) {
+    if (before && after) recount_requests(s_.request_mix, *before, *after);
     const auto change = [&](bool (*has)(const AllocRecord&)) {
         return static_cast<int>(after && has(*after)) - static_cast<int>(before && has(*before));
     };
@@ -299,6 +301,8 @@ void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* 
     std::optional<model::Allocation> parsed;
     if (!given) given = &parsed.emplace((after ? after : before)->alloc.without(kAllocMetrics | kAllocTasks));
     if (of_node != 0) (of_node > 0 ? add_usage : subtract_usage)(*on_node(given->node_id()).usage, *given);
+    if (of_node != 0)
+        count_requests(s_.request_mix, of_node > 0 ? *after : *before, given->allocated_resources(), of_node);
     if (of_quota == 0) return;
     auto [found, fresh] = quota_use_.try_emplace(given->namespace_());
     if (fresh) found->second = s_.quota_use_of(given->namespace_());

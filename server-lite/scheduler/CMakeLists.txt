@@ -9,6 +9,7 @@ drover_server_module(LIBS re2
     disconnect.cpp
     feasible.cpp
     fit.cpp
+    fragmentation.cpp
     forecast.cpp
     gang_ranks.cpp
     gang_recovery.cpp
@@ -22,6 +23,7 @@ drover_server_module(LIBS re2
     node_cache.cpp
     node_ranking.cpp
     place.cpp
+    place_devices.cpp
     place_domain.cpp
     place_evict.cpp
     place_explain.cpp

@@ -22,7 +22,7 @@ std::string Placer::assign(const GroupView& v, const Column& column, const NodeU
                            model::AllocatedResources& out) {
     auto why = assign_ports(v, *column.node, usage, out);
     if (!why.empty() || v.hardware.tasks.empty()) return why;
-    const auto offer = offer_hardware(v.hardware, *column.hardware, usage, &why);
+    const auto offer = choose_hardware(v, column, usage, why);
     if (!offer) return why;
     offer->put(v.hardware, *column.hardware, usage, out);
     for (auto& [name, task] : *out.mutable_tasks())

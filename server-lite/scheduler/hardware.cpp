@@ -4,8 +4,34 @@
 #include "model/devices.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/fit.h"
+#include "server-lite/state/request_mix.h"
 
 namespace drover::server {
+namespace {
+
+size_t device_model_hash(const model::NodeDeviceResource& group) {
+    const std::hash<std::string> hash;
+    size_t sum = hash(device_key(group, group.sharing().SerializeAsString()));
+    for (const auto& [name, value] : group.attributes())
+        sum += hash(pair_key(name, value.SerializeAsString()));
+    return sum;
+}
+
+void resolve_device_links(std::vector<Hardware::Device>& devices) {
+    constexpr size_t kDevicesMax = 256;  // the result is quadratic in size
+    if (devices.size() > kDevicesMax) return;
+    for (auto& device : devices) {
+        const auto& links = device.info->locality().links();
+        if (links.empty()) continue;
+        for (const auto& peer : devices) {
+            const auto found = links.find(peer.info->id());
+            device.links.push_back(static_cast<uint8_t>(
+                found == links.end() ? 0 : std::min<uint32_t>(found->second, UINT8_MAX)));
+        }
+    }
+}
+
+}  // namespace
 
 int64_t device_memory_mb(const model::NodeDeviceResource& group) {
     const auto found = group.attributes().find("memory");
@@ -51,8 +77,11 @@ Hardware hardware_of(const model::Node& node) {
                                    place.has_numa_node() ? static_cast<int>(place.numa_node()) : only,
                                    number(place.pci_switch())});
         }
-        out.groups.push_back({&group, first, out.devices.size(), device_memory_mb(group), true});
+        out.groups.push_back({&group, first, out.devices.size(), device_memory_mb(group), true,
+                              group.type() == kGpuDeviceType, device_model_hash(group)});
+        if (out.groups.back().gpu) out.gpus += out.devices.size() - first;
     }
+    resolve_device_links(out.devices);
     for (auto& group : out.groups)
         for (const auto& device : group.info->instances())
             group.whole_cards &= on_card[device.locality().pci_bus_id()] < 2;

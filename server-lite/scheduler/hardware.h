@@ -20,12 +20,17 @@ struct Hardware {
         std::string key;  // key in NodeUsage::devices
         const model::NodeDevice* info;
         int link, numa, pci_switch;  // equal for devices that share that link group, NUMA node or switch
+        // The number of direct links to each of `devices`. If it is empty, the device is directly linked to
+        // its whole link group.
+        std::vector<uint8_t> links = {};
     };
     struct Group {
         const model::NodeDeviceResource* info;
         size_t first, end;  // index range in `devices`
         int64_t memory_mb;  // per device; 0 if unknown
         bool whole_cards;   // false for MIG instances
+        bool gpu;
+        size_t model_hash;  // equal for groups with the same name, attributes and sharing settings
     };
     struct NumaNode {
         int id;
@@ -35,6 +40,7 @@ struct Hardware {
     std::vector<Device> devices;
     std::vector<Group> groups;
     std::vector<NumaNode> numa_nodes;  // never empty
+    size_t gpus = 0;                   // the number of devices that are GPUs
 
     // Returns each device's free share, out of kDeviceParts. It is 0 if the device is unhealthy, or if a task
     // holds its card under an ID that the node no longer reports because the card was repartitioned.

@@ -15,23 +15,27 @@ bool is_last_resort(const HardwareRequest::Option& option, const Hardware::Group
 }
 
 // A backtracking search. It tries each NUMA node for each task that wants one, and then assigns devices: the
-// most constrained request goes first, and each takes the first group with enough free devices.
+// most constrained request goes first, and each takes the first group with enough free devices. Once
+// everything fits, it tries to move the devices of each task closer together.
 class HardwareSearch {
  public:
-    HardwareSearch(const HardwareRequest& ask, const Hardware& hardware, const NodeUsage& usage)
+    HardwareSearch(const HardwareRequest& ask, const Hardware& hardware, const NodeUsage& usage,
+                   const RemainderCost& cost)
         : ask_(ask),
           hardware_(hardware),
           usage_(usage),
+          cost_(cost),
           before_(hardware.free_parts(usage)),
           parts_(before_) {
         offer_.bindings.resize(ask.tasks.size());
         offer_.devices.resize(ask.device_requests.size());
         for (size_t at = 0; at < ask.device_requests.size(); ++at) order_.push_back(step_for(at));
         if (order_.size() > 1)
-            std::ranges::stable_sort(order_, {}, [&ask](const Step& step) {
-                return std::pair(
+            std::ranges::stable_sort(order_, {}, [&](const Step& step) {
+                const bool gpu = !step.choices.empty() && hardware.groups[step.choices[0].group].gpu;
+                return std::tuple(
                     !picks_instances(*ask.device_requests[step.device_request].options[0].request),
-                    step.choices.size());
+                    step.choices.size(), !gpu);
             });
         for (const auto& task : ask.tasks) cores_needed_ += task.cores;
         if (cores_needed_ > 0)
@@ -41,9 +45,13 @@ class HardwareSearch {
 
     std::optional<HardwareOffer> run(std::string* lacks) {
         if (cores_needed_ <= cores_.size()) bind_numa(0);
-        if (best_) return finished(std::move(*best_));
-        if (!lacks) return std::nullopt;
         steps_ = 0;
+        if (best_) {
+            for (size_t task = 0; task < ask_.tasks.size(); ++task)
+                if (ask_.tasks[task].info->resources().devices_size() > 1) gather(task);
+            return finished(std::move(*best_));
+        }
+        if (!lacks) return std::nullopt;
         *lacks = cores_needed_ == 0 || !assign_devices(0) ? kNoDevices
                  : cores_needed_ > cores_.size()          ? "cores"
                                                           : kNoNumaNode;
@@ -114,13 +122,79 @@ class HardwareSearch {
         --offer_.scattered;
     }
 
-    void try_devices() {
+    // Returns true if the result is the best so far.
+    bool try_devices() {
+        const auto rank = [](const HardwareOffer& offer) {
+            return std::tuple(offer.otherwise, offer.scattered, -offer.matched, -offer.locality);
+        };
         offer_.otherwise = 0;
         offer_.matched = offer_.locality = 0;
-        if (assign_devices(0) && (!best_ || std::pair(offer_.otherwise, offer_.scattered) <
-                                                std::pair(best_->otherwise, best_->scattered)))
-            best_ = offer_;
+        const bool better = assign_devices(0) && (!best_ || rank(offer_) < rank(*best_));
+        if (better) best_ = offer_;
         parts_ = before_;
+        return better;
+    }
+
+    // Repeats the assignment with the task's devices drawn to each other, and then to each PCI switch and
+    // NUMA node, because the best GPUs by themselves may have no free adapter nearby.
+    void gather(size_t task) {
+        offer_ = *best_;
+        domains_.resize(ask_.tasks.size());
+        const auto attempt = [&](const DeviceDomain& domain) {
+            if (best_->locality >= 1) return;
+            const auto previous = std::exchange(domains_[task], domain);
+            if (!try_devices()) domains_[task] = previous;
+        };
+        attempt({});
+        if (best_->locality < 1)
+            for (const auto& domain : mixed_domains(hardware_, before_)) attempt(domain);
+    }
+
+    // Keeps the candidates on which a share of `parts` costs the least.
+    void keep_cheapest(std::vector<size_t>& candidates, int64_t parts) {
+        constexpr double kTolerance = 1e-6;
+        std::ranges::sort(candidates, {}, [this](size_t at) { return std::pair(parts_[at], at); });
+        if (parts_[candidates.front()] == parts_[candidates.back()]) return;
+        double lowest = std::numeric_limits<double>::infinity();
+        int64_t best = 0, previous = 0;
+        for (const size_t at : candidates) {
+            if (std::exchange(previous, parts_[at]) == parts_[at]) continue;
+            parts_[at] -= parts;
+            const double cost = cost_(parts_);
+            parts_[at] += parts;
+            if (cost < lowest - kTolerance) std::tie(lowest, best) = std::pair(cost, parts_[at]);
+        }
+        std::erase_if(candidates, [&](size_t at) { return parts_[at] != best; });
+    }
+
+    bool needed_after(size_t step, size_t group) const {
+        return std::ranges::any_of(std::span(order_).subspan(step + 1), [group](const Step& later) {
+            return std::ranges::count(later.choices, group, &Choice::group) > 0;
+        });
+    }
+
+    // Reduces `candidates` to `count` devices, and returns their locality score.
+    double pick(size_t step, const Choice& choice, std::vector<size_t>& candidates, size_t count) {
+        const size_t task = ask_.device_requests[order_[step].device_request].task;
+        std::vector<size_t> others;  // the devices of the task's earlier blocks
+        for (const auto& earlier : std::span(order_).first(step))
+            if (ask_.device_requests[earlier.device_request].task == task)
+                std::ranges::copy(offer_.devices[earlier.device_request].indexes, std::back_inserter(others));
+        const bool gathers = !domains_.empty() && domains_[task], gpu = hardware_.groups[choice.group].gpu;
+        if (gathers) prefer_domain(hardware_, *domains_[task], candidates, count);
+        // The cheapest GPU may be one that a later request needs. The fullest leaves that request the most.
+        if (cost_ && gpu && choice.share > 0 && count == 1 && !needed_after(step, choice.group))
+            keep_cheapest(candidates, device_parts(choice.share));
+        if (others.empty()) return choose_devices(hardware_, parts_, candidates, count);
+        if (gpu && count > 1) {
+            const double among = choose_devices(hardware_, parts_, candidates, count);
+            return (among + device_proximity(hardware_, candidates, others)) / 2;
+        }
+        if (gathers)
+            choose_devices_near(hardware_, parts_, others, candidates, count);
+        else
+            choose_devices(hardware_, parts_, candidates, count);
+        return (1 + device_proximity(hardware_, candidates, others)) / 2;
     }
 
     bool assign_devices(size_t next) {
@@ -134,6 +208,7 @@ class HardwareSearch {
             const auto& group = hardware_.groups[choice.group];
             const int64_t parts = device_parts(choice.share);
             std::vector<size_t> indexes;
+            indexes.reserve(group.end - group.first);
             for (size_t at = group.first; at < group.end; ++at) {
                 const auto& device = hardware_.devices[at];
                 if (parts_[at] >= parts && (numa == Hardware::kUnknown || device.numa == numa) &&
@@ -141,17 +216,18 @@ class HardwareSearch {
                     indexes.push_back(at);
             }
             if (indexes.size() < device_count(request)) continue;
-            const double locality = choose_devices(hardware_, parts_, indexes, device_count(request));
-            for (const size_t at : indexes) parts_[at] -= parts;
+            double locality = pick(next, choice, indexes, device_count(request));
+            if (is_last_resort(device_request.options[choice.option], group)) locality = -5;
+            auto& given = offer_.devices[order_[next].device_request];
+            given = {choice.option, choice.group, std::move(indexes), choice.share};
+            for (const size_t at : given.indexes) parts_[at] -= parts;
             if (assign_devices(next + 1)) {
-                offer_.devices[order_[next].device_request] = {choice.option, choice.group,
-                                                               std::move(indexes), choice.share};
                 offer_.otherwise += choice.option;
                 offer_.matched += choice.affinity;
                 offer_.locality += locality / static_cast<double>(order_.size());
                 return true;
             }
-            for (const size_t at : indexes) parts_[at] += parts;
+            for (const size_t at : given.indexes) parts_[at] += parts;
         }
         return false;
     }
@@ -168,7 +244,6 @@ class HardwareSearch {
         if (group.whole_cards && free == all && left >= kDeviceParts) out -= 1;
         if (given.share > 0 && before_[given.indexes[0]] == kDeviceParts)
             out -= 0.5;  // penalize taking a share of a device that is still completely free
-        if (is_last_resort(option, group)) out -= 5;
         // Penalize taking a larger device than needed, unless the job states a preference through affinities.
         // This penalty outweighs the bin-packing terms above.
         if (given.share == 0 && option.smallest_mb > 0 && group.memory_mb > option.smallest_mb &&
@@ -184,18 +259,23 @@ class HardwareSearch {
                              static_cast<double>(offer.devices.size());
             if (!given.indexes.empty())
                 offer.bindings[ask_.device_requests[i].task].near = hardware_.devices[given.indexes[0]].numa;
+            for (const size_t at : given.indexes) parts_[at] -= device_parts(given.share);
         }
+        offer.free_before = std::move(before_);
+        offer.free_after = std::move(parts_);
         return offer;
     }
 
     const HardwareRequest& ask_;
     const Hardware& hardware_;
     const NodeUsage& usage_;
-    const std::vector<int64_t> before_;
+    const RemainderCost& cost_;
+    std::vector<int64_t> before_;
     std::vector<int64_t> parts_;
     std::vector<Hardware::Core> cores_;  // the free cores
     size_t cores_needed_ = 0;
     std::vector<Step> order_;
+    std::vector<std::optional<DeviceDomain>> domains_;  // per task; set by gather()
     HardwareOffer offer_;
     std::optional<HardwareOffer> best_;
     int steps_ = 0;
@@ -248,8 +328,9 @@ std::optional<double> share_of(const HardwareRequest::Option& option, const mode
 }
 
 std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Hardware& hardware,
-                                            const NodeUsage& usage, std::string* lacks) {
-    return HardwareSearch(ask, hardware, usage).run(lacks);
+                                            const NodeUsage& usage, std::string* lacks,
+                                            const RemainderCost& cost) {
+    return HardwareSearch(ask, hardware, usage, cost).run(lacks);
 }
 
 void HardwareOffer::put(const HardwareRequest& ask, const Hardware& hardware, const NodeUsage& usage,

@@ -2,7 +2,9 @@
 // Selects the cores and devices of a node for a task group. Used for feasibility (feasible.cpp), scoring
 // (place.cpp) and assignment (assign.cpp). Pure.
 #pragma once
+#include <functional>
 #include <optional>
+#include <span>
 
 #include "server-lite/scheduler/hardware.h"
 
@@ -49,11 +51,13 @@ struct HardwareOffer {
     size_t otherwise = 0;
     size_t scattered = 0;  // number of tasks that prefer one NUMA node but do not get it
     double matched = 0;    // total weight of the matching device affinities
-    // How close together the devices are, from 0 to 1; averaged over requests.
+    // How close together the devices are, from 0 to 1; averaged over requests. It is negative for several MIG
+    // instances.
     double locality = 0;
     // The device bin-packing score, averaged over the device requests. It is up to 0.5 for filling the node's
     // devices, and negative for partly filling an unused machine or for taking a larger device than needed.
     double packing = 0;
+    std::vector<int64_t> free_before, free_after;  // Hardware::free_parts() without and with this offer
 
     // Writes the offer to `out`. Specific cores are chosen only here, because ranking nodes does not need
     // them.
@@ -64,11 +68,16 @@ struct HardwareOffer {
 inline constexpr char kNoDevices[] = "devices: no devices match request";
 inline constexpr char kNoNumaNode[] = "numa-cores";
 
+// Rates the free parts that a choice of devices would leave. Lower is better.
+using RemainderCost = std::function<double(std::span<const int64_t>)>;
+
 // Selects cores and devices on one node. All devices of a request come from one device group: the one with
 // the highest affinity and then the least memory, unless another request needs that group. If nothing fits,
-// returns nullopt and sets `lacks` to "cores", kNoDevices or kNoNumaNode.
+// returns nullopt and sets `lacks` to "cores", kNoDevices or kNoNumaNode. A share of a GPU goes where `cost`
+// is lowest, and then to the fullest GPU.
 std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Hardware& hardware,
-                                            const NodeUsage& usage, std::string* lacks = nullptr);
+                                            const NodeUsage& usage, std::string* lacks = nullptr,
+                                            const RemainderCost& cost = {});
 
 // Returns the fraction of each device in `group` that the request `option` needs, or 0 if it needs whole
 // devices. Returns nullopt if the group's devices do not match the request.

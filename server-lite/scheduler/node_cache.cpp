@@ -51,6 +51,7 @@ NodeCache updated_cache(const NodeCache& last, const State& state) {
             out.entries.push_back({node, node->id(), model::available(*node), node->node_max_allocs(),
                                    kind_of(kind_key(*node), *node),
                                    std::make_shared<const Hardware>(hardware_of(*node))});
+            out.entries.back().has_gpus = out.entries.back().hardware->gpus > 0;
         }
     });
     return out;

@@ -17,6 +17,7 @@ struct NodeCache {
         int64_t allocs_max = 0;
         size_t kind = 0;
         std::shared_ptr<const Hardware> hardware;
+        bool has_gpus = false;  // saves reading `hardware`
     };
     // Nodes of one kind agree in class, datacenter, pool, readiness, healthy drivers, network modes, the
     // number and sharing of healthy devices, and whether they have a default address.

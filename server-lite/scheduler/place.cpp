@@ -4,7 +4,6 @@
 #include <cmath>
 #include <numeric>
 
-#include "base/clock.h"
 #include "base/strings.h"
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
@@ -15,19 +14,6 @@
 #include "server-lite/state/node_pools.h"
 
 namespace drover::server {
-
-namespace {
-
-// From 0 to 1.5, when the node's device tasks have run for 64 hours together. A GPU task that has run long is
-// likely to go on, and a machine is whole only when the last has ended: a new task does least harm where
-// there are many old ones. The ages say more about that than how full the node is, so they weigh more.
-double settledness(const NodeUsage& usage, int64_t now) {
-    int64_t minutes = 0;
-    for (const int64_t since : usage.devices_since) minutes += std::max<int64_t>(0, now - since) / kMinute;
-    return 1.5 * std::min(1.0, std::log2(1 + static_cast<double>(minutes) / 30) / 7);
-}
-
-}  // namespace
 
 uint64_t Seeded::next() {
     uint64_t z = (state_ += 0x9e3779b97f4a7c15ull);
@@ -73,8 +59,8 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
         by_id_[at] = {entry.id, columns_.size()};
         // The NodeCache's count of owners is in the cache, that of each node is not.
         nodes_.emplace_back(cache, entry.node.get());
-        columns_.push_back(
-            {nodes_.back(), entry.available, entry.allocs_max, entry.kind, entry.hardware.get(), idle});
+        columns_.push_back({nodes_.back(), entry.available, entry.allocs_max, entry.kind,
+                            entry.hardware.get(), idle, entry.has_gpus});
     }
     auto next = by_id_.begin();
     state.usage.each([&](std::string_view id, const UsagePtr& usage) {
@@ -171,6 +157,7 @@ void Placer::describe_hardware(GroupView& v) const {
     v.hardware = HardwareRequest::of(*v.group);
     for (const auto& task : v.hardware.tasks) v.prefers_numa |= task.numa == HardwareRequest::Numa::Prefer;
     for (auto& wish : v.hardware.device_requests) {
+        v.several_devices |= v.hardware.tasks[wish.task].info->resources().devices_size() > 1;
         double weights = 0;
         for (auto& option : wish.options) {
             weights = std::max(weights, device_affinity_weight(*option.request));
@@ -213,13 +200,10 @@ Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUs
     }
     Room out;
     if (!v.hardware.tasks.empty() && !(updated && device_plugin_down(*column.node, *updated->alloc))) {
-        out.hardware = offer_hardware(v.hardware, *column.hardware, usage, &out.exhausted);
+        out.hardware = choose_hardware(v, column, usage, out.exhausted);
         if (!out.hardware) return out;
     }
-    model::Comparable total = usage.used;
-    total.add(v.need);
-    if (v.cores > 0) total.cpu += v.cores * mhz_per_core(*column.node);
-    out.exhausted = column.available.exhausted_by(total);
+    out.exhausted = column.available.exhausted_by(v.added_to(usage, column));
     return out;
 }
 
@@ -228,28 +212,30 @@ Placer::Scored Placer::score(const GroupView& v, const Column& column, const Nod
     Room space = room(v, column, usage);
     s.lacks = std::move(space.exhausted);
     if (!s.lacks.empty()) return s;
-    model::Comparable total = usage.used;
-    total.add(v.need);
-    if (v.cores > 0) total.cpu += v.cores * mhz_per_core(*column.node);
+    const auto total = v.added_to(usage, column);
     const auto append = [&](double value) {
         s.sum += value;
         ++s.parts;
     };
-    append(s.binpack = spread_algorithm_ ? model::score_spread(column.available, total)
-                                         : model::score_binpack(column.available, total));
+    s.binpack = spread_algorithm_ ? model::score_spread(column.available, total)
+                                  : model::score_binpack(column.available, total);
+    if (const auto same = column.job_groups.find(v.group->name()); same != column.job_groups.end()) {
+        const auto desired = static_cast<double>(std::max<int64_t>(1, v.group->count()));
+        s.anti_affinity = -static_cast<double>(same->second + 1) / desired;
+    }
+    if (!spread_algorithm_ && (column.has_gpus || !v.hardware.device_requests.empty())) {
+        append(score_packing(v, column, usage, space, s));
+    } else {
+        append(s.binpack);
+        if (s.anti_affinity != 0) append(s.anti_affinity);
+    }
     if (const auto& offer = space.hardware) {
         if (v.device_weights > 0) append(s.devices = offer->matched / v.device_weights);
         if (v.several_devices) append(s.locality = static_cast<float>(offer->locality));
         if (v.prefers_numa) append(s.numa = offer->scattered == 0 ? 1 : 0);
-        if (!offer->devices.empty() && !spread_algorithm_)
-            append(s.packing = static_cast<float>(offer->packing + settledness(usage, now_)));
         // Each step down a list of wishes costs more than all other parts together can give.
         if (offer->otherwise > 0)
             s.otherwise = -4 * std::pow(3.0f, static_cast<float>(std::min<size_t>(offer->otherwise, 12)));
-    }
-    if (const auto same = column.job_groups.find(v.group->name()); same != column.job_groups.end()) {
-        const auto desired = static_cast<double>(std::max<int64_t>(1, v.group->count()));
-        append(s.anti_affinity = -static_cast<double>(same->second + 1) / desired);
     }
     if (!v.affinities.empty()) {
         double matched = 0;

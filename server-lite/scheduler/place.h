@@ -19,6 +19,7 @@
 
 namespace drover::server {
 
+class Fragmentation;
 struct NodeCache;
 
 // splitmix64: the scheduler's only source of chance.
@@ -121,6 +122,16 @@ class Placer {
     Room room(const GroupView& group, const Column& column, const NodeUsage& usage,
               const AllocRecord* updated = nullptr) const;
     Scored score(const GroupView& group, const Column& column, const NodeUsage& usage) const;
+
+    // place_devices.cpp: device choice and GPU fragmentation
+    Fragmentation& fragmentation(const GroupView& group) const;
+    std::optional<HardwareOffer> choose_hardware(const GroupView& group, const Column& column,
+                                                 const NodeUsage& usage, std::string& lacks) const;
+    // Returns the component that replaces `scored`'s binpack and anti-affinity where devices are involved.
+    double score_packing(const GroupView& group, const Column& column, const NodeUsage& usage,
+                         const Room& space, Scored& scored) const;
+    void note_fragmentation(const GroupView& group, const Scored& scored,
+                            model::AllocationMetric& metric) const;
 
     // place_rank.cpp: all nodes in order
     Ranking& ranking(GroupView& group);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The inside of Placer, shared by the files that place.h names. Nobody else includes it.
 #pragma once
+#include "server-lite/scheduler/fragmentation.h"
 #include "server-lite/scheduler/node_ranking.h"
 #include "server-lite/scheduler/place.h"
 #include "server-lite/scheduler/spread.h"
@@ -24,6 +25,7 @@ struct Placer::Column {
     size_t kind;                                // in the NodeCache; only of those that take something new
     const Hardware* hardware;                   // of the NodeCache
     const NodeUsage* usage;                     // with the plan so far
+    bool has_gpus = false;
     std::map<std::string, int64_t> job_groups = {};  // allocations of this job, by group
     std::unique_ptr<NodeUsage> own_usage = nullptr;  // for the few nodes on which the plan does something
     bool reserved = false;                           // `usage` includes another job's reservation
@@ -53,6 +55,8 @@ struct Placer::Scored {
     float locality = 0, packing = 0, numa = 0, otherwise = 0;  // of cores and devices; see HardwareOffer
     double sum = 0;                                            // of those that count
     int parts = 0;                                             // how many do
+    float stranded_before = 0, stranded_after = 0, free_gpus = 0;  // see model::GpuFragmentation
+    bool packs_devices = false;                                    // Placer::score_packing() was used
 };
 
 // The mean of the parts that count.
@@ -110,6 +114,7 @@ struct Placer::GroupView {
     int64_t cores = 0;
     std::vector<const model::Port*> static_ports;
     HardwareRequest hardware;
+    mutable std::unique_ptr<Fragmentation> fragmentation;  // see Placer::fragmentation()
     bool several_devices = false, prefers_numa = false;  // whether those parts of a score count
     double device_weights = 0;  // of all affinities of the devices asked for
     std::vector<const model::Affinity*> affinities;
@@ -124,6 +129,14 @@ struct Placer::GroupView {
     };
     std::vector<Property> properties;
     size_t changes_seen = 0;  // of Placer::changes_
+
+    // Returns what the node would use with one more allocation of the group.
+    model::Comparable added_to(const NodeUsage& usage, const Column& column) const {
+        model::Comparable total = usage.used;
+        total.add(need);
+        if (cores > 0) total.cpu += cores * mhz_per_core(*column.node);
+        return total;
+    }
 };
 
 }  // namespace drover::server

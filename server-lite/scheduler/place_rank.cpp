@@ -81,7 +81,7 @@ void Placer::rank(size_t at, Scored scored) {
     count(r.scored[at], -1);
     count(scored, 1);
     if (scored.lacks.empty())
-        r.order.put(at, 2 * r.kind[at] + (scored.anti_affinity != 0), scored.sum);
+        r.order.put(at, 2 * r.kind[at] + (scored.anti_affinity != 0 && !scored.packs_devices), scored.sum);
     else
         r.order.remove(at);
     r.scored[at] = std::move(scored);

@@ -117,13 +117,17 @@ void Placer::note_score(const PlaceRequest& request, GroupView& v, const Column&
     part(ScorePart::Binpack, s.binpack);
     if (v.device_weights > 0) part(ScorePart::Devices, s.devices);
     if (v.several_devices) part(ScorePart::DeviceLocality, s.locality);
-    if (!v.hardware.device_requests.empty() && !spread_algorithm_) part(ScorePart::DevicePacking, s.packing);
+    if (s.packs_devices) part(ScorePart::DevicePacking, s.packing);
     if (s.otherwise != 0) part(ScorePart::DeviceOtherwise, s.otherwise);
     if (v.prefers_numa) part(ScorePart::Numa, s.numa);
     part(ScorePart::JobAntiAffinity, s.anti_affinity);
     part(ScorePart::ReschedulePenalty, penalty ? -1 : 0);
     part(ScorePart::NodeAffinity, s.affinity);
     if (!v.spreads.empty()) part(ScorePart::Spread, spread);
+    if (!s.packs_devices || !column.has_gpus) return;
+    part(ScorePart::GpuFragmentation, fragmentation_score(s.stranded_after - s.stranded_before));
+    const bool selected = metric.packed_scores().node_ids_size() == 1;  // the selected node is noted first
+    if (selected) note_fragmentation(v, s, metric);
 }
 
 }  // namespace drover::server

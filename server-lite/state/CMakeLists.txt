@@ -11,6 +11,7 @@ drover_server_module(
     job_health.cpp
     namespaces.cpp
     node_pools.cpp
+    request_mix.cpp
     scores.cpp
     state.cpp
     state_store.cpp
