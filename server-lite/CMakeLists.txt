@@ -54,6 +54,7 @@ drover_test(NAME server_leader PCH SERVER DEPS server-lite simulation jobspec
 drover_test(NAME server_parts PCH SERVER DEPS server-lite simulation
   SRCS
     auth/login/claims_test.cpp
+    broker/batch_queue_test.cpp
     broker/eval_broker_test.cpp
     broker/plan_throttle_test.cpp
     fsm/fsm_test.cpp

@@ -155,10 +155,14 @@ class Access(unittest.TestCase):
             evicted = next(line for line in events if b'"evict"' in line)
         self.assertNotIn(high["ID"].encode(), evicted)
 
-        run("high", "first", "batch", 50)
+        run("high", "first", "batch", 51)
         run("low", "second", "batch", 50)
         wait_for("both in the queue", lambda: place(self.management, "low", "second") == [(2, 2)])
         self.assertEqual(place(tokens["low"], "low", "second"), [(1, 1)])
+        self.assertIn('"high"', self.cli(self.management, "queue", "-json", ok=True).stdout)
+        queue = get(tokens["low"], "/v1/queue?namespace=*")
+        self.assertEqual([(one["JobID"], one["Position"]) for one in queue["Jobs"]], [("second", 1)])
+        self.assertEqual([one["Namespace"] for one in queue["Namespaces"]], ["low"])
 
     def test_roles_and_invalid_input(self) -> None:
         wrong = self.cli(self.management, "acl", "policy", "apply", "typo", "-",

@@ -265,9 +265,37 @@ class FullNode(OnOneAgent):
             agent.cli("job", "stop", "-detach", before)
             agent.wait_running(name, 1)
 
-    def test_a_blocked_gang_reserves_no_capacity(self) -> None:
+    def test_reservations_are_explained_and_can_be_turned_off(self) -> None:
+        agent, hour = self.agent, 3600 * 10**9
+        node = agent.get("/v1/node/" + agent.get("/v1/nodes")[0]["ID"])
+
+        def part(name: str, percent: int, hours: int) -> dict[str, Any]:
+            cpu = node["NodeResources"]["Cpu"]["CpuShares"] * percent // 100
+            return job(name, [task(Resources={"CPU": cpu, "MemoryMB": 16})], "batch", MaxRunDuration=hours * hour)
+
+        agent.run_job(part("holder", 40, 2))
+        agent.wait_running("holder", 1)
+        agent.run_job(part("wide", 90, 3))
+        wait_for("a reservation", lambda: [one["ReservedNodes"] for one in agent.get("/v1/queue")["Jobs"]] == [1])
+        self.assertRegex(agent.cli("queue").stdout, r"1 +wide +default +50 +1 .* 1 node +(1h59m|2h).* capacity")
+        self.assertRegex(agent.cli("job", "status", "wide").stdout, r"Expected start: .*\n.*reserved for it on 1 node")
+        path = agent.job_file(json.dumps(part("long", 20, 3)), "long.json")
+        planned = agent.cli("job", "plan", "-json", "-explain", path, ok=False).stdout
+        self.assertIn("reserved for a job ahead in the queue", planned)
+        self.assertRegex(planned, r"place 2 in the queue.*\nExpected start: .*\((4h59m|5h)")
+        agent.run_job(part("long", 20, 3))
+        agent.run_job(part("short", 20, 1))
+        agent.wait_running("short", 1)
+        wait_for("the long job waits", lambda: self.places("long") == [2])
+
+        refused = agent.cli("operator", "scheduler", "set-config", "-batch-queue-order=lifo", ok=False)
+        self.assertIn("expected fair-share or fifo", refused.stderr)
+        agent.cli("operator", "scheduler", "set-config", "-batch-queue-order=fifo")
+        agent.wait_running("long", 1)
+
+    def test_a_gang_that_can_never_fit_reserves_no_capacity(self) -> None:
         self.agent.run_job(large("ring", count=2, Gang="all"))
-        wait_for("it waits", lambda: self.places("ring") == [1])
+        wait_for("it waits", lambda: "can never fit" in self.agent.cli("job", "status", "ring").stdout)
         self.assertIn("room for 1 of its 2 allocations", self.agent.cli("job", "status", "ring").stdout)
         self.agent.run_job(large("single"))
         self.agent.wait_running("single", 1)

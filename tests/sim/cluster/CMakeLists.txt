@@ -7,6 +7,7 @@ drover_test(NAME cluster_sim LABEL sim PCH SERVER TIMEOUT 900 DEPS server-lite s
     follower_workers_test.cpp
     gang_checks.cpp
     gangs_test.cpp
+    reservations_test.cpp
     simulation_test.cpp
 )
 drover_test_entry(NAME cluster_sim_long LABEL long COMMAND $<TARGET_FILE:cluster_sim_test> PROCESSORS 2 TIMEOUT 7200

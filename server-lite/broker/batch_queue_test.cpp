@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tests the batch queue together with the real scheduler, on simulated time.
+#include <gtest/gtest.h>
+
+#include "server-lite/replay/cluster.h"
+
+namespace drover::server::replay {
+namespace {
+
+// Nodes of four GPUs. Job IDs are unique across teams.
+class QueueScenario {
+ public:
+    explicit QueueScenario(size_t nodes, const std::string& order = "",
+                           std::map<std::string, double> weights = {}) {
+        setup_.nodes.assign(nodes, NodeSpec{16'000, 65'536, 4});
+        setup_.config.set_batch_queue_order(order);
+        setup_.weights = std::move(weights);
+        EXPECT_TRUE(cluster_.start());
+    }
+
+    // More than four GPUs make a gang of whole nodes.
+    static model::Job job(const std::string& id, int64_t gpus, int64_t limit_hours,
+                          const std::string& team = "a") {
+        return make_job({team, id}, {100, 100, std::min<int64_t>(gpus, 4)}, std::max<int64_t>(1, gpus / 4),
+                        limit_hours * kHour);
+    }
+    // These return the IDs of the jobs that start.
+    std::string submit(const model::Job& job) {
+        teams_[job.id()] = job.namespace_();
+        EXPECT_TRUE(cluster_.submit(job));
+        return started();
+    }
+    std::string submit(const std::string& id, int64_t gpus, int64_t limit_hours,
+                       const std::string& team = "a") {
+        return submit(job(id, gpus, limit_hours, team));
+    }
+    std::string finish(const std::string& id) {
+        EXPECT_TRUE(cluster_.finish({JobId(teams_.at(id), id)}));
+        return started();
+    }
+    std::string at_hour(int64_t hour) {
+        cluster_.set_elapsed(hour * kHour);
+        EXPECT_TRUE(cluster_.finish({}));
+        return started();
+    }
+
+    model::QueuedJob entry(const std::string& id) const {
+        const auto status = cluster_.queue_status();
+        for (const auto& job : status.jobs())
+            if (job.job_id() == id) return job;
+        ADD_FAILURE() << id << " is not queued";
+        return {};
+    }
+    int64_t expected_wait(const std::string& id) const {
+        return entry(id).expected_start() - entry(id).waiting_since();
+    }
+
+ private:
+    std::string started() {
+        std::string ids;
+        for (const auto& [team, id] : cluster_.take_started()) ids += (ids.empty() ? "" : " ") + id;
+        return ids;
+    }
+
+    Setup setup_;
+    Cluster cluster_{setup_};
+    std::map<std::string, std::string> teams_;
+};
+
+TEST(Backfill, OnlyJobsThatEndInTimeUseReservedCapacity) {
+    QueueScenario s(2);
+    s.submit("running", 4, 4);
+    s.submit("gang", 8, 1);
+    EXPECT_EQ(s.entry("gang").reserved_nodes(), 2);
+    EXPECT_EQ(s.submit("long", 1, 5), "");
+    EXPECT_EQ(s.submit("unlimited", 1, 0), "");
+    EXPECT_EQ(s.submit("short", 1, 4), "short");
+    EXPECT_EQ(s.finish("short"), "");
+    EXPECT_EQ(s.finish("running"), "gang");
+    EXPECT_EQ(s.finish("gang"), "long unlimited");
+}
+
+TEST(Backfill, CapacityThatTheReservationDoesNotNeedStaysUsable) {
+    QueueScenario s(1);
+    s.submit("running", 2, 4);
+    s.submit("large", 3, 1);
+    EXPECT_EQ(s.submit("cpu-only", 0, 0), "cpu-only");
+    EXPECT_EQ(s.submit("spare", 1, 0), "spare");
+    EXPECT_EQ(s.submit("one-too-many", 1, 0), "");
+    EXPECT_EQ(s.finish("running"), "large");
+}
+
+TEST(Backfill, StoppingAWaitingJobReleasesItsReservation) {
+    QueueScenario s(2);
+    s.submit("running", 4, 4);
+    s.submit("gang", 8, 1);
+    EXPECT_EQ(s.submit("small", 1, 0), "");
+    EXPECT_EQ(s.finish("gang"), "small");
+}
+
+TEST(Backfill, ExpectedStartsFollowTheTimeLimits) {
+    QueueScenario s(1);
+    s.submit("long", 2, 10);
+    s.submit("short", 2, 3);
+    for (int i = 0; i < 12; ++i) s.submit(std::to_string(i), 4, 2);
+    EXPECT_EQ(s.expected_wait("0"), 10 * kHour);
+    EXPECT_EQ(s.expected_wait("11"), 32 * kHour);
+    EXPECT_EQ(s.entry("11").reserved_nodes(), 0);
+    s.finish("long");
+    s.at_hour(1);
+    EXPECT_EQ(s.expected_wait("0"), 3 * kHour);
+    EXPECT_EQ(s.expected_wait("11"), 25 * kHour);
+}
+
+TEST(Backfill, ServicesAndHigherPrioritiesIgnoreReservations) {
+    QueueScenario s(2);
+    s.submit("running", 4, 4);
+    s.submit("gang", 8, 1);
+    auto urgent = s.job("urgent", 1, 0), service = s.job("service", 1, 0);
+    urgent.set_priority(51);
+    service.set_type("service");
+    service.set_priority(1);
+    EXPECT_EQ(s.submit(urgent), "urgent");
+    EXPECT_EQ(s.submit(service), "service");
+    EXPECT_EQ(s.submit("small", 1, 0), "");
+    EXPECT_EQ(s.at_hour(1), "small");
+    EXPECT_EQ(s.entry("gang").reason(), "services");
+}
+
+TEST(Backfill, AJobThatCanNeverFitReservesNothing) {
+    QueueScenario s(2);
+    s.submit("running", 4, 4);
+    s.submit("gang", 12, 1);
+    s.submit(make_job({"a", "task"}, {100, 100, 16}));
+    auto one_host = s.job("one-host", 8, 1);
+    auto& gang = *one_host.add_gangs();
+    gang.set_name("work");
+    gang.set_required_topology("${node.unique.name}");
+    s.submit(one_host);
+    for (const auto* id : {"gang", "task", "one-host"}) {
+        EXPECT_EQ(s.entry(id).reason(), "never-fits") << id;
+        EXPECT_EQ(s.entry(id).position(), 0) << id;
+    }
+    EXPECT_EQ(s.submit("small", 1, 0), "small");
+    s.submit("possible", 8, 1);
+    EXPECT_EQ(s.entry("possible").position(), 1);
+    EXPECT_EQ(s.entry("possible").reserved_nodes(), 2);
+    EXPECT_EQ(s.entry("possible").expected_start(), 0);  // "small" has no time limit
+}
+
+TEST(Backfill, AnEndlessJobDoesNotFreezeTheCluster) {
+    QueueScenario s(4);
+    s.submit("endless", 1, 0);
+    for (const auto* id : {"everything", "again"}) {
+        auto gang = s.job(id, 16, 0);
+        gang.set_priority(100);
+        s.submit(gang);
+    }
+    for (const auto* id : {"x", "y", "z"}) EXPECT_EQ(s.submit(id, 4, 0, "b"), "");
+    EXPECT_EQ(s.at_hour(25), "x y");
+    EXPECT_EQ(s.submit("limited", 4, 12, "b"), "limited");
+}
+
+// Returns the hour at which a gang starts, while one small job ends and another arrives every hour.
+int gang_start_among_small_jobs(const std::string& order, int64_t limit_hours) {
+    QueueScenario s(4, order);
+    std::multimap<int, std::string> ends;
+    for (int hour = 0; hour < 100; ++hour) {
+        std::string started = s.at_hour(hour);
+        started += " " + s.submit(std::to_string(hour), 1, limit_hours);
+        if (hour == 16) s.submit("gang", 8, limit_hours);
+        while (const auto ended = ends.extract(hour)) started += " " + s.finish(ended.mapped());
+        std::istringstream ids(started);
+        for (std::string id; ids >> id;) {
+            if (id == "gang") return hour;
+            ends.emplace(hour + 16, id);
+        }
+    }
+    return INT_MAX;
+}
+
+TEST(Backfill, SmallJobsDoNotStarveAGang) {
+    EXPECT_LE(gang_start_among_small_jobs("", 16), 32);
+    EXPECT_LE(gang_start_among_small_jobs("", 0), 64);
+    EXPECT_EQ(gang_start_among_small_jobs("fifo", 16), INT_MAX);
+}
+
+// Team a uses the node for two hours, and then team b for one. Returns whose job runs next.
+std::string next_after_unequal_use(QueueScenario&& s, int64_t priority_of_a = 50) {
+    s.submit("a1", 4, 0, "a");
+    s.at_hour(2);
+    s.finish("a1");
+    s.submit("b1", 4, 0, "b");
+    auto job = s.job("a2", 4, 0, "a");
+    job.set_priority(priority_of_a);
+    s.submit(job);
+    s.submit("b2", 4, 0, "b");
+    s.at_hour(3);
+    return s.finish("b1");
+}
+
+TEST(FairShare, TheLeastUsagePerWeightGoesFirstWithinAPriority) {
+    EXPECT_EQ(next_after_unequal_use(QueueScenario(1)), "b2");
+    EXPECT_EQ(next_after_unequal_use(QueueScenario(1, "", {{"a", 3}})), "a2");
+    EXPECT_EQ(next_after_unequal_use(QueueScenario(1), 51), "a2");
+    EXPECT_EQ(next_after_unequal_use(QueueScenario(1, "fifo")), "a2");
+}
+
+TEST(FairShare, OldUsageFades) {
+    QueueScenario s(1);
+    s.submit("a1", 4, 0, "a");
+    s.at_hour(8);
+    s.finish("a1");
+    s.at_hour(1000);
+    s.submit("b1", 4, 0, "b");
+    s.submit("b2", 4, 0, "b");
+    s.submit("a2", 4, 0, "a");
+    s.at_hour(1001);
+    EXPECT_EQ(s.finish("b1"), "a2");
+}
+
+TEST(FairShare, AgedJobsGoFirstButAnOldBacklogCannotShutOthersOut) {
+    QueueScenario s(1);
+    for (const auto* id : {"a1", "a2", "a3"}) s.submit(id, 4, 0, "a");
+    s.at_hour(6);
+    s.submit("b1", 4, 0, "b");
+    EXPECT_EQ(s.entry("b1").position(), 1);
+    s.at_hour(13);
+    EXPECT_EQ(s.finish("a1"), "a2");
+    s.at_hour(19);
+    EXPECT_EQ(s.finish("a2"), "b1");
+}
+
+}  // namespace
+}  // namespace drover::server::replay
