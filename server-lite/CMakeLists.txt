@@ -51,7 +51,7 @@ drover_test(NAME server_leader PCH SERVER DEPS server-lite simulation jobspec
     rpc/rpc_router_test.cpp
     runtime/suspend_detector_test.cpp
 )
-drover_test(NAME server_parts PCH SERVER DEPS server-lite simulation
+drover_test(NAME server_parts PCH SERVER DEPS server-lite server_replay simulation
   SRCS
     auth/login/claims_test.cpp
     broker/batch_queue_test.cpp

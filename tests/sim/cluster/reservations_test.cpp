@@ -102,5 +102,16 @@ TEST_F(QueueUnderFailover, ANewcomerPrecedesAnotherNamespacesBacklog) {
     EXPECT_EQ(servers_->state()->job_allocs("default", "backlog").size(), 15u);
 }
 
+TEST(QueueOrder, ANewClusterTakesItFromTheAgentConfiguration) {
+    const testing::TempDir dir;
+    SimulatedRuntime world{1};
+    const auto fifo = [](auto& config) {
+        config.mutable_server()->mutable_default_scheduler_config()->set_batch_queue_order("fifo");
+    };
+    const auto servers = Servers::start(world, testing::options(dir.path, fifo), 3).value();
+    world.run_for(kMinute);
+    EXPECT_EQ(servers->state()->config().batch_queue_order(), "fifo");
+}
+
 }  // namespace
 }  // namespace drover::server::sim
