@@ -51,9 +51,10 @@ drover_test(NAME server_leader PCH SERVER DEPS server-lite simulation jobspec
     rpc/rpc_router_test.cpp
     runtime/suspend_detector_test.cpp
 )
-drover_test(NAME server_parts PCH SERVER DEPS server-lite simulation
+drover_test(NAME server_parts PCH SERVER DEPS server-lite server_replay simulation
   SRCS
     auth/login/claims_test.cpp
+    broker/batch_queue_test.cpp
     broker/eval_broker_test.cpp
     broker/plan_throttle_test.cpp
     fsm/fsm_test.cpp
