@@ -39,6 +39,7 @@ drover_room(NAME cli PCH FULL
     job/job_verbs.cpp
     job/job_versions.cpp
     job/monitor.cpp
+    job/queue_command.cpp
     namespace/namespace_commands.cpp
     namespace/quota_commands.cpp
     namespace/quota_text.cpp
@@ -58,6 +59,7 @@ drover_room(NAME cli PCH FULL
     operator/debug_redact.cpp
     operator/debug_sources.cpp
     operator/gossip_commands.cpp
+    operator/health_command.cpp
     operator/keyring_commands.cpp
     operator/misc_verbs.cpp
     operator/monitor_commands.cpp

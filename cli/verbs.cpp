@@ -29,6 +29,7 @@ std::vector<Command> enrollment_commands();
 std::vector<Command> eval_commands();
 std::vector<Command> fmt_commands();
 std::vector<Command> gossip_commands();
+std::vector<Command> health_commands();
 std::vector<Command> job_commands();
 std::vector<Command> job_dispatch_commands();
 std::vector<Command> job_init_commands();
@@ -55,6 +56,7 @@ std::vector<Command> plugin_check_commands();
 std::vector<Command> plugin_commands();
 std::vector<Command> plugin_new_commands();
 std::vector<Command> plugin_run_commands();
+std::vector<Command> queue_commands();
 std::vector<Command> quota_commands();
 std::vector<Command> raft_commands();
 std::vector<Command> service_commands();
@@ -96,6 +98,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     eval_commands,
     fmt_commands,
     gossip_commands,
+    health_commands,
     job_commands,
     job_dispatch_commands,
     job_init_commands,
@@ -122,6 +125,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     plugin_commands,
     plugin_new_commands,
     plugin_run_commands,
+    queue_commands,
     quota_commands,
     raft_commands,
     service_commands,

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // job status (and `status` without an id): the list of jobs, or all about one.
+#include <set>
+
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/first_failure.h"
+#include "cli/job/queue_command.h"
 #include "cli/output/format.h"
 #include "cli/output/show.h"
 #include "model/dependencies.h"
@@ -39,6 +43,7 @@ class JobStatus {
     bool fetch(const JobName& name, JobFacts& facts);
     void show_basics(const JobFacts& facts);
     void show_dependencies(const JobFacts& facts);
+    void show_health(const model::Job& job);
     void show_children(const JobFacts& facts);
     void show_summary(const JobFacts& facts);
     void show_evaluations(const JobFacts& facts);
@@ -46,6 +51,7 @@ class JobStatus {
     void show_notes(const JobFacts& facts);
     void show_deployment(const JobFacts& facts);
     void show_reschedules(const JobFacts& facts);
+    void show_gpu_placement(const JobFacts& facts);
     void title(std::string_view text) { in_.io.line("\n" + in_.io.bold(text)); }
 
     Invocation& in_;
@@ -157,6 +163,30 @@ void JobStatus::show_dependencies(const JobFacts& facts) {
         in_.io.line("It will never run. To retry, run that job again and then resubmit this one.");
 }
 
+// Explains a failed or degraded job. Prints nothing if the servers are too old to compute health.
+void JobStatus::show_health(const model::Job& job) {
+    // An exact ID sorts first among prefix matches.
+    const auto jobs = get_list<model::JobListStub>(
+        client_, "/v1/jobs",
+        {{"prefix", job.id()}, {"namespace", job.namespace_()}, {"per_page", "1"}, {"health", "true"}});
+    if (!jobs || jobs->empty() || jobs->front().id() != job.id()) return;
+    const auto& health = jobs->front().health();
+    // Other sections explain why a job waits.
+    if (health.description().empty() || health.status() == "waiting" || health.status() == "skipped") return;
+    KeyValues pairs = {{"Health", health.status()}};
+    if (!health.last_run_id().empty())
+        pairs.emplace_back("Last Run",
+                           fmt::format("{} ({})", health.last_run_id(), health.last_run_status()));
+    pairs.emplace_back("Cause", health.description());
+    auto text = key_values(pairs);
+    if (!health.task().empty()) {
+        auto agent = client_for_extras(client_);
+        text += log_tail(in_, agent, health.alloc_id(), health.task(), "");
+    }
+    title("Needs Attention");
+    in_.io.line(text);
+}
+
 // Of periodic and parameterized jobs: what their children do.
 void JobStatus::show_children(const JobFacts& facts) {
     const auto& job = facts.job;
@@ -230,7 +260,8 @@ void JobStatus::show_failures(const JobFacts& facts) {
     if (!latest || !blocked) return;
     title("Placement Failure");
     for (const auto& eval : facts.evals)
-        if (const auto place = queue_place_text(eval); !place.empty()) in_.io.line(place + "\n");
+        if (const auto lines = queue_explanation(client_, eval, in_.io.clock()); !lines.empty())
+            in_.io.line(join(lines, "\n") + "\n");
     std::map<std::string, const model::AllocationMetric*> groups;
     for (const auto& [name, metrics] : latest->failed_tg_allocs()) groups[name] = &metrics;
     constexpr size_t kGroupsMax = 5;
@@ -290,6 +321,28 @@ void JobStatus::show_reschedules(const JobFacts& facts) {
     in_.io.line(table(rows));
 }
 
+// Explains the newest placement of a group that requests devices.
+void JobStatus::show_gpu_placement(const JobFacts& facts) {
+    std::set<std::string> groups;
+    for (const auto& group : facts.job.task_groups())
+        for (const auto& task : group.tasks())
+            if (!task.resources().devices().empty()) groups.insert(group.name());
+    const model::AllocationListStub* newest = nullptr;
+    for (const auto& stub : facts.allocs)
+        if (groups.contains(stub.task_group()) && (!newest || stub.create_index() > newest->create_index()))
+            newest = &stub;
+    if (!newest) return;
+    model::Allocation alloc;  // may have been garbage collected since it was listed
+    if (!client_.get_message("/v1/allocation/" + newest->id(), alloc,
+                             {{"namespace", facts.job.namespace_()}}) ||
+        !alloc.metrics().has_gpu_fragmentation())
+        return;
+    title("Latest GPU Placement");
+    in_.io.line(fmt::format(
+        "{} was placed on {}. For the node scores, run: drover alloc status -verbose {}\n{}", alloc.name(),
+        alloc.node_name(), limit_id(alloc.id(), length_), fragmentation_text(alloc.metrics())));
+}
+
 int JobStatus::show(const JobName& name) {
     if (json()) {
         Error error;
@@ -302,6 +355,7 @@ int JobStatus::show(const JobName& name) {
     show_basics(facts);
     show_dependencies(facts);
     if (!in_.on("short")) {
+        show_health(facts.job);
         if (model::is_periodic(facts.job) || model::is_parameterized(facts.job)) {
             show_children(facts);
         } else {
@@ -311,6 +365,7 @@ int JobStatus::show(const JobName& name) {
             show_failures(facts);
             show_reschedules(facts);
             show_deployment(facts);
+            show_gpu_placement(facts);
             title("Allocations");
             in_.io.line(allocs_table(facts.allocs, {verbose_, in_.io.clock()}));
         }

@@ -49,12 +49,11 @@ std::string next_launch_text(const model::PeriodicConfig& periodic, int64_t now_
 
 // The best nodes, the best first, with each part of their scores.
 std::string scores_table(const model::AllocationMetric& metrics);
+// Describes how a placement changed the stranded GPU capacity of its node.
+std::string fragmentation_text(const model::AllocationMetric& metrics);
 
 // `waiting for additional capacity to place remainder`, or for its quota.
 std::string waits_for(const model::Evaluation& eval);
-
-// `Place 3 of 12 in the queue of batch jobs`; empty for an evaluation that stands in none.
-std::string queue_place_text(const model::Evaluation& eval);
 
 // `Task Group "g" (failed to place 2 allocations):`
 std::string failed_group_title(std::string_view group, const model::AllocationMetric& metrics);

@@ -8,6 +8,9 @@ drover_server_module(
     acl/identity_endpoint.cpp
     acl/login_endpoint.cpp
     common.cpp
+    health/health_endpoint.cpp
+    health/problems.cpp
+    health/utilization.cpp
     job/alloc_endpoint.cpp
     job/deployment_endpoint.cpp
     job/dispatch_endpoint.cpp
@@ -19,6 +22,7 @@ drover_server_module(
     job/job_status_endpoint.cpp
     job/job_version_endpoint.cpp
     job/nomad_defaults.cpp
+    job/queue_endpoint.cpp
     job/scaling_endpoint.cpp
     job/service_endpoint.cpp
     node/client_allocs.cpp

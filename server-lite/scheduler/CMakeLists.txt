@@ -2,12 +2,15 @@
 drover_server_module(LIBS re2
   SRCS
     alloc_names.cpp
+    amounts.cpp
     array.cpp
     assign.cpp
     device_match.cpp
     disconnect.cpp
     feasible.cpp
     fit.cpp
+    fragmentation.cpp
+    forecast.cpp
     gang_ranks.cpp
     gang_recovery.cpp
     gang_topology.cpp
@@ -20,11 +23,13 @@ drover_server_module(LIBS re2
     node_cache.cpp
     node_ranking.cpp
     place.cpp
+    place_devices.cpp
     place_domain.cpp
     place_evict.cpp
     place_explain.cpp
     place_plan.cpp
     place_rank.cpp
+    place_reserve.cpp
     place_select.cpp
     preempt.cpp
     quota_dimension.cpp
@@ -32,6 +37,7 @@ drover_server_module(LIBS re2
     quota_headroom.cpp
     reconcile.cpp
     reschedule.cpp
+    reservation.cpp
     rollout.cpp
     scheduler.cpp
     schedulers.cpp

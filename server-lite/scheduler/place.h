@@ -13,11 +13,13 @@
 #include "server-lite/scheduler/feasible.h"
 #include "server-lite/scheduler/quota_guarantee.h"
 #include "server-lite/scheduler/quota_headroom.h"
+#include "server-lite/scheduler/reservation.h"
 #include "server-lite/scheduler/volume_match.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
 
+class Fragmentation;
 struct NodeCache;
 
 // splitmix64: the scheduler's only source of chance.
@@ -69,6 +71,12 @@ class Placer {
     void placed(const model::Allocation& alloc);
     void withdrawn(const model::Allocation& alloc);  // a placement was
 
+    // Before the first placement: treats an allocation as ended, to see what will fit later.
+    void vacate(const AllocRecord& record);
+    // After vacate(): withholds the reserved capacity that the job, started at `start`, would not free in
+    // time.
+    void respect(const Reservations& reservations, int64_t start);
+
     // place_domain.cpp: topology domains
     // Limits select() to `members`, which are indexes into nodes(). The other nodes are filtered with
     // `reason`. An empty reason lifts the limit.
@@ -115,6 +123,16 @@ class Placer {
               const AllocRecord* updated = nullptr) const;
     Scored score(const GroupView& group, const Column& column, const NodeUsage& usage) const;
 
+    // place_devices.cpp: device choice and GPU fragmentation
+    Fragmentation& fragmentation(const GroupView& group) const;
+    std::optional<HardwareOffer> choose_hardware(const GroupView& group, const Column& column,
+                                                 const NodeUsage& usage, std::string& lacks) const;
+    // Returns the component that replaces `scored`'s binpack and anti-affinity where devices are involved.
+    double score_packing(const GroupView& group, const Column& column, const NodeUsage& usage,
+                         const Room& space, Scored& scored) const;
+    void note_fragmentation(const GroupView& group, const Scored& scored,
+                            model::AllocationMetric& metric) const;
+
     // place_rank.cpp: all nodes in order
     Ranking& ranking(GroupView& group);
     void rank_all(GroupView& group);
@@ -156,6 +174,8 @@ class Placer {
     void explain_room(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_ports(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_absence(Shortages& lacking) const;
+    // Returns true if only a reservation keeps the group off the node. In place_reserve.cpp.
+    bool explain_reservation(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_preemption(const GroupView& group, model::Shortage& shortage);
 
     // place_plan.cpp: what the plan does
@@ -201,6 +221,7 @@ class Placer {
     std::vector<Change> changes_;  // what the plan did so far; a group reads on when it is looked at
     std::map<std::string, int64_t> available_by_dc_;
     int64_t in_pool_ = 0;
+    std::set<std::string> vacated_;  // allocation IDs
     double spread_weights_ = 0;
 };
 

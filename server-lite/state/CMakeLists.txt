@@ -7,9 +7,11 @@ drover_server_module(
     csi_plugins.cpp
     dependencies.cpp
     history.cpp
+    job_diagnosis.cpp
     job_health.cpp
     namespaces.cpp
     node_pools.cpp
+    request_mix.cpp
     scores.cpp
     state.cpp
     state_store.cpp
