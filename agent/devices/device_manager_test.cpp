@@ -117,6 +117,28 @@ TEST_F(DeviceManagerTest, AReservationGoesToThePluginThatHasTheGroup) {
     EXPECT_EQ(failed.error().message(), "bad id");
 }
 
+TEST_F(DeviceManagerTest, ADrainingDeviceKeepsItsTasks) {
+    auto group = acme();
+    a_->set({group});
+    EXPECT_EQ(manager_.trouble(given("x1", "1")), "acme/gpu/x1[1]: too hot");
+    group.devices[1].draining = true;
+    a_->set({group});
+    EXPECT_EQ(manager_.trouble(given("x1", "1")), "");
+}
+
+TEST_F(DeviceManagerTest, ADeviceCanBeReservedAfterItsGroupIsRenamed) {
+    a_->set({acme()});
+    auto allocated = given("old name", "0");
+    allocated.add_cards("0000:03:00.0");
+    EXPECT_TRUE(manager_.reserve(allocated));
+}
+
+TEST_F(DeviceManagerTest, ClearingExplainsThatAPluginRecordsNoFaults) {
+    b_->set({acme()});
+    EXPECT_TRUE(
+        manager_.clear_fault("1").error().message().starts_with("plugin \"b\" does not record faults"));
+}
+
 TEST_F(DeviceManagerTest, APluginThatIsJustStartingIsWaitedFor) {
     b_->set({acme()});
     b_->down = 2;

@@ -60,6 +60,19 @@ TEST(TaskBundle, MountsNoLinkThatATaskPutInPlaceOfTheLogs) {
     ASSERT_TRUE(remove_tree(dir));
 }
 
+TEST(TaskBundle, RdmaLiftsTheLockedMemoryLimitWhereTheHostPermits) {
+    using Limits = std::vector<Rlimit>;
+    sdk::TaskConfig t = task();
+    EXPECT_EQ(make(t)->rlimits, Limits());
+    t.devices = {{"/dev/infiniband/uverbs0", "/dev/null", "rw"}};
+    const bool permitted = std::system("ulimit -l unlimited 2>/dev/null") == 0;
+    const Limits unlimited{{"RLIMIT_MEMLOCK", UINT64_MAX, UINT64_MAX}};
+    EXPECT_EQ(make(t)->rlimits, permitted ? unlimited : Limits());
+    IsolationTaskConfig config;
+    config.ulimit = {{"memlock", "4096"}};
+    EXPECT_EQ(make(t, config)->rlimits, (Limits{{"RLIMIT_MEMLOCK", 4096, 4096}}));
+}
+
 TEST(TaskBundle, OnlyRootHoldsTheDefaultCapabilities) {
     using Names = std::vector<std::string>;
     IsolationTaskConfig config;
