@@ -3,9 +3,10 @@
 // plan.
 //
 // Usage: drover-bench-scheduler [--nodes N] [--count N] [--groups N] [--gpus N] [--algorithm binpack|spread]
-// [--spread rack]
+// [--spread rack] [--running N]
 //
 // --count is divided among the groups. With --gpus, each task requests N GPUs and each node has eight.
+// With --running, each node has eight GPUs too, and N tasks with GPU shares of 64 sizes are placed first.
 #include <cmath>
 #include <random>
 
@@ -26,14 +27,17 @@ constexpr int kRounds = 7;
 constexpr model::Comparable kAsk{.cpu = 500, .memory_mb = 256, .disk_mb = 150};
 
 struct Workload {
-    int64_t nodes = 1000, count = 1000, groups = 1, gpus = 0;
+    int64_t nodes = 1000, count = 1000, groups = 1, gpus = 0, running = 0;
     std::string algorithm = "binpack", spread;
 };
 
 std::optional<Workload> workload_of(std::span<char*> words) {
     Workload out;
-    const std::map<std::string_view, int64_t*> numbers = {
-        {"--nodes", &out.nodes}, {"--count", &out.count}, {"--groups", &out.groups}, {"--gpus", &out.gpus}};
+    const std::map<std::string_view, int64_t*> numbers = {{"--nodes", &out.nodes},
+                                                          {"--count", &out.count},
+                                                          {"--groups", &out.groups},
+                                                          {"--gpus", &out.gpus},
+                                                          {"--running", &out.running}};
     if (words.size() % 2 != 0) return std::nullopt;
     for (size_t i = 0; i < words.size(); i += 2) {
         const std::string_view flag = words[i], value = words[i + 1];
@@ -53,6 +57,8 @@ model::Node node_of(int64_t number, int64_t gpus = 0) {
     auto node = sim::simulated_node(system_runtime(), fmt::format("node-{}", number), 4, 3500, 32000);
     sim::add_simulated_driver(node, "mock");
     sim::add_simulated_gpus(node, gpus);
+    for (auto& group : *node.mutable_node_resources()->mutable_devices())
+        group.mutable_sharing()->set_memory_mb(16'384);
     node.set_datacenter(fmt::format("dc-{}", number % 2 + 1));
     (*node.mutable_meta())["rack"] = fmt::format("r{}", number % 50);
     node.mutable_node_resources()->mutable_disk()->set_disk_mb(102'400);
@@ -93,6 +99,31 @@ model::Job job_of(const Workload& load) {
     return job;
 }
 
+EvalPtr eval_of(const std::string& job_id) {
+    const auto eval = std::make_shared<model::Evaluation>();
+    eval->set_id(new_uuid());
+    eval->set_namespace_("default");
+    eval->set_job_id(job_id);
+    eval->set_type(std::string(model::kJobTypeService));
+    eval->set_triggered_by(std::string(model::kTriggerJobRegister));
+    return eval;
+}
+
+// A job whose groups each request a different share of a GPU.
+model::Job shares_job(int64_t count) {
+    constexpr int kSizes = 64;
+    Workload load;
+    load.count = count;
+    load.groups = kSizes;
+    load.gpus = 1;
+    auto job = job_of(load);
+    job.set_id("shares");
+    for (int i = 0; i < kSizes; ++i)
+        job.mutable_task_groups(i)->mutable_tasks(0)->mutable_resources()->mutable_devices(0)->set_memory(
+            fmt::format("{} MiB", (16 + i % 16) << (6 + i / 16)));
+    return job;
+}
+
 StatePtr state_of(const Workload& load) {
     State state;
     const auto put = [&state](const auto& fill) {
@@ -106,9 +137,17 @@ StatePtr state_of(const Workload& load) {
     });
     for (int64_t i = 0; i < load.nodes; ++i)
         put([&](cmd::Command& c) {
-            *c.mutable_node_upsert()->mutable_node() = node_of(i, load.gpus > 0 ? 8 : 0);
+            *c.mutable_node_upsert()->mutable_node() = node_of(i, load.gpus > 0 || load.running > 0 ? 8 : 0);
         });
     put([&](cmd::Command& c) { *c.mutable_job_upsert()->mutable_job() = job_of(load); });
+    if (load.running > 0) {
+        put([&](cmd::Command& c) { *c.mutable_job_upsert()->mutable_job() = shares_job(load.running); });
+        put([&](cmd::Command& c) {
+            *c.mutable_plan() =
+                schedule({std::make_shared<const State>(state), eval_of("shares"), unix_now(), 0}).plan;
+        });
+        DROVER_ASSERT(!state.request_mix.empty());
+    }
     return std::make_shared<const State>(std::move(state));
 }
 
@@ -144,16 +183,11 @@ int main(int argc, char** argv) {
     if (!load) {
         fmt::print(stderr,
                    "usage: drover-bench-scheduler [--nodes N] [--count N] [--groups N] [--gpus N] "
-                   "[--algorithm binpack|spread] [--spread rack]\n");
+                   "[--algorithm binpack|spread] [--spread rack] [--running N]\n");
         return 2;
     }
     const auto state = state_of(*load);
-    const auto eval = std::make_shared<model::Evaluation>();
-    eval->set_id(new_uuid());
-    eval->set_namespace_("default");
-    eval->set_job_id("bench");
-    eval->set_type(std::string(model::kJobTypeService));
-    eval->set_triggered_by(std::string(model::kTriggerJobRegister));
+    const auto eval = eval_of("bench");
     std::vector<double> seconds;
     std::set<std::string> used;
     int placed = 0;
@@ -168,7 +202,7 @@ int main(int argc, char** argv) {
     std::ranges::sort(seconds);
     fmt::print("{} placements in {:.1f} ms (median of {}): {:.0f}/s, on {} of {} nodes", placed,
                seconds[kRounds / 2] * 1e3, kRounds, placed / seconds[kRounds / 2], used.size(), load->nodes);
-    if (load->groups == 1 && load->gpus == 0 && load->spread.empty())
+    if (load->groups == 1 && load->gpus == 0 && load->running == 0 && load->spread.empty())
         fmt::print("; by sampling on {}", nodes_used_by_sampling(*load));
     fmt::print("\n");
     return 0;

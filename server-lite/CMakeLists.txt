@@ -73,6 +73,7 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite server_replay simulati
     scheduler/device_match_test.cpp
     scheduler/feasible_test.cpp
     scheduler/fit_test.cpp
+    scheduler/fragmentation_test.cpp
     scheduler/hardware_offer_test.cpp
     scheduler/multiregion_test.cpp
     scheduler/node_cache_test.cpp

@@ -59,6 +59,11 @@ class HardwareOffers : public ::testing::Test {
             wants.mutable_devices(0)->set_count(count);
             wants.mutable_devices(0)->set_memory(memory);
         }
+        if (adapters_ > 0) {
+            auto& adapter = *wants.add_devices();
+            adapter.set_name("nic");
+            adapter.set_count(adapters_);
+        }
         const auto ask = HardwareRequest::of(group);
         const auto hardware = hardware_of(node_);
         std::string out;
@@ -75,9 +80,40 @@ class HardwareOffers : public ::testing::Test {
         if (cores > 0) out += fmt::format("cores {} ", fmt::join(given.cpu().reserved_cores(), ","));
         if (given.cpu().has_memory_node()) out += fmt::format("node {} ", given.cpu().memory_node());
         if (count > 0) out += fmt::format("gpus {}", fmt::join(given.devices(0).device_ids(), ","));
+        if (adapters_ > 0)
+            out += fmt::format(" nics {}", fmt::join(given.devices().rbegin()->device_ids(), ","));
         return std::string(trim(out));
     }
 
+    // Adds one network adapter below each of these switches.
+    void add_adapters(std::initializer_list<uint32_t> switches) {
+        auto& group = *node_.mutable_node_resources()->add_devices();
+        group.set_type("nic");
+        for (const uint32_t below : switches) {
+            auto& adapter = *group.add_instances();
+            adapter.set_id(std::to_string(group.instances_size() - 1));
+            adapter.set_healthy(true);
+            adapter.mutable_locality()->set_numa_node(below / 2);
+            adapter.mutable_locality()->set_pci_switch(fmt::format("switch{}", below));
+        }
+    }
+
+    void link(int a, int b, uint32_t links) {
+        for (const auto& [from, to] : {std::pair(a, b), std::pair(b, a)}) {
+            auto& locality = *gpus().mutable_instances(from)->mutable_locality();
+            locality.set_link_group("mesh");
+            (*locality.mutable_links())[std::to_string(to)] = links;
+        }
+    }
+
+    // Links each GPU to the others of its NUMA node, and to one of the other NUMA node, as in a DGX-1.
+    void link_as_cube_mesh() {
+        for (int a = 0; a < 8; ++a)
+            for (int b = 0; b < a; ++b)
+                if (a / 4 == b / 4 || a == b + 4) link(a, b, 1);
+    }
+
+    uint64_t adapters_ = 0;  // how many take() requests
     model::Node node_;
     NodeUsage usage_;
     std::vector<model::Allocation> held_;
@@ -118,6 +154,52 @@ TEST_F(HardwareOffers, PicksAdjacentDevicesAndPreservesLargeSets) {
 TEST_F(HardwareOffers, NvlinkCountsMoreThanASwitch) {
     for (const int i : {3, 4}) gpus().mutable_instances(i)->mutable_locality()->set_link_group("bridge");
     EXPECT_EQ(take(0, 2), "gpus 3,4");
+}
+
+TEST_F(HardwareOffers, PicksDirectlyLinkedGpus) {
+    link_as_cube_mesh();
+    for (auto& gpu : *gpus().mutable_instances()) {
+        gpu.mutable_locality()->clear_pci_switch();
+        gpu.mutable_locality()->clear_numa_node();
+    }
+    EXPECT_EQ(take(0, 3), "gpus 0,1,2");
+    EXPECT_EQ(take(0, 2), "gpus 3,7") << "3 and 4 are connected only through other GPUs";
+    EXPECT_EQ(take(0, 3), "gpus 4,5,6");
+}
+
+TEST_F(HardwareOffers, PrefersMoreLinksButAllPairsFirst) {
+    link_as_cube_mesh();
+    link(1, 5, 6);
+    link(4, 7, 2);
+    EXPECT_EQ(take(0, 4), "gpus 4,5,6,7");
+    link(1, 2, 2);
+    EXPECT_EQ(take(0, 2), "gpus 1,2");
+}
+
+TEST_F(HardwareOffers, OneGpuBreaksTheFewestLinks) {
+    link_as_cube_mesh();
+    for (const int i : {1, 2, 3, 5, 6}) gpus().mutable_instances(i)->set_healthy(false);
+    EXPECT_EQ(take(0, 1), "gpus 0");
+    for (const int i : {1, 2, 6}) gpus().mutable_instances(i)->set_healthy(true);
+    link(1, 4, 1);
+    link(1, 7, 1);
+    EXPECT_EQ(take(0, 1), "gpus 2");
+}
+
+TEST_F(HardwareOffers, AdaptersAreBelowTheSwitchesOfTheGpus) {
+    add_adapters({3, 3, 2, 2, 1, 1, 0, 0});
+    adapters_ = 1;
+    EXPECT_EQ(take(0, 2), "gpus 0,1 nics 6");
+    adapters_ = 2;
+    EXPECT_EQ(take(0, 4), "gpus 4,5,6,7 nics 0,2") << "one for each switch";
+}
+
+TEST_F(HardwareOffers, GpusMoveToAFreeAdapter) {
+    add_adapters({3, 3, 3});
+    adapters_ = 1;
+    EXPECT_EQ(take(0, 2), "gpus 6,7 nics 0");
+    EXPECT_EQ(take(0, 2), "gpus 4,5 nics 1") << "the same NUMA node";
+    EXPECT_EQ(take(0, 2), "gpus 0,1 nics 2") << "distance never prevents a placement";
 }
 
 TEST_F(HardwareOffers, SharesFillOneCardFirst) {

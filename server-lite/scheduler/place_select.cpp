@@ -24,6 +24,7 @@ std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::Al
     metric.mutable_quota_exhausted()->Assign(lacks.begin(), lacks.end());
     // Placement failed. The metrics go into the evaluation, which stores scores in their unpacked form.
     unpack_scores(metric);
+    metric.clear_gpu_fragmentation();
     if (metric.nodes_exhausted() > 0)
         for (const auto& task : request.group->tasks()) {
             auto& asked = (*metric.mutable_resources_exhausted())[task.name()];

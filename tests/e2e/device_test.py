@@ -94,6 +94,8 @@ plugin "mock" {{
         self.assertEqual(group["Instances"][0]["Locality"], {"PciBusID": "0000:03:00.0"})
         self.assertEqual(self.health(), {"d0": True, "d1": True})
 
+        self.assertRegex(agent.cli("job", "plan", "-explain", EXAMPLE, ok=False).stdout,
+                         r" gpu-fragmentation .*\n.*\n\nFree GPUs on the node after this placement: 1,")
         agent.cli("job", "run", "-detach", EXAMPLE)
         first = agent.wait_running("device-example", 1)[0]["ID"]
         mine = agent.get("/v1/allocation/" + first)["AllocatedResources"]["Tasks"]["show"]["Devices"][0]["DeviceIDs"]
@@ -106,6 +108,10 @@ plugin "mock" {{
         self.assertRegex(agent.cli("alloc", "status", "-verbose", second).stdout,
                          r"Placement Metrics\nNode +binpack +device-packing +devices .*final score\n"
                          r"\S+ +\S+ +\S+ +0.75 ")
+        explained = (r"Free GPUs on the node after this placement: 0, of which 0 stranded \(0 before\)\.\n"
+                     r".* estimated from 2 GPU requests\.")
+        self.assertRegex(agent.cli("alloc", "status", "-verbose", second).stdout, explained)
+        self.assertRegex(agent.cli("job", "status", "second").stdout, "Latest GPU Placement\n.*\n" + explained)
         other = self.given(second)[0]["DeviceIDs"]
         self.assertEqual({mine[0], other[0]}, {"d0", "d1"})
         wait_for("it was told", lambda: self.output(second) == f"have {other[0]}\n")

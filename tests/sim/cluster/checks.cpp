@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "tests/sim/cluster/gang_checks.h"
+#include "tests/sim/cluster/request_mix_checks.h"
 
 namespace drover::server::sim {
 namespace {
@@ -32,6 +33,8 @@ void Checks::check(const State& state, int64_t now) {
     const auto gangs = check_gangs_and_arrays(state);
     findings_.insert(findings_.end(), gangs.violations.begin(), gangs.violations.end());
     for (const auto& what : gangs.incomplete) note_transient(what, now);
+    if (!request_mix_is_current(state))
+        findings_.emplace_back("the request mix differs from the allocations");
     // Allocation names must be unique, except that a canary or an allocation with the status "unknown" may
     // share its name with another allocation.
     std::set<std::string> names;
