@@ -214,8 +214,11 @@ class Browser:
         self.click("", selector)
         self.paste(text)
 
-    def select(self, selector: str, value: str) -> None:
-        self.call("POST", self.element(f'{selector} option[value="{value}"]') + "/click")
+    def select(self, selector: str, text: str) -> None:
+        option = self.until(f"the option {text!r}", lambda: self.script(
+            "return [...document.querySelector(arguments[0]).options].find((each) => each.text === arguments[1])",
+            selector, text))
+        self.call("POST", f"/element/{next(iter(option.values()))}/click")
 
     def upload(self, path: str) -> None:
         self.call("POST", self.element("input[type=file]") + "/value", {"text": path})
