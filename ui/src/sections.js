@@ -4,6 +4,7 @@ import { policies, roles } from './pages/acl.jsx';
 import { ALLOC_TABS, Allocation, Allocations } from './pages/allocation.jsx';
 import { Cluster } from './pages/cluster.jsx';
 import { Evaluations } from './pages/evaluations.jsx';
+import { Gpus } from './pages/gpus.jsx';
 import { JOB_TABS, Job } from './pages/job.jsx';
 import { Jobs } from './pages/jobs.jsx';
 import { Monitor } from './pages/monitor.jsx';
@@ -23,7 +24,7 @@ const group = (name, sections) => sections.map((section) => ({ group: name, ...s
 // `List` renders a section's own path, and `One` an object below it. Pressing g and then `key` opens the section. The
 // menu shows it if the token has a capability in `need` and, with `acl`, only if ACLs are enabled.
 export const SECTIONS = [
-  { path: '', name: 'Cluster', key: 'c', List: Cluster },
+  { path: '', name: 'Overview', key: 'c', List: Cluster },
   ...group('Workloads', [
     { path: 'jobs', name: 'Jobs', key: 'j', need: 'list-jobs|read-job', List: Jobs, One: Job, tabs: JOB_TABS },
     {
@@ -50,8 +51,9 @@ export const SECTIONS = [
   ]),
   ...group('Infrastructure', [
     { path: 'clients', name: 'Nodes', key: 'n', need: 'node:read', List: Nodes, One: Node },
+    { path: 'gpus', name: 'GPUs and queue', key: 'u', need: 'read-job|node:read', List: Gpus },
     { path: 'pools', name: 'Node pools', key: 'w', need: 'node_pool:read', ...pools },
-    { path: 'servers', name: 'Servers', key: 'm', need: 'node:read', List: Servers },
+    { path: 'servers', name: 'Servers', key: 'm', need: 'node:read|operator:read', List: Servers },
     { path: 'plugins', name: 'Plugins', key: 'p', need: 'node:read', List: Plugins },
     { path: 'monitor', name: 'Agent log', key: 'l', need: 'agent:read', List: Monitor },
   ]),

@@ -15,7 +15,8 @@ export function useJobs(path, when) {
   return unsupported ? plain : withHealth;
 }
 
-export const jobHealth = (job) => job.Health?.Status ?? job.Status;
+export const jobHealth = (job) =>
+  ['failed', 'degraded'].includes(job.Health?.LastRunStatus) ? 'last run failed' : (job.Health?.Status ?? job.Status);
 
 export const jobJson = (job) => JSON.stringify(job, (_, value) => value ?? undefined, 2);
 

@@ -2,6 +2,8 @@
 // Pure functions that derive totals, states and labels from API objects.
 export const entries = (map) => Object.entries(map ?? {}).sort(([a], [b]) => compare(a, b));
 export const sum = (list, of) => list.reduce((total, item) => total + (of(item) ?? 0), 0);
+// Like sum(), but returns null if no item has a value.
+export const measured = (list, of) => (list.some((item) => of(item) != null) ? sum(list, of) : null);
 export const compare = new Intl.Collator('en', { numeric: true }).compare;
 export const short = (id) => id?.slice(0, 8);
 export const versionText = (version, revision) => (revision ? `${version} (${short(revision)})` : version);
@@ -52,10 +54,10 @@ const TONES = {
   good: 'running ready healthy successful alive passing success eligible leader',
   busy: 'pending starting initializing reattaching deploying scheduled',
   warn: 'blocked queued waiting degraded draining paused ineligible unknown disconnected warning backing_off',
-  bad: 'failed lost down unhealthy critical failure expired',
+  bad: 'failed lost down unhealthy critical failure expired last_run_failed',
 };
 const TONE_OF = new Map(Object.entries(TONES).flatMap(([tone, all]) => all.split(' ').map((word) => [word, tone])));
-export const tone = (status) => TONE_OF.get(status?.replace(' ', '_')) ?? 'quiet';
+export const tone = (status) => TONE_OF.get(status?.replaceAll(' ', '_')) ?? 'quiet';
 
 export const ended = (alloc) => ['complete', 'failed', 'lost'].includes(alloc.ClientStatus);
 export const isActive = (alloc) => !ended(alloc);

@@ -4,17 +4,23 @@ import { useMemo, useRef, useState } from 'preact/hooks';
 import { json, v1 } from './api.js';
 import { topics, useAllocs, useLinked, useQuery } from './live.js';
 import { capacity, groupBy, isActive, sum, takes } from './model.js';
+import { usePolled } from './polling.js';
 import { useWork } from './signal.js';
 import { onEvent } from './stream.js';
 
 const ALL_ALLOCS = '/v1/allocations?namespace=*&resources=true&task_states=false';
 
 export function load(node, allocs) {
-  const used = (key) => [key, sum(allocs, (alloc) => takes(alloc)[key])];
-  return { ...node, allocs, whole: capacity(node), used: Object.fromEntries(['cpu', 'memory', 'gpu'].map(used)) };
+  const reserved = (key) => [key, sum(allocs, (alloc) => takes(alloc)[key])];
+  return {
+    ...node,
+    allocs,
+    whole: capacity(node),
+    reserved: Object.fromEntries(['cpu', 'memory', 'gpu'].map(reserved)),
+  };
 }
 
-// Returns the node list, with each node's `allocs`, `used` resources and total capacity (`whole`). The result also has
+// Returns the node list, with each node's `allocs`, `reserved` resources and total capacity (`whole`). The result also has
 // `running`, the list of all non-terminal allocations.
 export function useLoadedNodes() {
   const nodes = useQuery('/v1/nodes?resources=true', topics('Node'));
@@ -26,6 +32,15 @@ export function useLoadedNodes() {
   }, [nodes.data, running]);
   return { nodes: { ...nodes, data }, allocs, running };
 }
+
+// Returns a function that gives a node's measured use of a resource, or undefined if the node has not reported it.
+export function usedBy(utilization) {
+  const byId = new Map(
+    utilization?.Nodes.map((node) => [node.NodeID, { cpu: node.CPU, memory: node.MemoryMB, gpu: node.GPUs }]),
+  );
+  return (node, key) => byId.get(node.ID)?.[key];
+}
+export const useUsed = () => usedBy(usePolled('/v1/utilization', { ms: 10_000 }).data);
 
 const known = new Map(); // node id -> {rack, index}
 const learn = (node) => known.set(node.ID, { rack: node.Meta?.rack ?? '', index: node.ModifyIndex });

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The allocation list and detail pages: tasks, resource usage, logs, files and terminal.
 import { useMemo } from 'preact/hooks';
+import { canExec, useCan } from '../data/access.js';
 import { put, v1 } from '../data/api.js';
 import { useAllocs, useQuery } from '../data/live.js';
 import {
@@ -35,10 +36,13 @@ import {
   Tags,
   lazy,
 } from '../parts/basics.jsx';
+import { AllocDiagnosis } from '../parts/diagnosis.jsx';
 import { Files } from '../parts/files.jsx';
 import { Logs } from '../parts/logs.jsx';
 import { Table } from '../parts/table.jsx';
+import { TaskActions } from '../parts/task_actions.jsx';
 import { Events } from '../parts/timeline.jsx';
+import { ServiceChecks } from './services.jsx';
 
 const Graphs = lazy(() => import('../parts/graphs.jsx'));
 const Terminal = lazy(() => import('../parts/terminal.jsx'));
@@ -52,7 +56,7 @@ export function Allocations() {
     <>
       <Head title="Allocations">
         {query.data && <span class="dim">{count(query.data.length, 'allocation')}</span>}
-        <Search label="Search allocations" value={search} onInput={setSearch} />
+        <Search label="Filter allocations" value={search} onInput={setSearch} />
       </Head>
       <Loaded query={query} what="allocations">
         {(list) => <AllocTable allocs={list} search={search} without={['Version']} tall />}
@@ -73,11 +77,17 @@ function tasksOf(alloc) {
 }
 
 function Tasks({ alloc }) {
+  const readsLogs = useCan()('read-logs|read-fs', alloc.Namespace);
   const columns = [
     {
       name: 'Task',
       by: (task) => task.Name,
-      cell: (task) => <a href={`${to.alloc(alloc.ID)}/logs?task=${encodeURIComponent(task.Name)}`}>{task.Name}</a>,
+      cell: (task) =>
+        !readsLogs ? (
+          task.Name
+        ) : (
+          <a href={`${to.alloc(alloc.ID)}/logs?task=${encodeURIComponent(task.Name)}`}>{task.Name}</a>
+        ),
     },
     { name: 'State', cell: ({ state }) => <Status of={state.Failed ? 'failed' : state.State} /> },
     {
@@ -89,7 +99,7 @@ function Tasks({ alloc }) {
       ),
     },
     {
-      name: 'Given',
+      name: 'Reserved',
       width: '22%',
       cell: ({ given }) => given && `${megahertz(given.Cpu.CpuShares)}, ${megabytes(given.Memory.MemoryMB)}`,
     },
@@ -100,7 +110,13 @@ function Tasks({ alloc }) {
       width: '100px',
       cell: ({ Name, state }) =>
         state.State === 'running' && (
-          <Action ask={`Restart task ${Name}?`} run={() => restart(alloc, Name)} done="Restarted.">
+          <Action
+            need="alloc-lifecycle"
+            namespace={alloc.Namespace}
+            ask={`Restart task ${Name}?`}
+            run={() => restart(alloc, Name)}
+            done="Restarted."
+          >
             Restart
           </Action>
         ),
@@ -134,11 +150,18 @@ function Overview({ alloc }) {
           Gang: alloc.Gang && `rank ${alloc.Gang.Rank ?? 0} of ${alloc.Gang.Size}`,
           Replaces: alloc.PreviousAllocation && <AllocLink id={alloc.PreviousAllocation} />,
           'Replaced by': alloc.NextAllocation && <AllocLink id={alloc.NextAllocation} />,
-          'Why it stops': alloc.DesiredDescription,
+          'Stop reason': alloc.DesiredDescription,
         }}
       />
+      <AllocDiagnosis alloc={alloc} />
       {alloc.ClientStatus === 'running' && <Graphs id={alloc.ID} given={takes(alloc)} />}
       <Tasks alloc={alloc} />
+      <ServiceChecks
+        path={v1`allocation/${alloc.ID}/services?namespace=${alloc.Namespace}`}
+        job={alloc.JobID}
+        namespace={alloc.Namespace}
+      />
+      {alloc.Job && <TaskActions job={alloc.Job} allocs={allocs} />}
       <Events allocs={allocs} />
     </>
   );
@@ -146,7 +169,11 @@ function Overview({ alloc }) {
 
 function OfTask({ alloc, tab }) {
   const tasks = tasksOf(alloc);
-  const [name, pick] = useParam('task', (tasks.find((task) => !task.Lifecycle) ?? tasks[0])?.Name);
+  const [name, pick] = useParam(
+    'task',
+    (tasks.find((task) => tab === 'logs' && task.state.Failed) ?? tasks.find((task) => !task.Lifecycle) ?? tasks[0])
+      ?.Name,
+  );
   const state = tasks.find((task) => task.Name === name)?.state;
   const chooser = <Choice label="Task" of={tasks.map((task) => task.Name)} value={name} onPick={pick} />;
   if (!state)
@@ -168,6 +195,12 @@ export function Allocation({ id, tab }) {
   const query = useQuery(v1`allocation/${id}`, (event) => event.Key === id);
   const alloc = query.data;
   const Part = { '': Overview, files: Files }[tab] ?? OfTask;
+  const can = useCan();
+  const allowed = alloc && {
+    logs: can('read-logs|read-fs', alloc.Namespace),
+    files: can('read-fs', alloc.Namespace),
+    terminal: tasksOf(alloc).some((task) => canExec(can, alloc.Namespace, task)),
+  };
   return (
     <>
       <Head
@@ -181,13 +214,21 @@ export function Allocation({ id, tab }) {
       >
         {alloc && !ended(alloc) && (
           <>
-            <Action ask="Restart its running tasks?" run={() => restart(alloc)} done="Restarted.">
+            <Action
+              need="alloc-lifecycle"
+              namespace={alloc.Namespace}
+              ask="Restart all running tasks?"
+              run={() => restart(alloc)}
+              done="Restarted."
+            >
               Restart
             </Action>
             <Action
               kind="danger"
-              ask="Stop it? The scheduler places another."
-              done="It is being stopped."
+              need="alloc-lifecycle"
+              namespace={alloc.Namespace}
+              ask="Stop this allocation? The scheduler will replace it."
+              done="Stopping."
               run={() => put(v1`allocation/${id}/stop?namespace=${alloc.Namespace}`)}
             >
               Stop
@@ -195,7 +236,7 @@ export function Allocation({ id, tab }) {
           </>
         )}
       </Head>
-      <Tabs base={to.alloc(id)} names={ALLOC_TABS} current={tab} />
+      <Tabs base={to.alloc(id)} names={ALLOC_TABS.filter((name) => allowed?.[name])} current={tab} />
       <Loaded query={query} what="this allocation">
         {() => <Part alloc={alloc} tab={tab} />}
       </Loaded>

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The cluster map: datacenters, racks (`meta.rack`), and nodes coloured by the jobs that they run.
+// The overview: what needs attention, then a map of datacenters, racks (`meta.rack`) and nodes coloured by job.
 import { useMemo } from 'preact/hooks';
+import { useCan } from '../data/access.js';
+import { useJobs } from '../data/jobs.js';
 import {
   RESOURCES,
   compare,
@@ -11,6 +13,7 @@ import {
   jobColours,
   jobKey,
   matcher,
+  measured,
   nodeState,
   number,
   percent,
@@ -18,9 +21,12 @@ import {
   takes,
   tone,
 } from '../data/model.js';
-import { useLoadedNodes, useRacks } from '../data/nodes.js';
+import { useLoadedNodes, useRacks, useUsed } from '../data/nodes.js';
 import { to, useParam } from '../data/route.js';
-import { Bar, Card, Empty, Facts, Gauge, Head, Loaded, Problem, Search, Status, Swatch } from '../parts/basics.jsx';
+import { Attention } from '../parts/attention.jsx';
+import { Bar, Card, Empty, Facts, Head, Loaded, Problem, Search, Status, Swatch } from '../parts/basics.jsx';
+import { Figure, ResourceGauge } from '../parts/resources.jsx';
+import { JobTable } from './jobs.jsx';
 
 const JOBS_LISTED_MAX = 30;
 const ROOMY_NODES_MAX = 60; // larger clusters use compact tiles
@@ -72,7 +78,7 @@ function Tile({ node, colour, picked, faded, onPick }) {
           <Bar
             parts={partsOf(coloured, key)}
             whole={node.whole[key]}
-            label={percent(node.used[key], node.whole[key])}
+            label={`${percent(node.reserved[key], node.whole[key])} reserved`}
           />
         </>
       ))}
@@ -100,16 +106,17 @@ function moveFocus(event) {
   ways.reduce((best, way) => (way.cost < best.cost ? way : best), { cost: Infinity }).tile?.focus();
 }
 
-function Gauges({ nodes, allocs, colour }) {
+function Gauges({ nodes, allocs, colour, used }) {
   const coloured = byColour(allocs, colour);
   return RESOURCES.map((resource) => {
     const whole = sum(nodes, (node) => node.whole[resource.key]);
     return (
       whole > 0 && (
-        <Gauge
+        <ResourceGauge
           resource={resource}
           whole={whole}
-          used={taken(allocs, resource.key)}
+          reserved={taken(allocs, resource.key)}
+          used={measured(nodes, (node) => used(node, resource.key))}
           parts={partsOf(coloured, resource.key)}
         />
       )
@@ -124,20 +131,20 @@ const share = (allocs) =>
 
 function verdict(node) {
   const state = nodeState(node);
-  if (state === 'draining') return 'Its allocations are being moved away, and it takes no new ones.';
-  if (state === 'ineligible') return 'It is marked ineligible: what runs stays, nothing new comes.';
-  if (state !== 'ready') return `It takes nothing while it is ${state}. ${node.StatusDescription}`;
+  if (state === 'draining') return 'Draining: allocations are migrating to other nodes.';
+  if (state === 'ineligible') return 'Ineligible: the node receives no new allocations.';
+  if (state !== 'ready') return `The node is ${state}. ${node.StatusDescription}`;
   const free = RESOURCES.filter(({ key }) => node.whole[key] > 0).map(
-    ({ key, text }) => text(Math.max(0, node.whole[key] - node.used[key])) + (key === 'gpu' ? ' GPU' : ''),
+    ({ key, text }) => text(Math.max(0, node.whole[key] - node.reserved[key])) + (key === 'gpu' ? ' GPU' : ''),
   );
-  return `It has room for ${new Intl.ListFormat('en-GB').format(free)}.`;
+  return `Unreserved: ${new Intl.ListFormat('en-GB').format(free)}.`;
 }
 
-const NodePanel = ({ node, rack, colour, onClose }) => (
+const NodePanel = ({ node, rack, colour, used, onClose }) => (
   <Card title={<a href={to.node(node.ID)}>{node.Name}</a>} tools={<button onClick={onClose}>Close</button>}>
     <p>{verdict(node)}</p>
-    <Gauges nodes={[node]} allocs={node.allocs} colour={colour} />
-    <Facts of={{ Datacenter: node.Datacenter, Rack: rack, Pool: node.NodePool, Address: node.Address }} />
+    <Gauges nodes={[node]} allocs={node.allocs} used={used} colour={colour} />
+    <Facts of={{ Datacenter: node.Datacenter, Rack: rack, 'Node pool': node.NodePool, Address: node.Address }} />
     <ul class="legend">
       {inOrder(groupBy(node.allocs, jobKey)).map(([key, allocs]) => (
         <li>
@@ -156,7 +163,7 @@ const NodePanel = ({ node, rack, colour, onClose }) => (
 function JobsPanel({ jobs, colour, picked, onPick }) {
   const one = jobs.find(({ key }) => key === picked)?.allocs;
   return (
-    <Card title="What runs">
+    <Card title="Reserved by job">
       <p class="dim">
         {one ? (
           <>
@@ -164,9 +171,9 @@ function JobsPanel({ jobs, colour, picked, onPick }) {
             {count(new Set(one.map((alloc) => alloc.NodeID)).size, 'node')}.
           </>
         ) : jobs.length ? (
-          'Pick a job to see where it runs, or a node to see what it holds.'
+          'Select a job to see its nodes, or a node to see its allocations.'
         ) : (
-          'Nothing yet.'
+          'No running jobs.'
         )}
       </p>
       <ul class="legend">
@@ -181,17 +188,17 @@ function JobsPanel({ jobs, colour, picked, onPick }) {
           </li>
         ))}
       </ul>
-      {jobs.length > JOBS_LISTED_MAX && (
-        <p class="dim">The search finds {jobs.length - JOBS_LISTED_MAX} smaller ones.</p>
-      )}
+      {jobs.length > JOBS_LISTED_MAX && <p class="dim">Search to find {jobs.length - JOBS_LISTED_MAX} more.</p>}
     </Card>
   );
 }
 
-function Picture({ nodes, running, search }) {
+function NodeMap({ nodes, running }) {
+  const [search, setSearch] = useParam('q');
   const [nodeId, pickNode] = useParam('node');
   const [job, pickJob] = useParam('job');
   const rackOf = useRacks(nodes);
+  const used = useUsed();
   const palette = useMemo(() => jobColours(running), [running]);
   const colour = (key) => (!job ? palette.colour(key) : key === job ? 'var(--accent)' : 'var(--job-other)');
   const fits = matcher(search);
@@ -223,24 +230,14 @@ function Picture({ nodes, running, search }) {
   return (
     <>
       <div class="figures">
-        <div class="gauge">
-          <span class="dim">Nodes ready</span>
-          <b>
-            {number(ready.length)} of {number(nodes.length)}
-          </b>
-          <Bar
-            parts={[
-              [ready.length, 'var(--good-fill)'],
-              [nodes.length - ready.length, 'var(--bad-fill)'],
-            ]}
-            whole={nodes.length}
-            label="Nodes that are ready"
-          />
-          <small>
-            {count(running.length, 'allocation')} of {count(palette.jobs.length, 'job')}
-          </small>
-        </div>
-        <Gauges nodes={ready} allocs={running} colour={colour} />
+        <Figure name="Nodes ready" value={`${number(ready.length)} of ${number(nodes.length)}`}>
+          {count(running.length, 'allocation')} of {count(palette.jobs.length, 'job')}
+        </Figure>
+        <Gauges nodes={ready} used={used} allocs={running} colour={colour} />
+      </div>
+      <div class="row">
+        <h2 class="grow">Reserved resources by node</h2>
+        <Search label="Node, rack or job" value={search} onInput={setSearch} />
       </div>
       <div class="split">
         <div class={nodes.length > ROOMY_NODES_MAX ? 'stack dense' : 'stack'} onKeyDown={moveFocus}>
@@ -251,9 +248,9 @@ function Picture({ nodes, running, search }) {
             </Card>
           ))}
         </div>
-        <aside class="stack" aria-label="Explanation">
+        <aside class="stack" aria-label="Details">
           {picked ? (
-            <NodePanel node={picked} rack={rackOf(picked)} colour={colour} onClose={() => pickNode('')} />
+            <NodePanel used={used} node={picked} rack={rackOf(picked)} colour={colour} onClose={() => pickNode('')} />
           ) : (
             <JobsPanel jobs={found} colour={colour} picked={job} onPick={pickJob} />
           )}
@@ -263,18 +260,37 @@ function Picture({ nodes, running, search }) {
   );
 }
 
-export function Cluster() {
+function Capacity() {
   const { nodes, allocs, running } = useLoadedNodes();
-  const [search, setSearch] = useParam('q');
   return (
     <>
-      <Head title="Cluster">
-        <Search label="Node, rack or job" value={search} onInput={setSearch} />
-      </Head>
       {nodes.data && allocs.error && !allocs.data && <Problem error={allocs.error} what="allocations" />}
       <Loaded query={nodes} what="nodes">
-        {(list) => <Picture nodes={list} running={running} search={search} />}
+        {(list) => <NodeMap nodes={list} running={running} />}
       </Loaded>
+    </>
+  );
+}
+
+const OwnJobs = () => (
+  <Card title="Jobs" kind="flush">
+    <Loaded query={useJobs('/v1/jobs?namespace=*')} what="jobs">
+      {(jobs) => <JobTable jobs={jobs} />}
+    </Loaded>
+  </Card>
+);
+
+export function Cluster() {
+  const can = useCan();
+  return (
+    <>
+      <Head title="Overview" />
+      {can('read-job|node:read|operator:read') ? (
+        <Attention />
+      ) : (
+        <p class="dim">Your token may not read the cluster's health.</p>
+      )}
+      {can('node:read') ? <Capacity /> : can('list-jobs|read-job') && <OwnJobs />}
     </>
   );
 }

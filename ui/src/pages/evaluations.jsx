@@ -17,11 +17,12 @@ function why(evaluation) {
     .flatMap(([, metrics]) => metrics.Shortages ?? [])
     .map((each) => each.What);
   const what = lacks.length ? `: ${[...new Set(lacks)].join(', ')}` : '';
-  if (QueuePlace) return `Number ${QueuePlace} of ${QueueLength} in the queue${what}`;
-  if (status === 'blocked') return QuotaLimitReached ? `Waits for quota ${QuotaLimitReached}` : `Waits for room${what}`;
-  if (status === 'pending' && moment(WaitUntil)) return `Waits until ${new Date(WaitUntil).toLocaleString()}`;
-  if (status === 'pending') return 'Waits for a scheduler';
-  return FailedTGAllocs ? `Not all found a place${what}` : (evaluation.StatusDescription ?? '');
+  if (QueuePlace) return `Position ${QueuePlace} of ${QueueLength} in the queue${what}`;
+  if (status === 'blocked')
+    return QuotaLimitReached ? `Blocked by quota ${QuotaLimitReached}` : `Waiting for capacity${what}`;
+  if (status === 'pending' && moment(WaitUntil)) return `Delayed until ${new Date(WaitUntil).toLocaleString()}`;
+  if (status === 'pending') return 'Waiting for a scheduler';
+  return FailedTGAllocs ? `Placement failures${what}` : (evaluation.StatusDescription ?? '');
 }
 
 // Sorts blocked and pending evaluations first, then the newest.
@@ -36,7 +37,7 @@ const COLUMNS = [
   },
   { name: 'Job', by: (each) => each.JobID },
   { name: 'Status', by: urgency, cell: (each) => <Status of={each.Status} />, width: '120px' },
-  { name: 'Because of', by: (each) => each.TriggeredBy },
+  { name: 'Triggered by', by: (each) => each.TriggeredBy },
   { name: 'Outcome', by: why, width: '30%' },
   { name: 'Created', by: (each) => each.CreateIndex, cell: (each) => <Ago time={each.CreateTime} />, width: '120px' },
 ];
@@ -81,11 +82,11 @@ function Explained({ of, onClose }) {
       <Facts
         of={{
           Job: <JobLink of={of} />,
-          'Because of': of.TriggeredBy,
+          'Triggered by': of.TriggeredBy,
           Priority: of.Priority,
           Created: <Ago time={of.CreateTime} />,
-          Before: evalLink(of.PreviousEval),
-          'Goes on in': evalLink(of.BlockedEval ?? of.NextEval),
+          Previous: evalLink(of.PreviousEval),
+          Next: evalLink(of.BlockedEval ?? of.NextEval),
         }}
       />
       <Failures of={failures} />
@@ -107,8 +108,8 @@ export function Evaluations() {
   return (
     <>
       <Head title="Evaluations">
-        <Choice label="Which" of={['all', 'waiting']} value={which} onPick={setWhich} />
-        <Search label="Search evaluations" value={search} onInput={setSearch} />
+        <Choice label="Status" of={['all', 'waiting']} value={which} onPick={setWhich} />
+        <Search label="Filter evaluations" value={search} onInput={setSearch} />
       </Head>
       {current && (
         <Loaded query={one} what="this evaluation">
@@ -120,10 +121,10 @@ export function Evaluations() {
           <>
             <EvalTable
               evals={list.filter((each) => fits(each.ID, each.JobID, each.Status, each.TriggeredBy))}
-              empty={filter && !search ? 'Nothing waits.' : null}
+              empty={filter && !search ? 'No blocked or pending evaluations.' : null}
             />
             {list.length === LISTED_MAX && (
-              <p class="dim">These are the newest {LISTED_MAX}. A job's page has all of its own.</p>
+              <p class="dim">Showing the newest {LISTED_MAX}. A job's page lists all of its evaluations.</p>
             )}
           </>
         )}

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The job page: task groups, placement failures and history.
+// The job page: the cause of a failure, task groups, services and history.
 import { useState } from 'preact/hooks';
-import { put, remove, v1 } from '../data/api.js';
+import { useCan } from '../data/access.js';
+import { conflict, put, remove, v1 } from '../data/api.js';
 import { jobHealth, jobJson, submissionOf, useJobs } from '../data/jobs.js';
 import { ofJob, useAllocs, useLinked, useQuery } from '../data/live.js';
 import { entries, groupBy, isActive, megabytes, megahertz, sum } from '../data/model.js';
@@ -10,16 +11,22 @@ import { Action, Field } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
 import { Ago, Card, Counts, Empty, Facts, Head, Loaded, Search, Tabs, Tags } from '../parts/basics.jsx';
 import { Deployment, inProgress } from '../parts/deployment.jsx';
+import { JobDiagnosis } from '../parts/diagnosis.jsx';
 import { Diff } from '../parts/diff.jsx';
 import { Failures } from '../parts/failures.jsx';
+import { DispatchButton, JobLinks, NextLaunch } from '../parts/job_tools.jsx';
+import { QueuePosition } from '../parts/queue.jsx';
+import { TaskActions } from '../parts/task_actions.jsx';
 import { Timeline } from '../parts/timeline.jsx';
 import { EvalTable } from './evaluations.jsx';
 import { JobTable } from './jobs.jsx';
+import { ServiceChecks } from './services.jsx';
 
 export const JOB_TABS = ['timeline', 'versions', 'deployments', 'evaluations', 'definition'];
 
 const pathOf = (job, part = '') => `${v1`job/${job.ID}`}${part}?namespace=${encodeURIComponent(job.Namespace)}`;
 const usePart = (job, part, ...names) => useQuery(pathOf(job, part), ofJob(job.ID, job.Namespace, 'Job', ...names));
+const hasRuns = (job) => Boolean(job.Periodic || (job.ParameterizedJob && !job.Dispatched));
 const newest = (list) => (list ?? []).toSorted((a, b) => b.CreateIndex - a.CreateIndex);
 
 // Allocation events lack the job version, so the list is refetched after each plan result.
@@ -34,7 +41,7 @@ function useJobAllocs(job) {
 
 function explainConflict(error) {
   if (!/enforcing (job modify index|version)/i.test(error.message)) throw error;
-  throw new Error('The job has been changed meanwhile. Review it and try again.');
+  throw conflict('This job');
 }
 
 function Group({ job, group, allocs, queued }) {
@@ -68,10 +75,12 @@ function Group({ job, group, allocs, queued }) {
       <div>
         <Tags of={group.Tasks.map((task) => `${task.Name} · ${task.Driver}`)} />
       </div>
-      <Counts of={{ running: 0, ...counts, queued }} whole={job.Stop ? 0 : group.Count} />
-      {!job.Type.startsWith('sys') && (
+      {!hasRuns(job) && <Counts of={{ running: 0, ...counts, queued }} whole={job.Stop ? 0 : group.Count} />}
+      {!job.Type.startsWith('sys') && !hasRuns(job) && (
         <Action
-          ask={`How many of ${group.Name}?`}
+          need="submit-job|scale-job"
+          namespace={job.Namespace}
+          ask={`Scale group ${group.Name}`}
           run={scale}
           done="Scaled."
           fields={<Field label="Count" name="count" type="number" min="0" required defaultValue={group.Count} />}
@@ -87,19 +96,24 @@ function Runs({ job }) {
   const query = useJobs(v1`jobs?namespace=${job.Namespace}&prefix=${`${job.ID}/`}`);
   return (
     <Card title="Runs" kind="flush">
-      <JobTable jobs={query.data ?? []} order="-Submitted" empty="None yet." />
+      <JobTable
+        jobs={(query.data ?? []).filter((run) => run.ParentID)}
+        under={job.ID}
+        order="-Submitted"
+        empty="No runs yet."
+      />
     </Card>
   );
 }
 
-function Overview({ job, summary }) {
+function Overview({ job, summary, health }) {
   const allocs = useJobAllocs(job);
   const deployment = usePart(job, '/deployment', 'Deployment').data;
   const evals = newest(usePart(job, '/evaluations', 'Evaluation').data);
   const [search, setSearch] = useParam('q');
   const queued = (name) => summary?.Summary?.[name]?.Queued ?? 0;
-  const failed = job.TaskGroups.some(({ Name }) => queued(Name)) && evals.find((each) => each.FailedTGAllocs);
-  const inQueue = evals.find((each) => each.QueuePlace);
+  const failed =
+    !job.Stop && job.TaskGroups.some(({ Name }) => queued(Name)) && evals.find((each) => each.FailedTGAllocs);
   const byGroup = groupBy(allocs.data ?? [], (alloc) => alloc.TaskGroup);
   return (
     <>
@@ -109,38 +123,50 @@ function Overview({ job, summary }) {
           Version: job.Version,
           Priority: job.Priority,
           Datacenters: job.Datacenters?.join(', '),
-          Pool: job.NodePool,
+          'Node pool': job.NodePool,
           Schedule: job.Periodic?.Spec || job.Periodic?.Specs?.join(', '),
+          'Next launch': job.Periodic && <NextLaunch job={job} />,
+          'Depends on': summary?.Dependencies?.map((each) => (
+            <div>
+              <a href={to.job(each.JobID, job.Namespace)}>{each.JobID}</a>{' '}
+              <span class="dim">
+                ({each.After}: {each.Status})
+              </span>
+            </div>
+          )),
           Parent: job.ParentID && <a href={to.job(job.ParentID, job.Namespace)}>{job.ParentID}</a>,
           Submitted: <Ago time={job.SubmitTime} />,
-          About: job.UI?.Description,
+          Description: job.UI?.Description,
         }}
       />
-      {failed && !job.Stop && (
-        <Card title="Why it waits" kind="warn" tools={<a href={to.eval(failed.ID)}>The evaluation</a>}>
-          {inQueue && (
-            <p>
-              It is number {inQueue.QueuePlace} of {inQueue.QueueLength} in the queue of batch jobs.
-            </p>
-          )}
+      {health?.Description && (health.AllocID || !failed) && <JobDiagnosis health={health} namespace={job.Namespace} />}
+      {failed && (
+        <Card title="Placement failures" kind="diagnosis warn" tools={<a href={to.eval(failed.ID)}>Evaluation</a>}>
+          {job.Type === 'batch' && <QueuePosition job={job} />}
           <Failures of={Object.fromEntries(entries(failed.FailedTGAllocs).filter(([name]) => queued(name)))} />
         </Card>
       )}
       {deployment && (inProgress(deployment) || deployment.Status === 'failed') && <Deployment of={deployment} />}
-      <Card title="Groups">
+      <Card title="Task groups">
         {job.TaskGroups.map((group) => (
           <Group job={job} group={group} allocs={byGroup.get(group.Name) ?? []} queued={queued(group.Name)} />
         ))}
       </Card>
-      {!job.ParentID && (job.Periodic || job.ParameterizedJob) ? (
+      {hasRuns(job) ? (
         <Runs job={job} />
       ) : (
-        <Card title="Allocations" kind="flush" tools={<Search label="Search" value={search} onInput={setSearch} />}>
+        <Card
+          title="Allocations"
+          kind="flush"
+          tools={<Search label="Filter allocations" value={search} onInput={setSearch} />}
+        >
           <Loaded query={allocs} what="allocations">
             {(list) => <AllocTable allocs={list} search={search} />}
           </Loaded>
         </Card>
       )}
+      <ServiceChecks path={pathOf(job, '/services')} job={job.ID} namespace={job.Namespace} />
+      <TaskActions job={job} allocs={allocs.data ?? []} />
     </>
   );
 }
@@ -165,14 +191,20 @@ function Versions({ job }) {
                   <Ago time={SubmitTime} />
                 </span>
                 {at > 0 && (
-                  <Action ask={`Go back to version ${Version}?`} run={() => revert(Version)} done="Reverted.">
+                  <Action
+                    need="submit-job|revert-job"
+                    namespace={job.Namespace}
+                    ask={`Revert to version ${Version}?`}
+                    run={() => revert(Version)}
+                    done="Reverted."
+                  >
                     Revert
                   </Action>
                 )}
               </>
             }
           >
-            {Diffs?.[at] ? <Diff of={Diffs[at]} /> : <p class="dim">The oldest that is kept.</p>}
+            {Diffs?.[at] ? <Diff of={Diffs[at]} /> : <p class="dim">This is the oldest retained version.</p>}
           </Card>
         ))
       }
@@ -222,7 +254,11 @@ const PARTS = {
   deployments: ({ job }) => (
     <Loaded query={usePart(job, '/deployments', 'Deployment')} what="deployments">
       {(list) =>
-        list?.length ? newest(list).map((each) => <Deployment key={each.ID} of={each} />) : <Empty>None.</Empty>
+        list?.length ? (
+          newest(list).map((each) => <Deployment key={each.ID} of={each} />)
+        ) : (
+          <Empty>No deployments.</Empty>
+        )
       }
     </Loaded>
   ),
@@ -245,25 +281,50 @@ function Buttons({ job }) {
     });
   return (
     <>
-      <a class="button" href={to.edit(job.ID, job.Namespace)}>
-        Edit
-      </a>
+      <JobLinks job={job} />
+      <DispatchButton job={job} />
+      {useCan()('submit-job|plan-job', job.Namespace) && !job.ParentID && (
+        <a class="button" href={to.edit(job.ID, job.Namespace)}>
+          Edit
+        </a>
+      )}
       {job.Periodic && !job.Stop && (
-        <Action run={() => put(pathOf(job, '/periodic/force'))} done="Launched.">
+        <Action
+          need="submit-job|dispatch-job|force-periodic-job"
+          namespace={job.Namespace}
+          run={() => put(pathOf(job, '/periodic/force'))}
+          done="Launched."
+        >
           Run now
         </Action>
       )}
       {job.Stop && (
-        <Action run={start} done="Started.">
+        <Action need="submit-job|register-job" namespace={job.Namespace} run={start} done="Started.">
           Start
         </Action>
       )}
       {job.Stop ? (
-        <Action key="purge" kind="danger" ask={`Forget ${job.ID} with all its versions?`} run={purge} done="Purged.">
+        <Action
+          key="purge"
+          kind="danger"
+          need="submit-job|purge-job"
+          namespace={job.Namespace}
+          ask={`Purge ${job.ID} and all its versions?`}
+          run={purge}
+          done="Purged."
+        >
           Purge
         </Action>
       ) : (
-        <Action key="stop" kind="danger" ask={`Stop ${job.ID}?`} run={() => remove(pathOf(job))} done="Stopped.">
+        <Action
+          key="stop"
+          kind="danger"
+          need="submit-job|deregister-job"
+          namespace={job.Namespace}
+          ask={`Stop ${job.ID}?`}
+          run={() => remove(pathOf(job))}
+          done="Stopped."
+        >
           Stop
         </Action>
       )}
@@ -276,10 +337,11 @@ export function Job({ id, namespace, tab }) {
   const query = usePart(name, '');
   const summary = usePart(name, '/summary', 'Allocation', 'Evaluation').data;
   const job = query.data;
+  const own = ofJob(id, namespace, 'Job', 'Allocation', 'Evaluation', 'Deployment', 'Service');
   // Get the job's health from the job list. One result is enough, since an exact ID sorts first among prefix matches.
   const listed = useJobs(
     v1`jobs?namespace=${namespace}&prefix=${id}&per_page=1`,
-    ofJob(id, namespace, 'Job', 'Allocation', 'Evaluation', 'Deployment'),
+    (event) => own(event) || (event.Topic === 'Job' && event.Key.startsWith(`${id}/`)),
   ).data?.[0];
   const health = job && listed?.ID === id ? jobHealth(listed) : undefined;
   const Part = PARTS[tab];
@@ -298,7 +360,7 @@ export function Job({ id, namespace, tab }) {
       </Head>
       <Tabs base={to.job(id, namespace)} names={JOB_TABS} current={tab} />
       <Loaded query={query} what="this job">
-        {() => <Part job={job} summary={summary} />}
+        {() => <Part job={job} summary={summary} health={health && listed.Health} />}
       </Loaded>
     </>
   );

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The jobs page: lists all jobs that the ACL token may read, with their health.
+import { useState } from 'preact/hooks';
+import { useCan } from '../data/access.js';
 import { jobHealth, useJobs } from '../data/jobs.js';
-import { groupBy, matcher, tone } from '../data/model.js';
+import { count, groupBy, matcher, tone } from '../data/model.js';
 import { to, useParam } from '../data/route.js';
 import { Ago, Counts, Head, Loaded, Search, Status } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
 
 function Allocs({ job }) {
-  const { Running, Pending, Dead } = job.JobSummary?.Children ?? {};
-  if (job.Periodic || job.ParameterizedJob) return <Counts of={{ running: Running, pending: Pending, ended: Dead }} />;
   if (!job.Health) return null;
   const counts = ['Running', 'Starting', 'Queued', 'Unknown', 'Failed', 'Complete'].map((name) => [
     name.toLowerCase(),
@@ -17,25 +17,82 @@ function Allocs({ job }) {
   return <Counts of={Object.fromEntries(counts)} whole={job.Health.Desired} />;
 }
 
+function Runs({ runs, open, toggle }) {
+  if (!runs.length) return <span class="dim">no runs</span>;
+  const counts = [...groupBy(runs, jobHealth)].map(([health, some]) => [health, some.length]);
+  return (
+    <span class="runs">
+      <button aria-expanded={open} onClick={toggle}>
+        {count(runs.length, 'run')}
+      </button>
+      <Counts of={Object.fromEntries(counts)} />
+    </span>
+  );
+}
+
+const keyOf = (job, id = job.ID) => `${id}@${job.Namespace}`;
+const isParent = (job) => job.Periodic || job.ParameterizedJob;
+const typeOf = (job) => (job.ParameterizedJob ? 'parameterized' : job.Periodic ? 'periodic' : job.Type);
+
+// A row sorts by the job at the `top` of its tree, which keeps runs below their parent.
+const column = (name, by, width, cell = ({ job }) => by(job)) => ({ name, width, cell, by: ({ top }) => by(top) });
 const COLUMNS = [
-  { name: 'Job', by: (job) => job.ID, width: '24%' },
-  { name: 'Health', by: jobHealth, cell: (job) => <Status of={jobHealth(job)} /> },
-  { name: 'Allocations', by: (job) => job.Health?.Running, cell: (job) => <Allocs job={job} />, width: '30%' },
-  { name: 'Type', by: (job) => job.Type },
-  { name: 'Namespace', by: (job) => job.Namespace },
-  { name: 'Submitted', by: (job) => job.SubmitTime, cell: (job) => <Ago time={job.SubmitTime} /> },
+  column(
+    'Job',
+    (job) => job.ID,
+    '27%',
+    ({ job, top, name }) => (
+      <span class={job === top ? '' : 'run'} title={job.ID}>
+        {name}
+      </span>
+    ),
+  ),
+  column('Health', jobHealth, '135px', ({ job }) => <Status of={jobHealth(job)} />),
+  column(
+    'Allocations',
+    (job) => job.Health?.Running,
+    null,
+    (row) => (row.runs.length || isParent(row.job) ? <Runs {...row} /> : <Allocs job={row.job} />),
+  ),
+  column('Type', typeOf, '125px'),
+  column('Namespace', (job) => job.Namespace, '110px'),
+  column(
+    'Submitted',
+    (job) => job.SubmitTime,
+    '105px',
+    ({ job }) => <Ago time={job.SubmitTime} />,
+  ),
 ];
 
-export const JobTable = ({ jobs, ...more }) => (
-  <Table
-    label="Jobs"
-    columns={COLUMNS}
-    rows={jobs}
-    href={(job) => to.job(job.ID, job.Namespace)}
-    order="Job"
-    {...more}
-  />
-);
+// Lists the jobs that `matches` accepts, with runs folded under their parent. A parent unfolds by itself if only its
+// runs match. With `under`, all jobs are runs of the job with that ID.
+export function JobTable({ jobs, matches = () => true, under, ...more }) {
+  const [unfolded, setUnfolded] = useState({});
+  const listed = new Set(jobs.map((job) => keyOf(job)));
+  const children = groupBy(jobs, (job) => (listed.has(keyOf(job, job.ParentID)) ? keyOf(job, job.ParentID) : ''));
+  const rowsOf = (job, top, parentId, inherited) => {
+    const key = keyOf(job);
+    const runs = (children.get(key) ?? []).sort((a, b) => b.CreateIndex - a.CreateIndex);
+    const matched = inherited || matches(job);
+    const below = runs.flatMap((run) => rowsOf(run, top, job.ID, matched));
+    if (!matched && !below.length) return [];
+    const open = unfolded[key] ?? !matched;
+    const toggle = () => setUnfolded({ ...unfolded, [key]: !open });
+    const name = parentId && job.ID.startsWith(`${parentId}/`) ? job.ID.slice(parentId.length + 1) : job.ID;
+    return [{ job, top, name, runs, open, toggle }, ...(open ? below : [])];
+  };
+  const rows = (children.get('') ?? []).flatMap((job) => rowsOf(job, job, under));
+  return (
+    <Table
+      label="Jobs"
+      columns={COLUMNS}
+      rows={rows}
+      href={({ job }) => to.job(job.ID, job.Namespace)}
+      order="Job"
+      {...more}
+    />
+  );
+}
 
 // The job list page. It updates through a blocking query, because the event stream reports neither job summaries nor
 // garbage-collected jobs.
@@ -45,14 +102,16 @@ export function Jobs() {
   const [health, setHealth] = useParam('health');
   const fits = matcher(search);
   const shown = (job) =>
-    (!health || jobHealth(job) === health) && fits(job.ID, job.Namespace, job.Type, jobHealth(job));
+    (!health || jobHealth(job) === health) && fits(job.ID, job.Namespace, typeOf(job), jobHealth(job));
   return (
     <>
       <Head title="Jobs">
-        <Search label="Search jobs" value={search} onInput={setSearch} />
-        <a class="button primary" href="/ui/run">
-          Run a job
-        </a>
+        <Search label="Filter jobs" value={search} onInput={setSearch} />
+        {useCan()('submit-job|plan-job') && (
+          <a class="button primary" href="/ui/run">
+            Run a job
+          </a>
+        )}
       </Head>
       <Loaded query={query} what="jobs">
         {(jobs) => (
@@ -73,7 +132,7 @@ export function Jobs() {
                   </button>
                 ))}
             </div>
-            <JobTable jobs={jobs.filter(shown)} tall empty={jobs.length ? 'No job matches.' : 'No jobs yet.'} />
+            <JobTable jobs={jobs} matches={shown} tall empty={jobs.length ? 'No job matches.' : 'No jobs yet.'} />
           </>
         )}
       </Loaded>

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The node list and detail pages: topology, devices, allocations and drain status.
 import { useMemo } from 'preact/hooks';
+import { useCan } from '../data/access.js';
 import { put, v1 } from '../data/api.js';
 import { useAllocs, useQuery } from '../data/live.js';
 import {
@@ -12,52 +13,47 @@ import {
   isActive,
   jobColours,
   matcher,
-  megabytes,
   moment,
   nodeDevices,
   nodeState,
   number,
-  percent,
   shareText,
   short,
   versionText,
 } from '../data/model.js';
-import { load, useLoadedNodes } from '../data/nodes.js';
+import { load, useLoadedNodes, useUsed, usedBy } from '../data/nodes.js';
+import { usePolled } from '../data/polling.js';
 import { to, useParam } from '../data/route.js';
 import { Action, Check, Field, Long } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
-import { Ago, Bar, Card, Facts, Gauge, Head, Loaded, Search, Status } from '../parts/basics.jsx';
+import { ProblemNotices } from '../parts/attention.jsx';
+import { AgentLogLink, Ago, Bar, Card, Facts, Head, Loaded, Search, Status } from '../parts/basics.jsx';
+import { NodeMeta } from '../parts/node_meta.jsx';
+import { Legend, Meter, RESERVED, ResourceCell, ResourceGauge, USED } from '../parts/resources.jsx';
 import { Table } from '../parts/table.jsx';
 import { Topology } from '../parts/topology.jsx';
 import { PluginTable } from './plugins.jsx';
 
-const fill = ({ key, name, text }) => ({
+const resourceColumn = ({ key, name }, used) => ({
   name,
-  by: (node) => node.used[key] / node.whole[key] || 0,
-  cell: ({ used, whole }) =>
-    whole[key] > 0 && (
-      <span class="counts narrow">
-        <Bar
-          parts={[[used[key], 'var(--accent)']]}
-          whole={whole[key]}
-          label={`${text(used[key])} of ${text(whole[key])}`}
-        />
-        {percent(used[key], whole[key])}
-      </span>
+  by: (node) => node.reserved[key] / node.whole[key] || 0,
+  cell: (node) =>
+    node.whole[key] > 0 && (
+      <ResourceCell name={name} whole={node.whole[key]} reserved={node.reserved[key]} used={used(node, key)} />
     ),
 });
 
 const COLUMNS = [
   { name: 'Node', by: (node) => node.Name, width: '18%' },
-  { name: 'State', by: nodeState, cell: (node) => <Status of={nodeState(node)} /> },
+  { name: 'Status', by: nodeState, cell: (node) => <Status of={nodeState(node)} /> },
   { name: 'Datacenter', by: (node) => node.Datacenter },
   { name: 'Address', by: (node) => node.Address },
   { name: 'Allocations', by: (node) => node.allocs.length },
-  ...RESOURCES.map(fill),
 ];
 
 export function Nodes() {
   const { nodes } = useLoadedNodes();
+  const used = useUsed();
   const [search, setSearch] = useParam('q');
   const fits = matcher(search);
   const shown = (node) =>
@@ -65,13 +61,19 @@ export function Nodes() {
   return (
     <>
       <Head title="Nodes">
-        <Search label="Search nodes" value={search} onInput={setSearch} />
+        <Legend
+          of={[
+            ['Reserved', RESERVED],
+            ['Used', USED],
+          ]}
+        />
+        <Search label="Filter nodes" value={search} onInput={setSearch} />
       </Head>
       <Loaded query={nodes} what="nodes">
         {(list) => (
           <Table
             label="Nodes"
-            columns={COLUMNS}
+            columns={[...COLUMNS, ...RESOURCES.map((resource) => resourceColumn(resource, used))]}
             rows={list.filter(shown)}
             href={(node) => to.node(node.ID)}
             order="Node"
@@ -86,29 +88,32 @@ export function Nodes() {
 function Buttons({ node }) {
   const drain = (body) => put(v1`node/${node.ID}/drain`, { NodeID: node.ID, ...body });
   if (node.DrainStrategy)
-    return <Action run={() => drain({ DrainSpec: null, MarkEligible: true })}>Cancel drain</Action>;
+    return (
+      <Action need="node:write" run={() => drain({ DrainSpec: null, MarkEligible: true })}>
+        Cancel drain
+      </Action>
+    );
   const Eligibility = node.SchedulingEligibility === 'eligible' ? 'ineligible' : 'eligible';
   const start = ({ minutes, keep }) =>
     drain({ DrainSpec: { Deadline: minutes * 60e9, IgnoreSystemJobs: Boolean(keep) } });
   const fields = (
     <>
-      <Field
-        label="Minutes until what is left is stopped"
-        name="minutes"
-        type="number"
-        min="1"
-        defaultValue="60"
-        required
-      />
+      <Field label="Deadline in minutes" name="minutes" type="number" min="1" defaultValue="60" required />
       <Check label="Leave system jobs running" name="keep" />
     </>
   );
   return (
     <>
-      <Action run={() => put(v1`node/${node.ID}/eligibility`, { NodeID: node.ID, Eligibility })}>
+      <Action need="node:write" run={() => put(v1`node/${node.ID}/eligibility`, { NodeID: node.ID, Eligibility })}>
         Mark {Eligibility}
       </Action>
-      <Action kind="danger" ask={`Move all allocations away from ${node.Name}?`} fields={fields} run={start}>
+      <Action
+        kind="danger"
+        need="node:write"
+        ask={`Drain ${node.Name}? Its allocations will migrate.`}
+        fields={fields}
+        run={start}
+      >
         Drain
       </Action>
     </>
@@ -121,7 +126,7 @@ function Drain({ node, allocs }) {
   const gone = concerned.filter((alloc) => ended(alloc) && moment(alloc.ModifyTime) >= moment(StartedAt)).length;
   const left = concerned.filter(isActive);
   const moving = left.filter((alloc) => alloc.DesiredTransition?.Migrate || alloc.DesiredStatus !== 'run').length;
-  const text = `${number(gone)} of ${count(gone + left.length, 'allocation')} gone, ${moving} on their way`;
+  const text = `${number(gone)} of ${count(gone + left.length, 'allocation')} stopped, ${moving} migrating`;
   return (
     <Card title="Draining" kind="warn">
       <Bar
@@ -133,10 +138,10 @@ function Drain({ node, allocs }) {
         label={text}
       />
       <p>
-        {text}. It began <Ago time={StartedAt} />
+        {text}. Started <Ago time={StartedAt} />
         {moment(ForceDeadline) > 0 && (
           <>
-            ; what is left is stopped <Ago time={ForceDeadline} />
+            ; deadline <Ago time={ForceDeadline} />
           </>
         )}
         .
@@ -145,7 +150,7 @@ function Drain({ node, allocs }) {
   );
 }
 
-function Devices({ node }) {
+function Devices({ node, gpus }) {
   const held = holders(node.allocs);
   // Give each allocation its own row, since all the allocations that share a GPU would not fit on one line.
   const rows = nodeDevices(node).flatMap((device) =>
@@ -158,23 +163,45 @@ function Devices({ node }) {
     </>
   );
   const sharing = ({ Sharing: how }) =>
-    how?.MemoryMB ? `by memory, ${megabytes(how.MemoryMB)}` : how?.Replicas > 1 ? `among ${how.Replicas}` : 'no';
+    how?.MemoryMB ? 'by memory' : how?.Replicas > 1 ? `${how.Replicas} replicas` : 'exclusive';
   const columns = [
     { name: 'Device', by: (device) => device.ID },
-    { name: 'Kind', by: ({ group }) => `${group.Vendor}/${group.Type}/${group.Name}`, width: '29%' },
+    { name: 'Model', by: ({ group }) => `${group.Vendor}/${group.Type}/${group.Name}`, width: '25%' },
     {
       name: 'Health',
+      width: nodeDevices(node).every((device) => device.Healthy) ? '110px' : '200px',
       cell: (device) => (
         <>
-          <Status of={device.Healthy ? 'healthy' : 'unhealthy'} /> <Long text={device.HealthDescription} />
+          <Status of={device.Healthy ? 'healthy' : 'unhealthy'} />{' '}
+          {!device.Healthy && (
+            <Action
+              need="node:write"
+              ask={`Clear the fault of ${device.ID}? It can then be allocated again.`}
+              done="Cleared."
+              run={() => put(v1`client/device/clear?node_id=${node.ID}`, { NodeID: node.ID, DeviceID: device.ID })}
+            >
+              Clear fault
+            </Action>
+          )}
         </>
       ),
     },
-    { name: 'Shared', cell: ({ group }) => sharing(group), width: '18%' },
-    { name: 'Held by', width: '25%', cell: (row) => (row.holder ? holder(row.holder) : <span class="dim">free</span>) },
+    {
+      name: 'Used',
+      width: '130px',
+      cell: ({ ID }) => (
+        <Meter label="Used" amount={gpus?.find((gpu) => gpu.ID === ID)?.Percent} whole={100} colour={USED} />
+      ),
+    },
+    { name: 'Sharing', cell: ({ group }) => sharing(group), width: '13%' },
+    {
+      name: 'Reserved by',
+      width: '20%',
+      cell: (row) => (row.holder ? holder(row.holder) : <span class="dim">free</span>),
+    },
   ];
   return (
-    <Card title="Devices" kind="flush">
+    <Card title="Devices" kind="flush wide">
       <Table label="Devices" columns={columns} rows={rows} />
     </Card>
   );
@@ -182,12 +209,12 @@ function Devices({ node }) {
 
 const EVENT_COLUMNS = [
   {
-    name: 'When',
+    name: 'Time',
     by: (event) => moment(event.Timestamp),
     cell: (event) => <Ago time={event.Timestamp} />,
     width: '120px',
   },
-  { name: 'What', cell: (event) => <Long text={event.Message} /> },
+  { name: 'Message', cell: (event) => <Long text={event.Message} /> },
 ];
 const PAIR_COLUMNS = [
   { name: 'Name', by: ([name]) => name },
@@ -197,7 +224,9 @@ const PAIR_COLUMNS = [
 function Details({ node: plain, allocs }) {
   const node = useMemo(() => load(plain, (allocs.data ?? []).filter(isActive)), [plain, allocs.data]);
   const { Attributes: has = {}, LastDrain } = node;
-  const pairs = [...entries(node.Meta).map(([name, value]) => [`meta.${name}`, value]), ...entries(has)];
+  const can = useCan();
+  const utilization = usePolled(v1`utilization?node_id=${node.ID}&gpus=true`).data;
+  const used = usedBy(utilization);
   return (
     <>
       <Facts
@@ -205,7 +234,11 @@ function Details({ node: plain, allocs }) {
           ID: <span class="mono">{short(node.ID)}</span>,
           Datacenter: node.Datacenter,
           Rack: node.Meta?.rack,
-          Pool: node.NodePool,
+          'Node pool': can('node_pool:read', node.NodePool) ? (
+            <a href={to.pool(node.NodePool)}>{node.NodePool}</a>
+          ) : (
+            node.NodePool
+          ),
           Class: node.NodeClass,
           Address: node.HTTPAddr,
           Version: versionText(has?.['drover.version'], has?.['drover.revision']),
@@ -218,28 +251,37 @@ function Details({ node: plain, allocs }) {
           ),
         }}
       />
+      <ProblemNotices about={(problem) => problem.NodeID === node.ID} />
       {node.DrainStrategy && <Drain node={node} allocs={allocs.data ?? []} />}
       <div class="figures">
         {RESOURCES.filter(({ key }) => node.whole[key] > 0).map((resource) => (
-          <Gauge resource={resource} used={node.used[resource.key]} whole={node.whole[resource.key]} />
+          <ResourceGauge
+            resource={resource}
+            reserved={node.reserved[resource.key]}
+            used={used(node, resource.key)}
+            whole={node.whole[resource.key]}
+          />
         ))}
       </div>
       <Topology node={node} colour={jobColours(node.allocs).colour} />
-      {nodeDevices(node).length > 0 && <Devices node={node} />}
+      {nodeDevices(node).length > 0 && <Devices node={node} gpus={utilization?.GPUs} />}
       <Card title="Allocations" kind="flush">
         <Loaded query={allocs} what="allocations">
           {(list) => <AllocTable allocs={list} without={['Node', 'Version']} />}
         </Loaded>
       </Card>
-      <Card title="Plugins" kind="flush">
-        <PluginTable node={node.ID} />
-      </Card>
+      {node.Status === 'ready' && can('plugin:list|plugin:read') && (
+        <Card title="Plugins" kind="flush">
+          <PluginTable node={node.ID} />
+        </Card>
+      )}
+      <NodeMeta node={node} />
       <div class="pair">
         <Card title="Events" kind="flush">
-          <Table label="Events" columns={EVENT_COLUMNS} rows={node.Events ?? []} order="-When" />
+          <Table label="Events" columns={EVENT_COLUMNS} rows={node.Events ?? []} order="-Time" />
         </Card>
         <Card title="Attributes" kind="flush">
-          <Table label="Attributes" columns={PAIR_COLUMNS} rows={pairs} />
+          <Table label="Attributes" columns={PAIR_COLUMNS} rows={entries(has)} />
         </Card>
       </div>
     </>
@@ -253,6 +295,7 @@ export function Node({ id }) {
   return (
     <>
       <Head title={node?.Name ?? short(id)} above={<a href="/ui/clients">Nodes</a>} status={node && nodeState(node)}>
+        {node?.Status === 'ready' && <AgentLogLink node={id} />}
         {node && <Buttons node={node} />}
       </Head>
       <Loaded query={query} what="this node">

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The plugins page: a cluster-wide summary of task drivers, and one node's plugins with their state and its cause.
+import { useCan } from '../data/access.js';
 import { put, v1 } from '../data/api.js';
 import { topics, useQuery } from '../data/live.js';
 import { compare, entries, groupBy } from '../data/model.js';
@@ -25,9 +26,15 @@ export function PluginTable({ node = '' }) {
     {
       name: '',
       width: '100px',
-      cell: ({ Name }) =>
-        Name && (
-          <Action ask={`Restart plugin ${Name}? Its tasks go on.`} run={() => restart(Name)} done="Restarted.">
+      cell: ({ Name, State }) =>
+        Name &&
+        State !== 'disabled' && (
+          <Action
+            need="node:write"
+            ask={`Restart plugin ${Name}? Its tasks keep running.`}
+            run={() => restart(Name)}
+            done="Restarted."
+          >
             Restart
           </Action>
         ),
@@ -83,9 +90,11 @@ export function Plugins() {
   return (
     <>
       <Head title="Plugins" />
-      <Card title="On one node" kind="flush" tools={chooser}>
-        <PluginTable node={node} />
-      </Card>
+      {useCan()('plugin:list|plugin:read') && (
+        <Card title="Plugins by node" kind="flush" tools={chooser}>
+          <PluginTable node={node} />
+        </Card>
+      )}
       {drivers.length > 0 && (
         <Card title="Drivers in the cluster" kind="flush">
           <Table

@@ -1,17 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 // The service pages: addresses and check results.
 import { v1 } from '../data/api.js';
-import { topics, useQuery } from '../data/live.js';
-import { hostPort, matcher } from '../data/model.js';
+import { ofJob, topics, useQuery } from '../data/live.js';
+import { count, hostPort, matcher } from '../data/model.js';
 import { to, useParam } from '../data/route.js';
 import { Long } from '../parts/action.jsx';
-import { AllocLink, Head, JobLink, Loaded, Search, Status, Tags } from '../parts/basics.jsx';
+import { AllocLink, Card, Head, JobLink, Loaded, Search, Status, Tags } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
 
 const COLUMNS = [
   { name: 'Service', by: (service) => service.ServiceName },
+  {
+    name: 'Checks',
+    by: (service) => service.Failing ?? 0,
+    cell: ({ Failing }) =>
+      Failing ? (
+        <span class="status bad">{count(Failing, 'instance')} failing</span>
+      ) : (
+        <span class="dim">none failing</span>
+      ),
+  },
   { name: 'Namespace', by: (service) => service.Namespace },
-  { name: 'Tags', cell: (service) => <Tags of={service.Tags} />, width: '50%' },
+  { name: 'Tags', cell: (service) => <Tags of={service.Tags} />, width: '35%' },
 ];
 
 export function Services() {
@@ -24,7 +34,7 @@ export function Services() {
   return (
     <>
       <Head title="Services">
-        <Search label="Search services" value={search} onInput={setSearch} />
+        <Search label="Filter services" value={search} onInput={setSearch} />
       </Head>
       <Loaded query={query} what="services">
         {(spaces) => (
@@ -42,7 +52,7 @@ export function Services() {
   );
 }
 
-const said = (instance) =>
+const checkResults = (instance) =>
   (instance.Checks ?? []).map((check) => `${check.Name}: ${check.Output || check.Status}`).join('; ');
 
 const INSTANCE_COLUMNS = [
@@ -51,12 +61,40 @@ const INSTANCE_COLUMNS = [
     by: ({ Address, Port }) => hostPort(Address, Port),
     width: '18%',
   },
-  { name: 'State', cell: (instance) => <Status of={instance.Checks?.length ? instance.Status : 'no checks'} /> },
-  { name: 'Checks', cell: (instance) => <Long text={said(instance)} />, width: '32%' },
+  {
+    name: 'Status',
+    by: (instance) => instance.Status,
+    width: '120px',
+    cell: (instance) => <Status of={instance.Checks?.length ? instance.Status : 'no checks'} />,
+  },
+  { name: 'Checks', cell: (instance) => <Long text={checkResults(instance)} />, width: '32%' },
   { name: 'Job', by: (instance) => instance.JobID, cell: (instance) => <JobLink of={instance} /> },
   { name: 'Allocation', cell: (instance) => <AllocLink id={instance.AllocID} /> },
   { name: 'Datacenter', by: (instance) => instance.Datacenter },
 ];
+
+const OWN_COLUMNS = [
+  { name: 'Service', by: (instance) => instance.ServiceName },
+  ...['Status', 'Checks', 'Address', 'Allocation'].map((name) => INSTANCE_COLUMNS.find((each) => each.name === name)),
+];
+
+// Lists the service instances of a job or an allocation, the failing ones first.
+export function ServiceChecks({ path, job, namespace }) {
+  const rows = useQuery(path, ofJob(job, namespace, 'Service')).data;
+  return (
+    rows?.length > 0 && (
+      <Card title="Services" kind="flush">
+        <Table
+          label="Services"
+          columns={OWN_COLUMNS}
+          rows={rows}
+          order="Status"
+          href={(instance) => to.service(instance.ServiceName, namespace)}
+        />
+      </Card>
+    )
+  );
+}
 
 export const Service = ({ id, namespace }) => (
   <>

@@ -7,18 +7,32 @@ import { Ago, Status } from './basics.jsx';
 import { Table } from './table.jsx';
 
 function note(alloc) {
-  if (alloc.DesiredStatus !== 'run') return ended(alloc) ? alloc.DesiredDescription : 'being stopped';
+  if (alloc.DesiredStatus !== 'run') return ended(alloc) ? alloc.DesiredDescription : 'stopping';
   const { Canary, Healthy } = alloc.DeploymentStatus ?? {};
-  return [Canary && 'canary', Healthy === false && 'unhealthy'].filter(Boolean).join(', ');
+  const failed = Object.values(alloc.TaskStates ?? {}).find((state) => state.Failed);
+  const exit = failed?.Events?.findLast((event) => event.Type === 'Terminated');
+  return [exit && `exit code ${exit.ExitCode}`, Canary && 'canary', Healthy === false && 'unhealthy']
+    .filter(Boolean)
+    .join(', ');
 }
 
 const COLUMNS = [
   { name: 'Allocation', by: (alloc) => alloc.Name, width: '28%' },
-  { name: 'ID', by: (alloc) => alloc.ID, cell: (alloc) => <span class="mono dim">{short(alloc.ID)}</span> },
-  { name: 'Status', by: (alloc) => alloc.ClientStatus, cell: (alloc) => <Status of={alloc.ClientStatus} /> },
+  {
+    name: 'ID',
+    by: (alloc) => alloc.ID,
+    cell: (alloc) => <span class="mono dim">{short(alloc.ID)}</span>,
+    width: '90px',
+  },
+  {
+    name: 'Status',
+    by: (alloc) => alloc.ClientStatus,
+    cell: (alloc) => <Status of={alloc.ClientStatus} />,
+    width: '110px',
+  },
   { name: 'Node', by: (alloc) => alloc.NodeName },
   { name: 'Version', by: (alloc) => alloc.JobVersion, width: '90px' },
-  { name: 'Note', by: note, width: '20%' },
+  { name: 'Details', by: note, width: '20%' },
   { name: 'Created', by: (alloc) => alloc.CreateTime, cell: (alloc) => <Ago time={alloc.CreateTime} /> },
 ];
 

@@ -3,7 +3,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import { useCan } from '../data/access.js';
 import { token } from '../data/api.js';
-import { duration, entries, moment, number, percent, short, tone } from '../data/model.js';
+import { duration, entries, moment, number, short, tone } from '../data/model.js';
 import { to } from '../data/route.js';
 import { signal } from '../data/signal.js';
 
@@ -161,18 +161,6 @@ export function Counts({ of, whole = 0 }) {
       <Bar parts={parts} whole={Math.max(all, whole)} label={text} />
       <span>{text}</span>
     </span>
-  );
-}
-
-export function Gauge({ resource, used, whole, parts = [[used, 'var(--accent)']] }) {
-  const text = `${resource.text(used)} of ${resource.text(whole)}`;
-  return (
-    <div class="gauge">
-      <span class="dim">{resource.name}</span>
-      <b>{percent(used, whole)}</b>
-      <Bar parts={parts} whole={whole} label={`${resource.name}: ${text}`} />
-      <small>{text}</small>
-    </div>
   );
 }
 

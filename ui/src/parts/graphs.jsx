@@ -60,7 +60,7 @@ function Graph({ title, samples, field, given, text, colour }) {
       tools={
         shown && (
           <span>
-            <b>{text(shown[field])}</b> <span class="dim">of {text(given)}</span>
+            <b>{text(shown[field])}</b> <span class="dim">used of {text(given)} reserved</span>
           </span>
         )
       }
@@ -98,7 +98,7 @@ export default function Graphs({ id, given }) {
     },
     [id],
   );
-  if (error) return <Problem error={error} what="what it uses" />;
+  if (error) return <Problem error={error} what="resource usage" />;
   return (
     <div class="pair">
       <Graph title="CPU" samples={samples} field="cpu" given={given.cpu} text={megahertz} colour="job-0" />

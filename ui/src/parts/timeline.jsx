@@ -12,14 +12,14 @@ const eventsOf = (alloc) =>
     (state.Events ?? []).map((event) => ({ ...event, task, alloc, at: moment(event.Time) })),
   );
 
-function toneOf(event) {
+export function eventTone(event) {
   const exit = event.ExitCode || Number(event.Details?.exit_code);
   if (event.FailsTask || /Fail|Not Restarting|Unhealthy/i.test(event.Type)) return 'bad';
   if (/Restart/.test(event.Type) || (event.Type === 'Terminated' && exit)) return 'warn';
   return event.Type === 'Started' ? 'good' : 'quiet';
 }
 
-function timeText(ms) {
+export function timeText(ms) {
   const at = new Date(ms);
   const today = at.toDateString() === new Date().toDateString();
   const time = at.toTimeString().slice(0, 8);
@@ -44,7 +44,7 @@ const EVENT_COLUMNS = [
     name: 'Event',
     by: (event) => event.Type,
     width: '190px',
-    cell: (event) => <span class={`status ${toneOf(event)}`}>{event.Type}</span>,
+    cell: (event) => <span class={`status ${eventTone(event)}`}>{event.Type}</span>,
   },
   { name: 'Message', cell: (event) => <Long text={event.DisplayMessage} /> },
 ];
@@ -81,7 +81,7 @@ export function Timeline({ allocs }) {
       />
       {eventsOf(alloc).map((event) => (
         <i
-          class={toneOf(event)}
+          class={eventTone(event)}
           style={{ left: part(Math.min(event.at, until) - from) }}
           title={`${timeText(event.at)} ${event.task}: ${event.DisplayMessage}`}
         />

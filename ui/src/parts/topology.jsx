@@ -128,8 +128,8 @@ export function Topology({ node, colour }) {
         </h3>
         {memory > 0 && (
           <span class="counts">
-            <Bar parts={[[bound, 'var(--accent)']]} whole={memory} label="Memory that is bound here" />
-            {megabytes(bound)} of {megabytes(memory)} bound here
+            <Bar parts={[[bound, 'var(--accent)']]} whole={memory} label="Memory bound to this NUMA node" />
+            {megabytes(bound)} of {megabytes(memory)} bound
           </span>
         )}
         <Cores

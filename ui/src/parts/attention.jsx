@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+// Lists what needs attention, as the servers report it. Each problem links to the page that shows its cause.
+import { useState } from 'preact/hooks';
+import { groupBy, number } from '../data/model.js';
+import { usePolled } from '../data/polling.js';
+import { to } from '../data/route.js';
+import { Ago, Card, Loading, Problem } from './basics.jsx';
+
+const PER_KIND_COLLAPSED = 3;
+const KINDS = {
+  'job-failed': 'Job failed',
+  'job-degraded': 'Job degraded',
+  'job-blocked': 'Job blocked',
+  'run-failed': 'Last run failed',
+  'check-failing': 'Check failing',
+  'deployment-failed': 'Deployment failed',
+  'promotion-required': 'Awaiting promotion',
+  'node-down': 'Node down',
+  'device-unhealthy': 'Device unhealthy',
+  'server-unhealthy': 'Server unhealthy',
+  'certificate-expiring': 'Certificate expiring',
+  'backup-overdue': 'Backup overdue',
+};
+
+const useProblems = () => usePolled('/v1/problems?namespace=*');
+const toneOf = (problem) => (problem.Severity === 'critical' ? 'bad' : 'warn');
+const titleOf = (problem) => KINDS[problem.Kind] ?? problem.Kind;
+
+function pageOf({ Kind, JobID, Namespace, AllocID, NodeID }) {
+  if (Kind === 'deployment-failed' && AllocID) return to.alloc(AllocID);
+  if (JobID) return to.job(JobID, Namespace);
+  return NodeID ? to.node(NodeID) : '/ui/servers';
+}
+
+const Row = ({ of }) => (
+  <li>
+    <a href={pageOf(of)}>
+      <span class={`status ${toneOf(of)}`} title={of.Severity}>
+        {titleOf(of)}
+      </span>
+      <span class="subject">
+        <b>{of.Subject}</b> {of.Namespace && of.Namespace !== 'default' && <span class="tag">{of.Namespace}</span>}
+      </span>
+      <span class="description">{of.Description}</span>
+      <small>{of.Time && <Ago time={of.Time} />}</small>
+    </a>
+  </li>
+);
+
+export function Attention() {
+  const { data, error } = useProblems();
+  const [expanded, setExpanded] = useState(false);
+  // An old response must not pass for a healthy cluster.
+  if (error) return <Problem error={error} what="the cluster's health" />;
+  if (!data) return <Loading />;
+  const { Problems: all, Total, Unchecked } = data;
+  const caveat = Unchecked.length > 0 && <span class="dim">Not checked with your token: {Unchecked.join(', ')}</span>;
+  if (!Total)
+    return (
+      <p class="notice good row" role="status">
+        <b class="grow">Nothing needs attention</b>
+        {caveat}
+      </p>
+    );
+  const kinds = groupBy(all, (problem) => problem.Kind);
+  const first = all.filter((problem) => kinds.get(problem.Kind).indexOf(problem) < PER_KIND_COLLAPSED);
+  return (
+    <Card
+      title={
+        <>
+          Needs attention <span class={`badge ${toneOf(all[0])}`}>{number(Total)}</span>
+        </>
+      }
+      kind="flush attention"
+      tools={
+        <>
+          {caveat}
+          {first.length < all.length && (
+            <button aria-expanded={expanded} onClick={() => setExpanded(!expanded)}>
+              {expanded ? 'Show fewer' : `Show ${number(all.length - first.length)} more`}
+            </button>
+          )}
+        </>
+      }
+    >
+      <ul>
+        {(expanded ? all : first).map((of) => (
+          <Row key={`${of.Kind} ${pageOf(of)} ${of.JobID ?? of.Subject + of.Description}`} of={of} />
+        ))}
+      </ul>
+      {expanded && Total > all.length && <p class="empty">{number(Total - all.length)} more are not listed.</p>}
+    </Card>
+  );
+}
+
+// Shows the problems that `about` selects as notices, on the page of a node or of the servers.
+export const ProblemNotices = ({ about }) =>
+  useProblems()
+    .data?.Problems.filter(about)
+    .map((problem) => (
+      <p class={`notice ${toneOf(problem)}`}>
+        <b>
+          {titleOf(problem)}
+          {!problem.NodeID && ` (${problem.Subject})`}:
+        </b>{' '}
+        {problem.Description}
+      </p>
+    ));
