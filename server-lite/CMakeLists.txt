@@ -51,12 +51,14 @@ drover_test(NAME server_leader PCH SERVER DEPS server-lite simulation jobspec
     rpc/rpc_router_test.cpp
     runtime/suspend_detector_test.cpp
 )
-drover_test(NAME server_parts PCH SERVER DEPS server-lite simulation
+drover_test(NAME server_parts PCH SERVER DEPS server-lite server_replay simulation
   SRCS
     auth/login/claims_test.cpp
+    broker/batch_queue_test.cpp
     broker/eval_broker_test.cpp
     broker/plan_throttle_test.cpp
     fsm/fsm_test.cpp
+    fsm/ledger_test.cpp
     fsm/state_writer_test.cpp
     keyring/keyring_test.cpp
     log/peers_file_test.cpp
@@ -72,6 +74,7 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite simulation
     scheduler/device_match_test.cpp
     scheduler/feasible_test.cpp
     scheduler/fit_test.cpp
+    scheduler/fragmentation_test.cpp
     scheduler/hardware_offer_test.cpp
     scheduler/multiregion_test.cpp
     scheduler/node_cache_test.cpp
