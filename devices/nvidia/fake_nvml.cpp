@@ -188,6 +188,10 @@ int nvmlDeviceGetComputeInstanceId(void* d, unsigned* out) {
 int nvmlDeviceGetMemoryInfo(void* d, Memory* out) {
     return memory(d, "mib", "used_mib", out);
 }
+int nvmlDeviceGetUtilizationRates(void* d, nvml::Utilization* out) {  // NOLINT(readability-identifier-naming)
+    out->memory = 0;
+    return number(d, "utilization", &out->gpu);
+}
 int nvmlDeviceGetMaxClockInfo(void* d, unsigned domain, unsigned* out) {
     return number(d, domain == 0 ? "cores_mhz" : "memory_mhz", out);
 }

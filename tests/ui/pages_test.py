@@ -66,7 +66,7 @@ class Pages(PageTest):
         page.see("web is on 1 node")
         self.assertEqual(page.text(".tile.faded b"), "beta")
         page.click("alpha", ".tile")
-        page.see("It has room for", "500 MHz · 64 MiB · 1 GPU", within="main aside")
+        page.see("Unreserved:", "500 MHz · 64 MiB · 1 GPU", within="main aside")
         page.click("web", ".legend a")
         page.see("web.g[0]", within="h1")
 
@@ -91,12 +91,13 @@ class Pages(PageTest):
 
     def test_why_a_job_waits(self) -> None:
         page = self.visit("/ui/jobs/hungry@default")
-        words = ("3 allocations of group g cannot be placed", "memory: 300,000 MB asked", "MB free on the one node")
+        words = ("3 allocations of group g cannot be placed", "memory: 300,000 MB requested",
+                 "MB free on the only node")
         page.see(*words)
         page.click("Evaluations", ".side a")
         page.click("waiting")
         page.wait_gone("job-register", within="tbody")
-        page.click("Waits for room", "td")
+        page.click("Waiting for capacity", "td")
         page.see(*words)
 
     def test_a_job_is_written_planned_run_changed_and_promoted(self) -> None:
@@ -117,7 +118,7 @@ class Pages(PageTest):
         page.see("var.word", within=".cm-content")
         page.fill("textarea", f'word = "{HTML}"')
         page.click("Plan")
-        page.see(f"first → {HTML}", "1 to try as canary")
+        page.see(f"first → {HTML}", "1 canary")
         page.click("Run", ".desk button")
         page.see("Deployment of version 1", "Canaries: 1 of 1", "1 of 1 healthy")
         page.click("Promote")
@@ -173,7 +174,7 @@ class Pages(PageTest):
         self.visit(f"/ui/clients/{alloc['NodeID']}")
         page.click("Drain")
         page.click("Drain", "dialog button")
-        page.see("Draining", "0 of 1 allocation gone")
+        page.see("Draining", "0 of 1 allocation stopped")
         self.agent.delete("/v1/job/slow")
         page.see("Last drain\ncomplete")
         page.click("Mark eligible")
@@ -186,7 +187,7 @@ class Pages(PageTest):
         page.click("Plugins")
         page.see("raw_exec", "healthy", "mock", within="table[aria-label=Plugins]")
         page.click("Tokens")
-        page.see("Access control is off")
+        page.see("ACLs are disabled")
         page.click("Services")
         page.see(HTML)
         page.click("shop")
@@ -213,7 +214,7 @@ class Pages(PageTest):
         page.see("beta", within="main aside h2")
         for key, row, then in (("n", "alpha", "Topology"), ("s", "shop", self.web["ID"][:8]),
                                ("v", "shop/keys", "motto"), ("e", "hungry blocked", "cannot be placed"),
-                               ("a", "web.g", "Task started"), ("j", "web", "Groups")):
+                               ("a", "web.g", "Task started"), ("j", "web", "Task groups")):
             page.type("g" + key)
             page.see(row.split()[0], within="tbody")
             page.type("/" + row)
@@ -233,7 +234,7 @@ class Pages(PageTest):
         page.type("]", held=CONTROL)
         page.press("Logs")
         page.see("line 300")
-        for key, text in (("m", "leader"), ("p", "raw_exec"), ("t", "Access control"), ("r", 'job "example"')):
+        for key, text in (("m", "leader"), ("p", "raw_exec"), ("t", "ACLs are disabled"), ("r", 'job "example"')):
             page.type("g" + key)
             page.see(text)
         page.tab_to("", ".cm-content")
@@ -241,7 +242,7 @@ class Pages(PageTest):
         page.see("A new job example")
         page.tab_to("Run", ".desk button")
         page.type("?")
-        page.see("Out of the terminal", within="dialog")
+        page.see("Leave the terminal", within="dialog")
         self.assertFalse(self.agent.get("/v1/job/web")["Stop"])
 
     def test_dark_and_light(self) -> None:
@@ -264,7 +265,7 @@ class Pages(PageTest):
         page.script("window.sameDocument = true")
         self.agent.kill9()
         try:
-            page.see("The agent does not answer", "before the restart")
+            page.see("The agent is unreachable", "before the restart")
             self.append_log("meanwhile")
         finally:
             self.agent.start(ready=False)
