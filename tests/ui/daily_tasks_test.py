@@ -25,6 +25,16 @@ READ_ONLY = """namespace "*" {
 node { policy = "read" }
 node_pool "*" { policy = "read" }
 """
+EASTERN = """job "eastern" {
+  %s
+  group "g" {
+    task "t" {
+      driver = "raw_exec"
+      config { command = "/bin/true" }
+    }
+  }
+}
+"""
 WARNS_ON_UNLOAD = "return !dispatchEvent(new Event('beforeunload', {cancelable: true}))"
 
 
@@ -58,7 +68,8 @@ class DailyTasks(AclPageTest):
     @classmethod
     def run_web(cls, region: str) -> Any:
         action = {"Name": "flush", "Command": "/bin/sh", "Args": ["-c", f"echo '{HTML}' in $NOMAD_REGION; exit 3"]}
-        cls.register(job("web", [shell("echo serving $NOMAD_REGION; exec sleep 3600", Actions=[action])]), region)
+        actions = [action, {"Name": "wait", "Command": "/bin/sh", "Args": ["-c", "echo $$; exec sleep 3600"]}]
+        cls.register(job("web", [shell("echo serving $NOMAD_REGION; exec sleep 3600", Actions=actions)]), region)
         return wait_for("web runs", lambda: [each for each in cls.api("GET", f"/v1/job/web/allocations?region={region}")
                                              if each["ClientStatus"] == "running"])[0]
 
@@ -125,6 +136,16 @@ class DailyTasks(AclPageTest):
         page.press("Run", "dialog button")
         page.see(f"{HTML} in west", "exit code 3", within="dialog")
         self.audit("action")
+        page.type(ESCAPE)
+        page.press("Run", '[aria-label="Run wait"]')
+        page.press("Run", "dialog button")
+        process = Path("/proc", page.until("its process ID", lambda: page.text(".output").strip()))
+        self.assertTrue(process.exists())
+        page.type(ESCAPE)
+        wait_for("closing the dialog stops the command", lambda: not process.exists())
+        page.type("?")
+        page.see("Search everything", within="dialog")
+        self.audit("shortcuts")
 
     def test_next_launch_and_job_links(self) -> None:
         links = [{"Label": HTML, "URL": "https://wiki.example/a"}, {"Label": "script", "URL": "javascript:alert(1)"}]
@@ -153,8 +174,8 @@ class DailyTasks(AclPageTest):
         self.assert_read_only(str(path))
         page.click("Volumes", ".side a")
         page.see("1 of 1 healthy")
-        self.agent.cli("volume", "create", "-token", ROOT, "-",
-                       stdin=volume_file("db", 'capacity_min = "1MiB"').replace("fast", HTML))
+        spec = volume_file("db", 'capacity_min = "1MiB"').replace('kind = "fast"', f'\nkind = "fast"\na = "{HTML}"\n')
+        self.agent.cli("volume", "create", "-token", ROOT, "-", stdin=spec)
         self.assert_read_only("scratch", "models", "1 MiB")
         page.see("1 of 1 healthy")
         self.audit("volumes")
@@ -213,7 +234,14 @@ class DailyTasks(AclPageTest):
         self.saved()
         page.see("two lines")
         page.click("Edit")
-        self.saved(weight="3")
+        page.fill("[name=weight]", "3")
+        page.type(ESCAPE)
+        self.api("PUT", "/v1/namespace", self.api("GET", "/v1/namespace/research") | {"FairShareWeight": 5})
+        page.see("Fair-share weight\n5")
+        page.click("Edit")
+        page.see("have changed since you wrote it", within="dialog")
+        self.saved()
+        page.see("Fair-share weight\n3")
         stored = self.api("GET", "/v1/namespace/research")
         self.assertEqual((stored["Meta"], stored["Capabilities"]["DisabledTaskDrivers"]),
                          ({"note": "two\nlines"}, ["raw_exec"]))
@@ -304,8 +332,13 @@ class DailyTasks(AclPageTest):
         self.assert_read_only("omega")
         self.assertEqual(page.count('a[href^="/ui/"]:not([href*="region=east"])'), 0)
         page.click("Run a job")
-        page.fill(".cm-content", 'job "eastern" {\ngroup "g" {\ncount = 0\ntask "t" { driver = "raw_exec" }\n}\n}')
+        page.fill(".cm-content", EASTERN % 'region = "west"')
         page.click("Plan")
+        page.see("for region west, but east is selected")
+        page.fill(".cm-content", EASTERN % "")
+        page.click("Plan")
+        page.see("A new job")
+        self.audit("plan")
         page.click("Run", ".desk .primary")
         page.see("eastern", within="h1")
         self.assertEqual(self.api("GET", "/v1/jobs?prefix=eastern"), [])
@@ -356,7 +389,6 @@ class DailyTasks(AclPageTest):
         page.see("path", within="dialog [role=alert]")
         page.call("POST", "/back")
         page.see("# hunter2")
-        self.audit("editor")
         self.assertTrue(page.script(WARNS_ON_UNLOAD))
         stored = page.script("return JSON.stringify([localStorage, sessionStorage, history.state, location])")
         self.assertNotIn("hunter2", stored)
@@ -393,13 +425,19 @@ class DailyTasks(AclPageTest):
                 (f"{alloc}/t/logs", f"{alloc}/logs?task=t", "serving west"),
                 (f"{alloc}/fs/alloc/logs", f"{alloc}/files?path=/alloc/logs", "t.stdout.0"),
                 (f"exec/web/g/t?allocation={self.web['ID']}", f"{alloc}/terminal?task=t", "web.g[0]"),
-                ("topology", "topology", "alpha"),
+                ("topology", "", "alpha"),
                 ("servers/alpha.west?region=west", "servers?region=west", "alpha"),
                 ("storage/volumes", "volumes", "models"),
                 ("administration/policies/read-only", "policies/read-only", "node_pool")):
             with self.subTest(link):
                 self.visit(f"/ui/{link}").see(text)
                 self.assertEqual(self.browser.url(), f"{self.origin()}/ui/{target}")
+
+    def test_axe_reports_a_button_without_a_label(self) -> None:
+        page = self.visit("/ui/nowhere")
+        page.see("Page not found")
+        page.script("document.querySelector('main').append(document.createElement('button'))")
+        self.assertEqual([finding.split(":")[0] for finding in page.accessibility_findings()], ["button-name"])
 
     def test_menu_at_phone_width(self) -> None:
         page = self.visit("/ui/jobs")

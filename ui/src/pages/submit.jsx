@@ -78,6 +78,9 @@ async function makePlan({ text, variables }, namespace = 'default') {
     ? JSON.parse(text)
     : await put(v1`jobs/parse?namespace=${parseNamespace(namespace)}`, { JobHCL: text, Variables: variables });
   const job = read.Job ?? read;
+  const selected = access.get()?.Region;
+  if (selected && job.Region && !job.Multiregion && ![selected, 'global'].includes(job.Region))
+    throw new Error(`The job file is for region ${job.Region}, but ${selected} is selected.`);
   job.ID ||= job.Name;
   job.Namespace ||= namespace;
   const answer = await put(v1`job/${job.ID}/plan?namespace=${job.Namespace}`, { Job: job, Diff: true });
