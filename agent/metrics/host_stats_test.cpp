@@ -3,10 +3,25 @@
 
 #include <gtest/gtest.h>
 
+#include "agent/metrics/usage_reporter.h"
 #include "drover/types.h"
 
 namespace drover::agent {
 namespace {
+
+TEST(UsageReporter, OneBusySampleEndsAnIdlePeriod) {
+    UsageReporter reporter(2000);
+    const auto idle_ns = [&](std::optional<int64_t> percent, int64_t now) {
+        model::DeviceGroupStats group;
+        group.set_type("gpu");
+        auto& values = *(*group.mutable_instance_stats())["GPU-0"].mutable_stats()->mutable_attributes();
+        if (percent) values["GPU utilization"].set_int_numerator_val(*percent);
+        return reporter.sample({group}, now).gpus(0).idle_ns();
+    };
+    const std::vector<int64_t> found = {idle_ns(0, 10), idle_ns(4, 30), idle_ns(5, 40),
+                                        idle_ns(0, 50), idle_ns(0, 60), idle_ns(std::nullopt, 70)};
+    EXPECT_EQ(found, (std::vector<int64_t>{0, 20, 0, 0, 10, 0}));
+}
 
 TEST(HostStats, ReadsThisMachine) {
     HostStatsProbe probe("/tmp", 2000);

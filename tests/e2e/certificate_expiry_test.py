@@ -106,6 +106,30 @@ class CertificateExpiry(unittest.TestCase):
         wait_for("the new certificate", lambda: self.gauge_days("cert.expiration") == 365)
         self.assertEqual(agent.log().count("expires soon"), 1)
 
+    def test_the_leader_lists_the_certificates_of_other_agents(self) -> None:
+        require(os.geteuid() == 0, "needs root")
+        leader = Agent('server {\n min_heartbeat_ttl = "1s"\n heartbeat_grace = "1h"\n}', client=False)
+        follower = Agent(f'name = "follower"\nserver {{\n bootstrap_expect = 0\n non_voting_server = true\n'
+                         f' retry_join = ["127.0.0.1:{leader.serf}"]\n}}', client=False)
+        client = Agent('name = "client"', server=False, servers=[f"127.0.0.1:{leader.rpc}"])
+        for agent, remaining in ((leader, 300 * DAY), (follower, DAY), (client, DAY)):
+            self.addCleanup(agent.destroy)
+            self.reissue(SERVER, 100 * DAY, remaining)
+            configure(agent, self.folder, "server")
+            agent.start(ready=False)
+            wait_for("a leader", lambda: leader.get("/v1/status/leader"))
+
+        def subjects(kind: str) -> set[str]:
+            return {each["Subject"] for each in leader.get("/v1/problems")["Problems"] if each["Kind"] == kind}
+
+        wait_for("both certificates", lambda: subjects("certificate-expiring") == {"follower.global", "client"})
+        self.assertIn("drover tls cert create -force", leader.cli("health").stdout)
+        configure(client, self.folder, "client")
+        client.process.send_signal(signal.SIGHUP)
+        wait_for("the replacement", lambda: subjects("certificate-expiring") == {"follower.global"})
+        follower.kill9()
+        wait_for("an unhealthy server", lambda: subjects("server-unhealthy") == {"follower.global"})
+
     def test_force_keeps_permissions_and_replaces_both_files_or_neither(self) -> None:
         require(os.geteuid() == 0, "needs root")
         key, certificate = Path(self.folder, SERVER + "-key.pem"), Path(self.folder, SERVER + ".pem")

@@ -359,7 +359,7 @@ class Responses(unittest.TestCase):
     def test_cluster(self) -> None:
         with self.covering("Cluster status, search and events"):
             self.run_web()
-            self.get("/v1/", "status/leader", "status/peers", "regions")
+            self.get("/v1/", "status/leader", "status/peers", "regions", "problems", "utilization?gpus=true")
             self.get("/v1/event/stream?index=1&topic=", "Job", "Allocation", "Evaluation", "Deployment", "Node")
             self.call("PUT /v1/search", {"Prefix": "we", "Context": "all"})
             self.call("PUT /v1/search/fuzzy", {"Text": "we", "Context": "all"})

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Job health (state/job_health.h), as the job list reports it.
+// Job health (state/job_health.h), as the job list and the list of problems report it.
 #include <gtest/gtest.h>
 
+#include "proto/cluster/health.pb.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
@@ -27,6 +28,9 @@ class JobHealthTest : public ::testing::Test {
     }
     JobListResponse list() {
         return ask<JobListResponse>(server_->port(), "Job.ListWithHealth", ListRequest());
+    }
+    ProblemList problems() {
+        return ask<ProblemsResponse>(server_->port(), "ClusterHealth.Problems", ListRequest()).list();
     }
     std::string health() {
         const auto found = list().jobs(0).health();
@@ -90,6 +94,46 @@ TEST_F(JobHealthTest, UnpromotedCanaryIsDeploying) {
 TEST_F(JobHealthTest, ServiceWithCountZeroIsScaledDown) {
     run(*server_, service_job("web", 0));
     EXPECT_EQ(health(), "scaled down 0/0, 0 failed");
+}
+
+TEST_F(JobHealthTest, ArrayThatWaitsForItsOwnLimitHasNoProblem) {
+    auto job = batch_job("sweep", 5);
+    job.mutable_task_groups(0)->set_max_concurrent(2);
+    ASSERT_TRUE(client_.report(submit(job), "running"));
+    EXPECT_EQ(health(), "running 2/5, 0 failed");
+    EXPECT_EQ(problems().total(), 0);
+}
+
+TEST_F(JobHealthTest, FailedCanaryIsAProblemThoughTheOldVersionRuns) {
+    auto job = without_rescheduling(service_job("web", 1));
+    job.mutable_task_groups(0)->mutable_update()->set_canary(1);
+    ASSERT_TRUE(client_.report_healthy(submit(job)));
+    const auto canaries = submit(job, 1);
+    EXPECT_EQ(problems().total(), 0);
+    ASSERT_TRUE(client_.report(canaries, "failed"));
+    DeploymentAllocHealthRequest request;
+    request.set_deployment_id(canaries.front().deployment_id());
+    request.add_unhealthy(canaries.front().id());
+    ASSERT_TRUE(call_rpc<DeploymentUpdateResponse>(server_->port(), "Deployment.SetAllocHealth", request));
+    const auto found = problems();
+    ASSERT_EQ(found.total(), 1);
+    EXPECT_EQ(found.problems(0).kind(), "deployment-failed");
+    EXPECT_EQ(found.problems(0).alloc_id(), canaries.front().id());
+}
+
+TEST_F(JobHealthTest, ManyBlockedJobsDoNotHideAFailedOne) {
+    ASSERT_TRUE(client_.report(submit(without_rescheduling(batch_job("sum", 1))), "failed"));
+    for (int i = 0; i < 110; ++i) {
+        auto job = service_job(fmt::format("blocked-{}", i), 1);
+        job.clear_datacenters();
+        job.add_datacenters("elsewhere");
+        run(*server_, job);
+    }
+    run_until_idle();
+    const auto found = problems();
+    EXPECT_EQ(found.total(), 111);
+    ASSERT_EQ(found.problems_size(), 101);
+    EXPECT_EQ(found.problems(0).subject(), "sum");
 }
 
 TEST(JobHealthBeforeScheduling, IsPending) {

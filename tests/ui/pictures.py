@@ -11,14 +11,18 @@ import sys
 from typing import Any
 
 from browser import Browser
+from troubled_cluster import FakeGpus, crashing, gpu_job, unreachable
 from ui_fixture import EIGHT_GPUS, client_of, job, node, shell, start, wait_for, wait_nodes
 
 FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "images")
 SERVER = 'name = "server-1"\nserver {\n default_scheduler_config {\n scheduler_algorithm = "spread"\n }\n}'
-NODES = ["ams-a1", "ams-a2", "ams-a3", "ams-b1", "ams-b2", "ams-g1", "ams-g2", "fra-c1", "fra-c2", "fra-g1"]
+NODES = ["ams-a1", "ams-a2", "ams-a3", "ams-b1", "ams-b2", "ams-g1", "ams-g2", "fra-c1", "fra-g1", "fra-h1"]
 CARD = "nvidia/gpu/NVIDIA H200"
 SERVE = """i=0; while :; do i=$((i + 1)); echo "$(date +%T) GET /cart/$((i * 37 % 900)) 200 $((i * 7 % 40 + 3)) ms"
 head -c $((i % 7 * 900000)) /dev/zero | md5sum > /dev/null; sleep 1; done"""
+STDERR = """loading 18,204 orders
+connecting to postgres.service.consul:5432
+error: password authentication failed for user "billing\""""
 FILE = """job "checkout" {
   group "api" {
     count = 3
@@ -79,14 +83,26 @@ def with_more_cores(folder: str) -> dict[str, str]:
     return dict(EIGHT_GPUS, HWLOC_XMLFILE=large.name)
 
 
+def add_problems(server: Any) -> None:
+    for name, weight in (("vision", 3), ("speech", 1)):
+        server.put("/v1/namespace", {"Name": name, "FairShareWeight": weight})
+    for spec in (crashing("invoices", STDERR), unreachable("payments", "port open"),
+                 gpu_job("pretrain", "vision", "H200", 4), gpu_job("explore", "speech", "L40S", 2),
+                 gpu_job("finetune", "speech", "H200", 2), gpu_job("distill", "vision", "H200", 4)):
+        scope = f"?namespace={spec.get('Namespace', 'default')}"
+        evaluation = server.put(f"/v1/jobs{scope}", {"Job": spec | {"Datacenters": ["*"]}})["EvalID"]
+        wait_for("the scheduler", lambda: server.get(f"/v1/evaluation/{evaluation}{scope}")["Status"] != "pending")
+
+
 def build_cluster(stack: contextlib.ExitStack) -> Any:
     server = start(stack, SERVER, client=False)
-    machine = with_more_cores(server.dir)
+    machines = {"g": with_more_cores(server.dir), "h": FakeGpus(server.dir).env}
     for name in NODES:
         size = "cpu_total_compute = 48000\n memory_total_mb = 65536"
         text = node(name, {"ams": "amsterdam", "fra": "frankfurt"}[name[:3]], name[4], size)
-        client_of(server, stack, text, env=machine if name[4] == "g" else None)
+        client_of(server, stack, text, env=machines.get(name[4]))
     wait_nodes(server, len(NODES))
+    add_problems(server)
     for name, count, cpu, gigabytes, device in (
             ("training", 2, 14000, 20, {"Name": CARD, "Count": 4}),
             ("inference", 6, 3000, 5, {"Name": CARD, "Memory": "48 GiB"}),
@@ -113,9 +129,9 @@ def take_all(page: Browser, server: Any, folder: str) -> None:
         with open(os.path.join(folder, f"{name}.png"), "wb") as file:
             file.write(page.screenshot())
 
-    visit("", "dark", "Rack c", "Rack a", "Rack g", "storefront")
+    visit("", "dark", "Rack c", "Rack a", "Rack g", "storefront", "Job failed", height=1100)
     take("cluster")
-    visit("jobs/checkout", "light", "1 of 3 healthy", "checkout.api[2]")
+    visit("jobs/invoices", "light", "authentication failed", "invoices.g[0]")
     take("job")
     visit("run/checkout", "dark", "RELEASE")
     page.fill(".cm-content", FILE.replace("2.4.0", "2.6.0").replace("6144", "71680"))
@@ -127,6 +143,8 @@ def take_all(page: Browser, server: Any, folder: str) -> None:
     visit(f"allocations/{server.allocs('storefront')[0]['ID']}", "dark", "Memory")
     page.until("the graphs are full", lambda: page.count('.graph[aria-label$=": 50 samples"]'))
     take("allocation")
+    visit("gpus", "light", "finetune", "explore", "GPU-hours", height=1280)
+    take("gpus")
 
 
 def main() -> None:
