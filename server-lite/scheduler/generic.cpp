@@ -99,9 +99,7 @@ class Placements {
         if (wish.previous && (group.ephemeral_disk().sticky() || group.ephemeral_disk().migrate()))
             request.preferred_node = wish.previous->alloc->node_id();
         const bool recovers = wish.previous && model::recovers_together(*work_.job, group.name());
-        if (recovers && holds_resources(*wish.previous) && !wish.previous->brief.server_terminal)
-            request.held_node = wish.previous->alloc->node_id();
-        if (recovers && restarts_in_place(wish)) request.preferred_node = request.held_node;
+        if (recovers && restarts_in_place(wish)) request.preferred_node = wish.previous->alloc->node_id();
         request.rest_of_gang = rest_of_gang;
         if (steer_) steer_(placer, request);
         model::AllocationMetric metric;

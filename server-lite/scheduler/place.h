@@ -43,7 +43,6 @@ struct PlaceRequest {
     std::string only_node;                // system jobs
     std::string name = {};                // of the allocation: its volumes may depend on it
     GroupCounts rest_of_gang = {};        // the members that need quota after this one
-    std::string held_node = {};           // where a gang member's predecessor holds capacity for it
 };
 
 struct PlaceOption {
