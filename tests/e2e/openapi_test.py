@@ -78,6 +78,8 @@ class Responses(unittest.TestCase):
             config.write(f'log_file = "{self.agent.log_path}"\n')
         os.makedirs(plugins := os.path.join(self.agent.data_dir, "plugins"))
         shutil.copy(os.path.join(BUILD, "lib/drover/test-plugins/drover-device-mock"), plugins)
+        self.agent.env.update(LD_LIBRARY_PATH=os.path.join(BUILD, "lib/drover/fake-nvml"),
+                              DROVER_FAKE_GPUS=self.agent.job_file("gpu uuid=GPU-0 name=T4 mib=15360\n", "gpus"))
         self.agent.start(ready=False)
         client = OpenApiClient(self.agent)
         self.call, self.ids = client.call, client.ids
@@ -200,6 +202,8 @@ class Responses(unittest.TestCase):
                      "node/{node_id}/devices", "client/stats", "client/identity", "client/gc", "plugins")
             self.call("PUT /v1/client/metadata", {"Meta": {"rack": "r1", "connect.log_level": None}})
             self.call("GET /v1/client/metadata")
+            wait_for("the GPU", lambda: "GPU-0" in str(self.agent.get(f"/v1/node/{self.ids['node_id']}/devices")))
+            self.call("PUT /v1/client/device/clear", {"DeviceID": "GPU-0"})
             self.get("/v1/node/pool", "s", "/{name}", "/{name}/nodes", "/{name}/jobs")
             self.ids["name"] = "gpu"
             self.call("PUT /v1/node/pools", {"Name": "gpu"})
