@@ -103,7 +103,10 @@ class HardwareSearch {
 
     void bind_numa(size_t task) {
         if (++steps_ > kStepsMax || (best_ && best_->otherwise == 0 && best_->scattered == 0)) return;
-        if (task == ask_.tasks.size()) return try_devices();
+        if (task == ask_.tasks.size()) {
+            try_devices();
+            return;
+        }
         const auto device_request = ask_.tasks[task].numa;
         if (device_request == HardwareRequest::Numa::None) return bind_numa(task + 1);
         auto nodes = hardware_.numa_nodes;  // try the NUMA node with the fewest free cores first
