@@ -46,10 +46,13 @@ bool has_host_libraries(const cdi::Edits& edits, const HostView& host) {
         const auto real = real_path(source);
         return real && host_path(destination, view) == *real;
     };
-    return shows_file("/etc/ld.so.cache", "/etc/ld.so.cache") &&
-           std::ranges::all_of(edits.mounts, [&](const cdi::Mount& mount) {
-               return mount.container_path.find(".so.") == std::string::npos ||
-                      shows_file(mount.host_path, mount.container_path);
+    auto libraries = edits.mounts;
+    std::erase_if(libraries, [](const cdi::Mount& mount) {
+        return mount.container_path.find(".so.") == std::string::npos;
+    });
+    return !libraries.empty() && shows_file("/etc/ld.so.cache", "/etc/ld.so.cache") &&
+           std::ranges::all_of(libraries, [&](const cdi::Mount& mount) {
+               return shows_file(mount.host_path, mount.container_path);
            });
 }
 
@@ -74,13 +77,16 @@ Status apply_cdi_edits(const cdi::Edits& edits, const HostView& host, Bundle& bu
         std::erase_if(bundle.devices, [&](const Device& old) { return old.path == node.path; });
         bundle.devices.push_back(std::move(device));
     }
+    const bool host_libraries = !edits.mounts.empty() && has_host_libraries(edits, host);
+    // In a user namespace the root cannot be edited, but the driver's installation on the host is enough.
+    if (host_libraries && bundle.id_map) return {};
     for (const cdi::Mount& mount : edits.mounts)
         bundle.mounts.push_back({mount.host_path, mount.container_path, mount.options, mount.type});
     std::ranges::stable_sort(bundle.mounts.end() - std::ssize(edits.mounts), bundle.mounts.end(), {},
                              [](const BindMount& mount) { return path_depth(mount.destination); });
     for (cdi::Hook hook : edits.hooks) {
         // NVIDIA's hook would only rebuild the host's cache, and fails where that file cannot be replaced.
-        if (std::ranges::count(hook.args, "update-ldcache") > 0 && has_host_libraries(edits, host)) continue;
+        if (std::ranges::count(hook.args, "update-ldcache") > 0 && host_libraries) continue;
         // runc passes the container's environment to a hook that has none. A job could then run code as
         // the host's root, through LD_PRELOAD.
         if (hook.env.empty()) hook.env = {std::string("PATH=") + kDefaultPath};

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/files.h"
+#include "drivers/oci/cdi_edits.h"
 
 namespace drover::drivers::oci {
 namespace {
@@ -71,6 +72,23 @@ TEST(TaskBundle, RdmaLiftsTheLockedMemoryLimitWhereTheHostPermits) {
     IsolationTaskConfig config;
     config.ulimit = {{"memlock", "4096"}};
     EXPECT_EQ(make(t, config)->rlimits, (Limits{{"RLIMIT_MEMLOCK", 4096, 4096}}));
+}
+
+TEST(TaskBundle, CdiDoesNotReinstallTheHostsLibraries) {
+    const HostView host = host_view({{"/etc", "/etc"}, {"/etc/passwd", "/libcard.so.1"}});
+    cdi::Edits edits;
+    edits.mounts = {{"/etc/passwd", "/libcard.so.1", "", {}}};
+    for (const char* action : {"update-ldcache", "create-symlinks"})
+        edits.hooks.push_back({"createContainer", "/hook", {"hook", action}, {}, {}});
+    const auto hooks = [&](const HostView& root, std::optional<IdMap> ids) {
+        Bundle bundle;
+        bundle.id_map = ids;
+        EXPECT_TRUE(apply_cdi_edits(edits, root, bundle));
+        return bundle.hooks.size();
+    };
+    EXPECT_EQ(hooks(host_view({{"/etc", "/etc"}}), {}), 2u);
+    EXPECT_EQ(hooks(host, {}), 1u);
+    EXPECT_EQ(hooks(host, IdMap{100'000, 65'536}), 0u);
 }
 
 TEST(TaskBundle, OnlyRootHoldsTheDefaultCapabilities) {

@@ -26,6 +26,7 @@ echo "$1$FROM_JOB" >>"$(dirname "$0")/stages"
 bundle=$(sed 's/.*"bundle":"\\([^"]*\\)".*/\\1/')
 root=$(sed -n '/"root": {/{n;s/.*: "\\(.*\\)",/\\1/p}' "$bundle/config.json")
 ln -s libcard.so.1 "${root:?}/etc/card/libcard.so"
+chmod 777 "$root/etc/card"
 """
 CONFIG = """
 plugin "nvidia" {{
@@ -96,14 +97,14 @@ class Containers(unittest.TestCase):
             {"hostPath": "tmpfs", "containerPath": "/scratch", "type": "tmpfs", "options": ["mode=1777"]},
         ], hooks=[{"hookName": stage, "path": f"{self.dir}/hook", "args": ["hook", stage]} for stage in stages])
 
-    def submit(self, script: str, devices: list[Any], driver: str = "exec", env: Any = None, **config: Any) -> str:
+    def submit(self, script: str, wanted: list[Any], driver: str = "exec", env: Any = None, **config: Any) -> str:
         name = uuid.uuid4().hex
         if driver == "docker":
             config.update(image=IMAGE, network_mode="none")
         if script:
             config.update(command="/bin/sh", args=["-ec", script])
-        spec = task(driver=driver, Config=config, Env=env, User="root",
-                    Resources={"CPU": 1000, "MemoryMB": 256, "Devices": devices})
+        spec = task(driver=driver, Config=config, Env=env,
+                    Resources={"CPU": 1000, "MemoryMB": 256, "Devices": wanted})
         self.agent.run_job(job(name, [spec], kind="batch", RestartPolicy={"Attempts": 0, "Mode": "fail"},
                                ReschedulePolicy={"Attempts": 0, "Unlimited": False}))
         return name
