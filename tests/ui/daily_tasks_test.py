@@ -432,6 +432,8 @@ class DailyTasks(AclPageTest):
             with self.subTest(link):
                 self.visit(f"/ui/{link}").see(text)
                 self.assertEqual(self.browser.url(), f"{self.origin()}/ui/{target}")
+                if target.startswith(alloc):
+                    self.audit(target.removeprefix(f"{alloc}/").partition("?")[0])
 
     def test_axe_reports_a_button_without_a_label(self) -> None:
         page = self.visit("/ui/nowhere")
