@@ -87,7 +87,7 @@ export function Files({ alloc: { ID: id } }) {
     <>
       <div class="row">
         <nav class="mono grow" aria-label="Path">
-          <a href={address(id, [])}>top</a>
+          <a href={address(id, [])}>root</a>
           {parts.map((part, at) => (
             <>
               {' '}
