@@ -332,6 +332,8 @@ Result<std::vector<Gpu>> Nvml::at(unsigned index) const {
     Device device = nullptr;
     if (int rc = library_->by_index(index, &device); rc != kSuccess) return library_->error("GPU", rc);
     DROVER_TRY(Gpu whole, library_->whole(device));
+    // Optional queries hide their errors, so check that the GPU was not lost during them.
+    if (int rc = library_->by_index(index, &device); rc != kSuccess) return library_->error("GPU", rc);
     library_->watch(device, whole.pci_bus_id);
     unsigned on = 0, later = 0;
     if (library_->mig_mode && library_->mig_mode(device, &on, &later) == kSuccess && on != 0)
