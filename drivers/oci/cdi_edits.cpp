@@ -17,6 +17,10 @@ namespace {
 constexpr uint32_t kHookTimeoutSeconds = 60;
 
 Result<Device> cdi_device(const cdi::DeviceNode& node, const Bundle& bundle) {
+    // In a user namespace, the runtime bind-mounts the host's node of the same path.
+    if (bundle.id_map && node.path != node.host_path)
+        return make_error(Code::FailedPrecondition, "CDI maps {} to {}, which needs userns_mode = \"host\"",
+                          node.host_path, node.path);
     Device device;
     device.mode = 0666;
     const bool has_numbers = node.major.value_or(0) != 0;
