@@ -53,13 +53,12 @@ const Fragmentation::Demand& Fragmentation::demand_for(const Hardware::Group& gr
             share_of({&one->device, one->device_memory_mb / samples}, *group.info, group.memory_mb);
         if (!share) continue;
         const size_t count = device_count(one->device);
-        demand.shapes.push_back(
-            {device_parts(*share), count, one->cpu / samples, one->memory_mb / samples, samples});
+        demand.shapes.push_back({device_parts(*share), kDeviceParts / device_parts(*share), count,
+                                 one->cpu / samples, one->memory_mb / samples, samples});
         gpus += static_cast<double>(samples) * static_cast<double>(count) * (*share > 0 ? *share : 1);
         cpu += static_cast<double>(one->cpu);
         memory_mb += static_cast<double>(one->memory_mb);
     }
-    std::ranges::stable_sort(demand.shapes, std::greater(), &Shape::parts);
     if (gpus > 0) {
         demand.cpu_per_gpu = cpu / gpus;
         demand.memory_mb_per_gpu = memory_mb / gpus;
@@ -67,25 +66,32 @@ const Fragmentation::Demand& Fragmentation::demand_for(const Hardware::Group& gr
     return demand;
 }
 
-// Returns the free capacity on the GPUs that a request could be given, averaged over all samples.
+// Returns the GPU capacity that requests of one class could fill, averaged over all samples. Counting only
+// whole shares charges an inevitable remainder in advance, so postponing it by taking an unused GPU gains
+// nothing.
 double Fragmentation::usable(const Demand& demand, std::span<const int64_t> free_parts, int64_t cpu,
                              int64_t memory_mb) {
-    size_t gpus = 0;  // that have enough left for the current shape
+    size_t unused = 0;
     remainders_.clear();
     for (const int64_t parts : free_parts) {
         if (parts == kDeviceParts)
-            ++gpus;
+            ++unused;
         else if (parts > 0)
-            remainders_.push_back(parts);
+            remainders_.push_back(static_cast<uint32_t>(parts));
     }
     std::ranges::sort(remainders_, std::greater());
-    int64_t parts = static_cast<int64_t>(gpus) * kDeviceParts;
     double total = 0;
-    auto next = remainders_.begin();
     for (const auto& shape : demand.shapes) {
-        for (; next != remainders_.end() && *next >= shape.parts; ++next, ++gpus) parts += *next;
-        if (gpus >= shape.count && cpu >= shape.cpu && memory_mb >= shape.memory_mb)
-            total += static_cast<double>(shape.samples) * static_cast<double>(parts);
+        if (cpu < shape.cpu || memory_mb < shape.memory_mb) continue;
+        size_t gpus = unused;
+        int64_t shares = static_cast<int64_t>(unused) * shape.shares_per_gpu;
+        for (const uint32_t remainder : remainders_) {
+            if (remainder < shape.parts) break;
+            ++gpus;
+            shares += remainder / static_cast<uint32_t>(shape.parts);
+        }
+        if (gpus >= shape.count)
+            total += static_cast<double>(shape.samples) * static_cast<double>(shares * shape.parts);
     }
     return total / static_cast<double>(samples_ * kDeviceParts);
 }

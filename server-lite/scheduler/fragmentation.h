@@ -26,11 +26,12 @@ class Fragmentation {
     // The mean request of a class, on one GPU model.
     struct Shape {
         int64_t parts;  // of each GPU
+        int64_t shares_per_gpu;
         size_t count;
         int64_t cpu, memory_mb, samples;
     };
     struct Demand {
-        std::vector<Shape> shapes;  // of the classes that accept the model, largest `parts` first
+        std::vector<Shape> shapes;  // of the classes that accept the model
         double cpu_per_gpu = 0, memory_mb_per_gpu = 0;
     };
     const Demand& demand_for(const Hardware::Group& group);
@@ -39,7 +40,7 @@ class Fragmentation {
     std::vector<std::shared_ptr<const RequestClass>> classes_;
     int64_t samples_ = 0;
     boost::unordered_flat_map<size_t, Demand> demands_;  // by Hardware::Group::model_hash
-    std::vector<int64_t> remainders_;                    // scratch space for usable()
+    std::vector<uint32_t> remainders_;                   // scratch space for usable()
 };
 
 double free_gpus(const Hardware& hardware, std::span<const int64_t> free_parts);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/hardware.h"
 
+#include <boost/container_hash/hash.hpp>
+
 #include "model/devices.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/fit.h"
@@ -29,6 +31,16 @@ void resolve_device_links(std::vector<Hardware::Device>& devices) {
                 found == links.end() ? 0 : std::min<uint32_t>(found->second, UINT8_MAX)));
         }
     }
+}
+
+size_t device_layout_hash(const Hardware& hardware) {
+    size_t hash = 0;
+    for (const auto& group : hardware.groups)
+        boost::hash_combine(hash, std::tuple(group.model_hash, group.end, group.whole_cards));
+    for (const auto& one : hardware.devices)
+        boost::hash_combine(hash,
+                            std::tuple(one.info->healthy(), one.link, one.numa, one.pci_switch, one.links));
+    return hash;
 }
 
 }  // namespace
@@ -85,10 +97,18 @@ Hardware hardware_of(const model::Node& node) {
     for (auto& group : out.groups)
         for (const auto& device : group.info->instances())
             group.whole_cards &= on_card[device.locality().pci_bus_id()] < 2;
+    out.layout_hash = device_layout_hash(out);
     return out;
 }
 
+void Hardware::cache_free_parts(const UsagePtr& usage) const {
+    if (usage == cached_usage_) return;
+    cached_parts_ = free_parts(*usage);
+    cached_usage_ = usage;
+}
+
 std::vector<int64_t> Hardware::free_parts(const NodeUsage& usage) const {
+    if (&usage == cached_usage_.get()) return cached_parts_;
     std::vector<int64_t> out;
     out.reserve(devices.size());
     for (const auto& device : devices) out.push_back(device.info->healthy() ? kDeviceParts : 0);

@@ -41,11 +41,19 @@ struct Hardware {
     std::vector<Group> groups;
     std::vector<NumaNode> numa_nodes;  // never empty
     size_t gpus = 0;                   // the number of devices that are GPUs
+    size_t layout_hash = 0;            // equal for nodes whose devices agree in model, health and topology
 
     // Returns each device's free share, out of kDeviceParts. It is 0 if the device is unhealthy, or if a task
     // holds its card under an ID that the node no longer reports because the card was repartitioned.
     std::vector<int64_t> free_parts(const NodeUsage& usage) const;
     bool has_memory(int numa, int64_t memory_mb, const NodeUsage& usage) const;
+    // Caches free_parts() for a stored usage, since most nodes do not change between evaluations. Not
+    // thread-safe: each thread has its own NodeCache.
+    void cache_free_parts(const UsagePtr& usage) const;
+
+ private:
+    mutable UsagePtr cached_usage_;
+    mutable std::vector<int64_t> cached_parts_;
 };
 
 // The result points into `node`.

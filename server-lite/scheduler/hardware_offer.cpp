@@ -14,18 +14,33 @@ bool is_last_resort(const HardwareRequest::Option& option, const Hardware::Group
     return !group.whole_cards && device_count(*option.request) > 1;
 }
 
+// A quick test that rules out most nodes of a busy cluster without a search.
+bool has_enough_devices(const HardwareRequest::DeviceRequest& request, const Hardware& hardware,
+                        const std::vector<int64_t>& free_parts) {
+    for (const auto& option : request.options)
+        for (const auto& group : hardware.groups) {
+            const auto share = option.share_in(group);
+            if (!share) continue;
+            const int64_t parts = device_parts(*share);
+            size_t free = 0;
+            for (size_t at = group.first; at < group.end; ++at) free += free_parts[at] >= parts;
+            if (free >= device_count(*option.request)) return true;
+        }
+    return false;
+}
+
 // A backtracking search. It tries each NUMA node for each task that wants one, and then assigns devices: the
 // most constrained request goes first, and each takes the first group with enough free devices. Once
 // everything fits, it tries to move the devices of each task closer together.
 class HardwareSearch {
  public:
     HardwareSearch(const HardwareRequest& ask, const Hardware& hardware, const NodeUsage& usage,
-                   const RemainderCost& cost)
+                   std::vector<int64_t> free_parts, const RemainderCost& cost)
         : ask_(ask),
           hardware_(hardware),
           usage_(usage),
           cost_(cost),
-          before_(hardware.free_parts(usage)),
+          before_(std::move(free_parts)),
           parts_(before_) {
         offer_.bindings.resize(ask.tasks.size());
         offer_.devices.resize(ask.device_requests.size());
@@ -75,7 +90,7 @@ class HardwareSearch {
         for (size_t option = 0; option < options.size(); ++option)
             for (size_t at = 0; at < hardware_.groups.size(); ++at) {
                 const auto& group = hardware_.groups[at];
-                if (const auto share = share_of(options[option], *group.info, group.memory_mb))
+                if (const auto share = options[option].share_in(group))
                     step.choices.push_back(
                         {option, at, *share, device_affinity(*options[option].request, *group.info)});
             }
@@ -210,12 +225,13 @@ class HardwareSearch {
             const auto& request = *device_request.options[choice.option].request;
             const auto& group = hardware_.groups[choice.group];
             const int64_t parts = device_parts(choice.share);
+            const bool by_id = picks_instances(request);
             std::vector<size_t> indexes;
             indexes.reserve(group.end - group.first);
             for (size_t at = group.first; at < group.end; ++at) {
                 const auto& device = hardware_.devices[at];
                 if (parts_[at] >= parts && (numa == Hardware::kUnknown || device.numa == numa) &&
-                    instance_matches(request, *group.info, device.info->id()))
+                    (!by_id || instance_matches(request, *group.info, device.info->id())))
                     indexes.push_back(at);
             }
             if (indexes.size() < device_count(request)) continue;
@@ -286,6 +302,13 @@ class HardwareSearch {
 
 }  // namespace
 
+std::optional<double> HardwareRequest::Option::share_in(const Hardware::Group& group) const {
+    if (const auto known = shares.find(group.model_hash); known != shares.end()) return known->second;
+    const auto share = share_of(*this, *group.info, group.memory_mb);
+    if (!picks_instances(*request)) shares.emplace(group.model_hash, share);
+    return share;
+}
+
 HardwareRequest HardwareRequest::of(const model::TaskGroup& group) {
     HardwareRequest out;
     const auto option = [](const model::RequestedDevice& request) {
@@ -333,7 +356,13 @@ std::optional<double> share_of(const HardwareRequest::Option& option, const mode
 std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Hardware& hardware,
                                             const NodeUsage& usage, std::string* lacks,
                                             const RemainderCost& cost) {
-    return HardwareSearch(ask, hardware, usage, cost).run(lacks);
+    auto free_parts = hardware.free_parts(usage);
+    for (const auto& request : ask.device_requests) {
+        if (has_enough_devices(request, hardware, free_parts)) continue;
+        if (lacks) *lacks = kNoDevices;
+        return std::nullopt;
+    }
+    return HardwareSearch(ask, hardware, usage, std::move(free_parts), cost).run(lacks);
 }
 
 void HardwareOffer::put(const HardwareRequest& ask, const Hardware& hardware, const NodeUsage& usage,

@@ -21,6 +21,9 @@ struct HardwareRequest {
         const model::RequestedDevice* request;
         int64_t memory_mb;        // 0 if unspecified
         int64_t smallest_mb = 0;  // memory of the cluster's smallest matching device; 0 if unknown
+        // Returns share_of() for the group, cached by device model.
+        std::optional<double> share_in(const Hardware::Group& group) const;
+        mutable boost::unordered_flat_map<size_t, std::optional<double>> shares = {};
     };
     struct DeviceRequest {
         size_t task;

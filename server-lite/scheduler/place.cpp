@@ -56,6 +56,7 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
     const NodeUsage* idle = &state.usage_of("");
     for (const size_t at : order) {
         const auto& entry = *sorted[at];
+        any_gpus_ |= entry.has_gpus;
         by_id_[at] = {entry.id, columns_.size()};
         // The NodeCache's count of owners is in the cache, that of each node is not.
         nodes_.emplace_back(cache, entry.node.get());
@@ -65,7 +66,10 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
     auto next = by_id_.begin();
     state.usage.each([&](std::string_view id, const UsagePtr& usage) {
         while (next != by_id_.end() && next->first < id) ++next;
-        if (next != by_id_.end() && next->first == id) columns_[next++->second].usage = usage.get();
+        if (next == by_id_.end() || next->first != id) return;
+        auto& column = columns_[next++->second];
+        column.usage = usage.get();
+        if (column.has_gpus) column.hardware->cache_free_parts(usage);
     });
 
     existing_ = state.job_allocs(job.namespace_(), job.id());
@@ -222,6 +226,10 @@ Placer::Scored Placer::score(const GroupView& v, const Column& column, const Nod
     if (const auto same = column.job_groups.find(v.group->name()); same != column.job_groups.end()) {
         const auto desired = static_cast<double>(std::max<int64_t>(1, v.group->count()));
         s.anti_affinity = -static_cast<double>(same->second + 1) / desired;
+        // Keeping batch allocations apart is not worth stranding GPUs.
+        if (any_gpus_ && !spread_algorithm_ && v.hardware.device_requests.empty() &&
+            job_.type() == model::kJobTypeBatch)
+            s.anti_affinity *= kTieBreakWeight;
     }
     if (!spread_algorithm_ && (column.has_gpus || !v.hardware.device_requests.empty())) {
         append(score_packing(v, column, usage, space, s));

@@ -198,6 +198,7 @@ class Placer {
     bool contended_ = false;
     int64_t now_ = 0;
     bool spread_algorithm_ = false;
+    bool any_gpus_ = false;  // among nodes_
     bool oversubscription_ = false;
     bool preempts_ = false;
     std::shared_ptr<const NodeCache> node_cache_;

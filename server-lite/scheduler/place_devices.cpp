@@ -8,9 +8,6 @@
 namespace drover::server {
 namespace {
 
-// The weight of the components that decide between nodes with about the same fragmentation score.
-constexpr double kTieBreakWeight = 0.01;
-
 // Grows from 0 to 1.5, which it reaches when the node's device tasks have run for 64 hours in total. Old
 // tasks are likely to continue, so a new task beside them is least likely to keep a node from becoming empty.
 double task_age_score(const NodeUsage& usage, int64_t now) {

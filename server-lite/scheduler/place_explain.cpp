@@ -42,7 +42,7 @@ DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Dev
     const auto parts = hardware.free_parts(usage);
     DeviceCount most;
     for (const auto& group : hardware.groups) {
-        const auto share = share_of(option, *group.info, group.memory_mb);
+        const auto share = option.share_in(group);
         if (!share) continue;
         DeviceCount here{.has_some = true};
         std::map<int, int64_t> by_numa;

@@ -59,6 +59,9 @@ struct Placer::Scored {
     bool packs_devices = false;                                    // Placer::score_packing() was used
 };
 
+// The weight of the components that decide between nodes with about the same fragmentation score.
+inline constexpr double kTieBreakWeight = 0.01;
+
 // The mean of the parts that count.
 inline double final_score(double sum, int parts, bool penalty, double spread) {
     return (sum - penalty + spread) / (parts + penalty + (spread != 0));

@@ -48,6 +48,21 @@ void Placer::rank_all(GroupView& v) {
     std::map<std::vector<int>, size_t> kinds;
     std::vector<int> values(v.spreads.size());
     const bool by_kind = v.feasibility.same_for_a_kind();
+    // Idle GPU nodes with the same devices and capacity have the same score, unless the group looks at more.
+    const bool idle_alike = by_kind && v.volumes.empty() && v.static_ports.empty() && v.properties.empty() &&
+                            v.affinities.empty() && v.cores == 0;
+    std::map<std::tuple<size_t, int64_t, int64_t, int64_t>, Scored> idle_scores;
+    const auto score_of = [&](const Column& column) {
+        const auto& usage = *column.usage;
+        if (!column.has_gpus || !idle_alike || usage.allocs > 0 || !usage.devices.empty() ||
+            usage.used != model::Comparable() || !column.job_groups.empty())
+            return score(v, column, usage);
+        const auto& has = column.available;
+        const auto [known, fresh] = idle_scores.try_emplace(
+            std::tuple(column.hardware->layout_hash, has.cpu, has.memory_mb, has.disk_mb));
+        if (fresh) known->second = score(v, column, usage);
+        return known->second;
+    };
     // Caches why nodes are infeasible, with one entry per class of equivalent nodes (NodeCache::Kind).
     std::vector<std::optional<std::string>> reasons;
     for (size_t at = 0; at < nodes_.size(); ++at) {
@@ -69,7 +84,7 @@ void Placer::rank_all(GroupView& v) {
         r.kind[at] = kind->second;
         for (size_t i = 0; i < v.properties.size(); ++i)
             if (auto value = resolve_target(v.properties[i].target, node)) r.sharing[i][*value].push_back(at);
-        rank(at, score(v, columns_[at], *columns_[at].usage));
+        rank(at, score_of(columns_[at]));
     }
 }
 
