@@ -133,9 +133,7 @@ TEST(Backfill, AJobThatCanNeverFitReservesNothing) {
     s.submit("gang", 12, 1);
     s.submit(make_job({"a", "task"}, {100, 100, 16}));
     auto one_host = s.job("one-host", 8, 1);
-    auto& gang = *one_host.add_gangs();
-    gang.set_name("work");
-    gang.set_required_topology("${node.unique.name}");
+    one_host.mutable_gangs(0)->set_required_topology("${node.unique.name}");
     s.submit(one_host);
     for (const auto* id : {"gang", "task", "one-host"}) {
         EXPECT_EQ(s.entry(id).reason(), "never-fits") << id;

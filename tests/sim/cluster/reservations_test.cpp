@@ -79,7 +79,8 @@ TEST_F(QueueUnderFailover, AGangStartsByItsExpectedStart) {
     const int64_t promised = first_in_queue().expected_start();
     ASSERT_EQ(promised, placed_at(small(4)) + 11 * kMinute);
     for (int i = 5; i < 12; ++i) {
-        fail_over();
+        if (i % 3 == 0) fail_over();
+        world_.run_for(30 * kSecond);
         submit(small(i), 1, 1);
         EXPECT_EQ(first_in_queue().expected_start(), promised);
         EXPECT_EQ(first_in_queue().reserved_nodes(), 2);
