@@ -2,6 +2,7 @@
 #include "server-lite/sim/servers.h"
 
 #include "base/files.h"
+#include "model/feature_level.h"
 #include "server-lite/core.h"
 #include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/rpc/rpc_router.h"
@@ -136,6 +137,18 @@ Result<std::unique_ptr<Servers>> Servers::start(SimulatedRuntime& world, ServerO
         for (const auto& one : all->servers_) one->core->log->bootstrap(peers, [](const auto&) {});
     for (int i = 0; i < 600 && !all->state(); ++i) world.run_for(kSecond);
     if (!all->state()) return Error(Code::Unavailable, "the simulated servers have elected no leader");
+    // The leader learns its peers' feature levels from gossip and health probes, which are not simulated.
+    const auto upgraded = [&] {
+        const auto current = all->state();
+        return current && current->features != nullptr;
+    };
+    cmd::Command upgrade;
+    upgrade.mutable_feature_level()->set_level(model::kFeatureLevel);
+    for (int i = 0; i < 600 && count > 1 && !upgraded(); ++i) {
+        for (const auto& one : all->servers_)
+            if (one->leads()) one->core->term()->propose_quietly(upgrade, "raise the feature level");
+        world.run_for(kSecond);
+    }
     return all;
 }
 
