@@ -4,6 +4,7 @@
 #include "base/files.h"
 #include "model/feature_level.h"
 #include "server-lite/core.h"
+#include "server-lite/leader/leader.h"
 #include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/rpc/rpc_router.h"
 
