@@ -215,6 +215,10 @@ Status read_csv(std::string_view bytes, const CsvColumns& columns,
                 return make_error(Code::InvalidArgument,
                                   "line {}, column {}: found a value, expected only the header's {} columns",
                                   rows.line(), at + 1, header.names.size());
+        if (const auto first = to_lower(cells[0]); first == "total" || first == "grand total")
+            return make_error(Code::InvalidArgument,
+                              "line {}, column 1: found a row of totals, expected only data: remove it",
+                              rows.line());
         DROVER_CHECK(visit(CsvRow(header.names, cells, rows.line(), rows.delimiter())));
     }
     return make_error(Code::InvalidArgument, "line {}: found more than {} rows: split the file", rows.line(),

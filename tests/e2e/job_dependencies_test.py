@@ -93,7 +93,7 @@ class Dependencies(unittest.TestCase):
         self.agent.run_job(batch("convert", download="success") | {"ParameterizedJob": {}})
         self.agent.run_job(batch("yearly", download="success") | {"Periodic": {"Specs": ["@yearly"]}})
         child = self.agent.put("/v1/job/convert/dispatch", {})["DispatchedJobID"]
-        self.agent.run_job(batch("everywhere", **{child: "success"}) | {"Type": "sysbatch"})
+        self.agent.run_job(job("everywhere", [task(args=("0",))], "sysbatch") | {"Dependencies": [{"JobID": child}]})
         self.agent.run_job(batch("last", everywhere="success"))
         self.assertEqual(self.agent.get(f"/v1/job/{child}/summary")["Dependencies"][0]["Status"], "waiting")
         gate.touch()

@@ -109,6 +109,7 @@ class Replay(unittest.TestCase):
                 ("note," + JOBS + '"x\ny",a,0,1,1\n,,0,1,1', "line 4, column 2 (team): found no value"),
                 ("limit," + JOBS + "4,a,0,1,1", 'line 2, column 1 (limit): found "4", expected time limits in seconds'),
                 (JOBS.replace(",", ";") + "a;0;1.500;1", 'line 2, column 3 (duration_s): found "1.500", expected an un'),
+                (JOBS + "a,0,1,1\nTotal,0,1,1", "line 3, column 1: found a row of totals"),
                 ("gpus," + JOBS, "line 1: found 2 columns named gpus"),
                 ("team,submitted_s,gpus\n", "line 1: found no column duration_s"),
                 (JOBS, "line 1: found only a header")):

@@ -12,7 +12,13 @@ import drover
 from openb import WHOLE_GPU, Node, Task
 from steps import SOURCE
 
-SERVER_CONFIG = 'server {\n  heartbeat_grace = "24h"\n}'  # the simulated nodes send no heartbeats
+# The simulated nodes send no heartbeats. Without reservations, a job is blocked only if it fits nowhere.
+SERVER_CONFIG = """server {
+  heartbeat_grace = "24h"
+  default_scheduler_config {
+    batch_queue_order = "fifo"
+  }
+}"""
 MIB_PER_GPU_MILLI = 16  # drover shares GPUs by memory, so each thousandth of a GPU is modelled as this many MiB
 
 
