@@ -9,6 +9,7 @@
 
 #include "agent/common/strand.h"
 #include "agent/link/node_credentials.h"
+#include "agent/link/update_batch.h"
 #include "base/backoff.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -19,7 +20,6 @@ namespace drover::agent {
 namespace {
 
 constexpr const char* kComponent = "client";
-constexpr int kUpdatesPerBatchMax = 1000;
 constexpr size_t kBurstUpdates = 32;
 constexpr int64_t kPendingWaitsNs = 3 * kSecond;
 constexpr int64_t kNodeChangePauseNs = 50 * kMillisecond;
@@ -331,14 +331,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         const bool all =
             !news || pending.size() < kBurstUpdates || mono_now() > all_sent_at + kPendingWaitsNs;
         if (all) all_sent_at = mono_now();
-        auto next = pending.begin();
-        while (next != pending.end() && filled->allocs_size() < kUpdatesPerBatchMax) {
-            const auto& update = *(next++)->second;
-            if (all || update.client_status() != model::kAllocClientPending ||
-                update.deployment_status().has_healthy())
-                filled->mutable_allocs()->AddAllocated(pending.extract(std::prev(next)).mapped().release());
-        }
-        news = next != pending.end();
+        news = fill_update_batch(pending, all, *filled);
         if (filled->allocs().empty()) return schedule_flush();
         flushing = true;
         std::shared_ptr<const cluster::NodeUpdateAllocsRequest> request = std::move(filled);
@@ -410,7 +403,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         listed;            // the allocations at that index: servers may tell only of changes
     bool applied = false;  // the servers' list was seen once
 
-    std::map<std::string, std::unique_ptr<model::Allocation>> pending;
+    UnsentUpdates pending;
     bool flushing = false;
     int64_t flush_delay = 0;  // that the timer was set to; 0: not set
     bool news = false;        // among those pending

@@ -9,6 +9,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     devices.cpp
     diff.cpp
     diff_annotate.cpp
+    diff_schema.cpp
     expression_budget.cpp
     feature_level.cpp
     field_path.cpp

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// See diff.h. By reflection over the schema; the tables below hold what reflection cannot know: how blocks
-// are called, which list items are the same thing in both versions, and what is bookkeeping.
+// See diff.h. Works by reflection over the schema, with the rules in diff_schema.h.
 #include "model/diff.h"
 
 #include <algorithm>
@@ -11,6 +10,7 @@
 #include <google/protobuf/message.h>
 
 #include "base/strings.h"
+#include "model/diff_schema.h"
 #include "model/equal.h"
 #include "model/json/field_access.h"
 #include "model/json/json.h"
@@ -33,80 +33,6 @@ constexpr const char* kNone = "None";
 constexpr const char* kAdded = "Added";
 constexpr const char* kDeleted = "Deleted";
 constexpr const char* kEdited = "Edited";
-
-using Names = std::map<std::string_view, std::set<std::string_view>>;
-
-// message -> fields that users do not write, or that are shown elsewhere.
-const Names& skipped() {
-    static const Names table{
-        {"Job",
-         {"id", "status", "status_description", "version", "stable", "create_index", "modify_index",
-          "job_modify_index", "update", "submit_time", "nomad_token_id", "version_tag", "reschedule",
-          "migrate", "task_groups"}},
-        {"TaskGroup", {"name", "tasks"}},
-        {"Task", {"name", "restart_policy"}},
-        {"UpdateStrategy", {"stagger"}},
-        {"NetworkResource", {"device", "cidr", "ip", "mbits"}},
-        {"ScalingPolicy", {"id", "namespace", "target", "create_index", "modify_index"}},
-    };
-    return table;
-}
-
-// message -> the field by which items of a list are the same item. Lists of others are sets: changed means
-// one item deleted and one added.
-const std::map<std::string_view, const char*>& keys() {
-    static const std::map<std::string_view, const char*> table{
-        {"Service", "name"},         {"ServiceCheck", "name"}, {"Template", "dest_path"},
-        {"Action", "name"},          {"Secret", "name"},       {"WorkloadIdentity", "name"},
-        {"RequestedDevice", "name"}, {"GangPolicy", "name"}};
-    return table;
-}
-
-// How a block is called: by field ("Message.field") or by type; else the field's JSON name.
-std::string block_name(const FieldDescriptor* field, const Descriptor* type) {
-    static const std::map<std::string_view, const char*> by_field{
-        {"NetworkResource.reserved_ports", "Static Port"},
-        {"NetworkResource.dynamic_ports", "Dynamic Port"},
-        {"Job.gangs", "Gang"},
-        {"Job.dependencies", "Dependency"},
-        {"Service.connect", "ConsulConnect"},
-        {"ConsulSidecarService.proxy", "ConsulProxy"},
-        {"ConsulProxy.upstreams", "ConsulUpstreams"},
-        {"TaskGroup.volumes", "Volume"}};
-    static const std::map<std::string_view, const char*> by_type{
-        {"Constraint", "Constraint"}, {"Affinity", "Affinity"},         {"Spread", "Spread"},
-        {"Service", "Service"},       {"ServiceCheck", "Check"},        {"Template", "Template"},
-        {"TaskArtifact", "Artifact"}, {"NetworkResource", "Network"},   {"RequestedDevice", "Device"},
-        {"Action", "Action"},         {"WorkloadIdentity", "Identity"}, {"VolumeMount", "VolumeMount"},
-        {"Secret", "Secret"},         {"ScalingPolicy", "Scaling"},     {"SpreadTarget", "SpreadTarget"}};
-    auto named = by_field.find(field->containing_type()->name() + "." + field->name());
-    if (named != by_field.end()) return named->second;
-    auto typed = by_type.find(type->name());
-    return typed != by_type.end() ? typed->second : field->json_name();
-}
-
-// Blocks in the order in which people are used to see them: these first, then by field number.
-std::vector<const FieldDescriptor*> fields_in_order(const Descriptor* type) {
-    static const std::map<std::string_view, std::vector<const char*>> table{
-        {"TaskGroup",
-         {"constraints", "affinities", "spreads", "restart_policy", "disconnect", "migrate",
-          "reschedule_policy", "ephemeral_disk", "consul", "update", "networks", "services", "volumes"}},
-        {"Task",
-         {"constraints", "affinities", "config", "resources", "log_config", "dispatch_payload", "artifacts",
-          "services"}}};
-    std::vector<const FieldDescriptor*> out;
-    if (auto found = table.find(type->name()); found != table.end())
-        for (const char* name : found->second) out.push_back(type->FindFieldByName(name));
-    for (int i = 0; i < type->field_count(); i++)
-        if (std::find(out.begin(), out.end(), type->field(i)) == out.end()) out.push_back(type->field(i));
-    return out;
-}
-
-bool is_skipped(const FieldDescriptor* field) {
-    if (field->options().GetExtension(as_json).only() == VIEW_API) return true;
-    auto found = skipped().find(field->containing_type()->name());
-    return found != skipped().end() && found->second.contains(field->name());
-}
 
 // ---- scalars as text ----
 
@@ -143,7 +69,7 @@ Texts flatten(const Message& message, const std::set<std::string_view>& without)
     const auto* type = message.GetDescriptor();
     for (int i = 0; i < type->field_count(); i++) {
         const auto* field = type->field(i);
-        if (is_skipped(field) || without.contains(field->name())) continue;
+        if (diff_ignores(field) || without.contains(field->name())) continue;
         if (field->is_map()) {
             if (field->message_type()->map_value()->cpp_type() != FieldDescriptor::CPPTYPE_STRING) continue;
             auto end = json::MapAccess::end(message, field);
@@ -327,7 +253,7 @@ void Differ::list(Diff& diff, const FieldDescriptor* field, const Message* befor
     std::set<std::string_view> without;
     // The scheduler picks a dynamic port's number.
     if (field->name() == "dynamic_ports") without = {"value", "ignore_collision"};
-    auto key = keys().find(type->name());
+    const char* key = diff_item_key(type);
     auto items = [&](const Message* message) {
         std::map<std::string, const Message*> out;
         if (message == nullptr) return out;
@@ -335,9 +261,9 @@ void Differ::list(Diff& diff, const FieldDescriptor* field, const Message* befor
         std::map<std::string, int> seen;  // services may share a name, checks as well
         for (int i = 0; i < reflection->FieldSize(*message, field); i++) {
             const Message& item = reflection->GetRepeatedMessage(*message, field, i);
-            std::string id = key == keys().end() ? stable_bytes(item)
-                                                 : scalar_text(item, type->FindFieldByName(key->second));
-            if (const int others = key == keys().end() ? 0 : seen[id]++; others > 0)
+            std::string id = !key ? stable_bytes(item)
+                                                 : scalar_text(item, type->FindFieldByName(key));
+            if (const int others = !key ? 0 : seen[id]++; others > 0)
                 id += fmt::format("\xff{}", others);
             out[id] = &item;
         }
@@ -345,7 +271,7 @@ void Differ::list(Diff& diff, const FieldDescriptor* field, const Message* befor
     };
     auto old_items = items(before);
     auto new_items = items(after);
-    std::string name = block_name(field, type);
+    std::string name = diff_block_name(field, type);
     auto add = [&](const Message* a, const Message* b) {
         if (auto made = block(name, a, b, without)) diff.add_objects()->Swap(&*made);
     };
@@ -391,7 +317,7 @@ void Differ::map(Diff& diff, const FieldDescriptor* field, const Message* before
     };
     auto old_items = items(before);
     auto new_items = items(after);
-    std::string name = block_name(field, field->message_type()->map_value()->message_type());
+    std::string name = diff_block_name(field, field->message_type()->map_value()->message_type());
     for (const auto& each : all_names(old_items, new_items))
         if (auto made = block(name, find_item(old_items, each), find_item(new_items, each)))
             diff.add_objects()->Swap(&*made);
@@ -403,8 +329,8 @@ void Differ::blocks(Diff& diff, const Descriptor* type, const Message* before, c
         if (message == nullptr || !message->GetReflection()->HasField(*message, field)) return nullptr;
         return &message->GetReflection()->GetMessage(*message, field);
     };
-    for (const auto* field : fields_in_order(type)) {
-        if (is_skipped(field)) continue;
+    for (const auto* field : diff_field_order(type)) {
+        if (diff_ignores(field)) continue;
         bool messages = field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE;
         if (field->is_map()) {
             if (field->message_type()->map_value()->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE)
@@ -416,7 +342,7 @@ void Differ::blocks(Diff& diff, const Descriptor* type, const Message* before, c
                 diff.add_objects()->Swap(&*made);
         } else if (messages) {
             auto made =
-                block(block_name(field, field->message_type()), single(before, field), single(after, field));
+                block(diff_block_name(field, field->message_type()), single(before, field), single(after, field));
             if (made) diff.add_objects()->Swap(&*made);
         }
     }
