@@ -67,6 +67,9 @@ std::vector<VictimPtr> Placer::victims_on(const Column& column, const QuotaDimen
             preempted_.contains(record->alloc->id()))
             return;
         auto victim = victims_.of(record);
+        // A forecast must not free a gang member's capacity a second time.
+        const auto vacated = [this](const AllocPtr& one) { return vacated_.contains(one->alloc->id()); };
+        if (!vacated_.empty() && std::ranges::any_of(victim->allocs, vacated)) return;
         if (std::ranges::find(out, victim) == out.end() && may_evict(*victim, claim, {}))
             out.push_back(std::move(victim));
     });

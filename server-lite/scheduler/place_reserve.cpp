@@ -8,6 +8,7 @@ namespace drover::server {
 
 void Placer::vacate(const AllocRecord& record) {
     change(*record.alloc, -1);
+    guarantees_.count(record, -1);
     vacated_.insert(record.alloc->id());
 }
 
