@@ -60,11 +60,16 @@ Diagnosis diagnose_latest(const State& state, const std::string& key,
     return latest ? diagnose_alloc(*latest) : Diagnosis();
 }
 
+std::string exhaustion_text(const std::string& dimension) {
+    if (dimension.starts_with("devices: ")) return "not enough free devices";
+    return dimension.find(' ') == std::string::npos ? "not enough " + dimension : dimension;
+}
+
 std::string placement_obstacles(const model::AllocationMetric& metric) {
     std::vector<std::string> reasons;
     for (const auto& limit : metric.quota_exhausted()) reasons.push_back("quota limit reached: " + limit);
     for (const auto& [dimension, nodes] : metric.dimension_exhausted())
-        reasons.push_back(dimension.find(' ') == std::string::npos ? "not enough " + dimension : dimension);
+        reasons.push_back(exhaustion_text(dimension));
     // Constraints are the obstacle only if no node meets them.
     if (reasons.empty())
         for (const auto& [constraint, nodes] : metric.constraint_filtered())

@@ -151,7 +151,8 @@ class Attention(AclPageTest):
 
     def test_the_gpu_page(self) -> None:
         page = self.visit("/ui/gpus")
-        for table, row in (("Queue", r"finetune\s+1\s+in [23] h\s+speech.*Capacity"), ("Queue", "<i>huge.*Never fits"),
+        for table, row in (("Queue", r"finetune\s+1\s+in [23] h \d+ min\s+speech.*Capacity"),
+                           ("Queue", "<i>huge.*Never fits"),
                            ("Shares", r"vision\s+4\s+3\.6\s+3\s"), ("Shares", r"speech\s+2\s+0\s+1\s"),
                            ("Idle GPUs", r"notebook.*2 GiB.*GPU-5")):
             page.until(row, lambda: re.search(row, page.text(f"table[aria-label='{table}']")))

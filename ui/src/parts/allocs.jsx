@@ -17,7 +17,7 @@ function note(alloc) {
 }
 
 const COLUMNS = [
-  { name: 'Allocation', by: (alloc) => alloc.Name, width: '28%' },
+  { name: 'Allocation', by: (alloc) => alloc.Name, width: '23%' },
   {
     name: 'ID',
     by: (alloc) => alloc.ID,

@@ -5,7 +5,7 @@ import { duration, moment } from '../data/model.js';
 import { usePolled } from '../data/polling.js';
 import { to } from '../data/route.js';
 import { Long } from './action.jsx';
-import { Ago, Facts } from './basics.jsx';
+import { Facts } from './basics.jsx';
 import { Table } from './table.jsx';
 
 const REASONS = {
@@ -24,7 +24,9 @@ function reason(job) {
 
 function expectedStart({ ExpectedStart: time }) {
   if (!time) return <span class="dim">unknown</span>;
-  return moment(time) > Date.now() + 1000 ? <Ago time={time} /> : 'soon';
+  const minutes = Math.round((moment(time) - Date.now()) / 60_000);
+  const hours = minutes >= 60 ? `${Math.floor(minutes / 60)} h ` : '';
+  return <time title={new Date(time).toLocaleString()}>{minutes > 0 ? `in ${hours}${minutes % 60} min` : 'soon'}</time>;
 }
 
 export const Since = ({ time }) => duration(Math.max(0, Date.now() - moment(time)));
