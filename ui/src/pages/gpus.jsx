@@ -28,6 +28,7 @@ const holdings = (gpus) => gpus.flatMap((gpu) => gpu.Holders.map((holder) => ({ 
 
 function Summary({ gpus, queue, wholeCluster }) {
   const [free, idle, unhealthy] = ['free', 'idle', 'unhealthy'].map((status) => withStatus(gpus, status));
+  const unmeasured = gpus.filter((gpu) => gpu.Reserved > 0 && gpu.Percent == null).length;
   const oldest = queue?.Jobs.toSorted((a, b) => moment(a.WaitingSince) - moment(b.WaitingSince))[0];
   return (
     <div class="figures">
@@ -44,6 +45,7 @@ function Summary({ gpus, queue, wholeCluster }) {
       )}
       <Figure name="Allocated but idle" value={number(idle.length)} tone={idle.length ? 'warn' : ''}>
         {percent(idle.length, gpus.filter((gpu) => gpu.Reserved > 0).length)} of allocated GPUs
+        {unmeasured > 0 && `; ${unmeasured} not measured`}
       </Figure>
       {queue && (
         <Figure name="Waiting jobs" value={number(Math.max(queue.Length, queue.Jobs.length))}>

@@ -120,7 +120,7 @@ export function UsageChart() {
   const rows = query.data?.Rows?.filter((row) => row.GPUHours > 0);
   return (
     <Card
-      title="Reserved GPUs over time"
+      title={`Reserved GPUs, average per ${range.period}`}
       tools={<Choice label="Time range" of={names} value={name} onPick={setName} />}
     >
       <Loaded query={query} what="usage">
