@@ -108,11 +108,12 @@ class CertificateExpiry(unittest.TestCase):
 
     def test_the_leader_lists_the_certificates_of_other_agents(self) -> None:
         require(os.geteuid() == 0, "needs root")
-        leader = Agent('server {\n min_heartbeat_ttl = "1s"\n heartbeat_grace = "1h"\n}', client=False)
-        follower = Agent(f'name = "follower"\nserver {{\n bootstrap_expect = 0\n non_voting_server = true\n'
-                         f' retry_join = ["127.0.0.1:{leader.serf}"]\n}}', client=False)
+        leader = Agent('server {\n min_heartbeat_ttl = "1s"\n heartbeat_grace = "1h"\n}\n'
+                       'autopilot {\n cleanup_dead_servers = false\n server_stabilization_time = "1s"\n}', client=False)
+        join = f'server {{\n bootstrap_expect = 0\n retry_join = ["127.0.0.1:{leader.serf}"]\n}}'
+        follower, third = (Agent(f'name = "{name}"\n{join}', client=False) for name in ("follower", "third"))
         client = Agent('name = "client"', server=False, servers=[f"127.0.0.1:{leader.rpc}"])
-        for agent, remaining in ((leader, 300 * DAY), (follower, DAY), (client, DAY)):
+        for agent, remaining in ((leader, 300 * DAY), (third, 300 * DAY), (follower, DAY), (client, DAY)):
             self.addCleanup(agent.destroy)
             self.reissue(SERVER, 100 * DAY, remaining)
             configure(agent, self.folder, "server")
@@ -123,10 +124,12 @@ class CertificateExpiry(unittest.TestCase):
             return {each["Subject"] for each in leader.get("/v1/problems")["Problems"] if each["Kind"] == kind}
 
         wait_for("both certificates", lambda: subjects("certificate-expiring") == {"follower.global", "client"})
-        self.assertIn("drover tls cert create -force", leader.cli("health").stdout)
+        self.assertIn("drover tls cert create -force", leader.cli("health", ok=False).stdout)
         configure(client, self.folder, "client")
         client.process.send_signal(signal.SIGHUP)
         wait_for("the replacement", lambda: subjects("certificate-expiring") == {"follower.global"})
+        wait_for("three voters", lambda: sum(
+            server["Voter"] for server in leader.get("/v1/operator/raft/configuration")["Servers"]) == 3)
         follower.kill9()
         wait_for("an unhealthy server", lambda: subjects("server-unhealthy") == {"follower.global"})
 
