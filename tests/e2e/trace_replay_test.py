@@ -90,7 +90,8 @@ class Replay(unittest.TestCase):
     def test_reads_files_as_spreadsheets_save_them(self) -> None:
         plain = JOBS + "é,0,5400,16\nb,0,60,1\n"
         variants: list[str | bytes] = [
-            "\ufeff" + plain.replace("\n", "\r\n"), plain.replace("\n", "\r"), plain.replace(",", "\t").encode("utf-16"),
+            "\ufeff" + plain.replace("\n", "\r\n"), plain.replace("\n", "\r"),
+            plain.replace(",", "\t").encode("utf-16"),
             "sep=;\nMarch\n;;;\n" + plain.replace(",", ";").replace("5400", "5.400,00"),
             plain.replace("5400", '"5,400"'), plain.replace("5400", "5.4E+03"), plain.replace("\n", ",,\n\n"),
             'Note, GPUs ,Team,duration_s,submitted_s\n"two\n""lines""",16.0, "é" ,5400,0\n,1,b,60,0']
@@ -108,7 +109,8 @@ class Replay(unittest.TestCase):
                 (JOBS + 'a,"0,1,1\n', "line 2, column 2: found an opening quote"),
                 ("note," + JOBS + '"x\ny",a,0,1,1\n,,0,1,1', "line 4, column 2 (team): found no value"),
                 ("limit," + JOBS + "4,a,0,1,1", 'line 2, column 1 (limit): found "4", expected time limits in seconds'),
-                (JOBS.replace(",", ";") + "a;0;1.500;1", 'line 2, column 3 (duration_s): found "1.500", expected an un'),
+                (JOBS.replace(",", ";") + "a;0;1.500;1",
+                 'line 2, column 3 (duration_s): found "1.500", expected an unambiguous number'),
                 (JOBS + "a,0,1,1\nTotal,0,1,1", "line 3, column 1: found a row of totals"),
                 ("gpus," + JOBS, "line 1: found 2 columns named gpus"),
                 ("team,submitted_s,gpus\n", "line 1: found no column duration_s"),
@@ -123,7 +125,8 @@ class Replay(unittest.TestCase):
                                ("-batch-queue-order x", "fair-share or fifo"), ("-plot in.csv", "ends in .svg")):
             with self.subTest(flags):
                 self.assertIn(message, self.sim(JOBS + "a,0,1,1", "-trace", "in.csv", *flags.split(), code=1))
-        self.assertIn("no task requests a GPU", self.sim(TASKS + "1,1,0,0,", *TWO_NODES, "-task-file", "in.csv", code=1))
+        self.assertIn("no task requests a GPU",
+                      self.sim(TASKS + "1,1,0,0,", *TWO_NODES, "-task-file", "in.csv", code=1))
 
 
 if __name__ == "__main__":
