@@ -48,12 +48,12 @@ std::string methods_table() {
                                                       {"management", management}};
     std::map<std::string, std::string> rows;
     const auto& pool = *google::protobuf::DescriptorPool::generated_pool();
-    for (const char* name : {"cluster",    "access",     "dispatch",     "identities", "login",
-                             "namespaces", "node_pools", "operator",     "regions",    "replication",
-                             "restart",    "rollouts",   "root_keys",    "scaling",    "job_versions",
-                             "volumes",    "search",     "job_statuses", "node_evals", "node_identities",
-                             "enrollment", "scheduling", "workers",      "admission",  "queue",
-                             "health"}) {
+    for (const char* name :
+         {"cluster",    "access",          "dispatch",     "identities",  "login",   "namespaces",
+          "node_pools", "operator",        "regions",      "replication", "restart", "rollouts",
+          "root_keys",  "scaling",         "job_versions", "volumes",     "search",  "job_statuses",
+          "node_evals", "node_identities", "enrollment",   "scheduling",  "workers", "admission",
+          "queue",      "health"}) {
         const auto* file = pool.FindFileByName(fmt::format("proto/cluster/{}.proto", name));
         for (int s = 0; s < file->service_count(); ++s)
             for (int m = 0; m < file->service(s)->method_count(); ++m) {
@@ -101,10 +101,9 @@ class Routes {
         for (const auto family :
              {api::access_routes(), api::agent_routes(), api::alloc_routes(), api::client_routes(),
               api::cluster_routes(), api::eval_routes(), api::event_routes(), api::job_routes(),
-              api::health_routes(),
-              api::login_routes(), api::namespace_routes(), api::node_routes(), api::operator_routes(),
-              api::service_routes(), api::variable_routes(), api::volume_routes(), api::usage_routes(),
-              api::enrollment_routes(), api::admission_routes()})
+              api::health_routes(), api::login_routes(), api::namespace_routes(), api::node_routes(),
+              api::operator_routes(), api::service_routes(), api::variable_routes(), api::volume_routes(),
+              api::usage_routes(), api::enrollment_routes(), api::admission_routes()})
             for (const auto& route : family) {
                 const std::string method(route.method == "*" ? "GET" : route.method);
                 rows.push_back(fmt::format("{} {} {}", route.pattern, method, status(method, route.pattern)));

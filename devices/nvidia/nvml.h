@@ -39,7 +39,7 @@ struct Gpu {
     std::string fabric_error = {};   // why the GPU has not joined its fabric
     bool remap_failed = false;       // of faulty memory rows
     std::optional<Recovery> recovery = {};
-    int64_t uncorrected_errors = 0;         // of its memory, since the driver was loaded or the GPU reset
+    int64_t uncorrected_errors = 0;  // of its memory, since the driver was loaded or the GPU reset
     friend bool operator==(const Gpu&, const Gpu&) = default;
 };
 

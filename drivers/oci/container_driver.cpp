@@ -35,7 +35,7 @@ namespace {
 
 constexpr int64_t kRuntimeNs = 30 * kSecond;
 constexpr int64_t kExecEndsNs = 5 * kSecond;
-constexpr int64_t kTrialNs = kMinute;     // it may be a JVM on a machine that just booted
+constexpr int64_t kTrialNs = kMinute;       // it may be a JVM on a machine that just booted
 constexpr char kPinnedSources[] = "image";  // in the bundle
 constexpr char kSetupLayers[] = "setup";
 constexpr char kPoststopMarker[] = "poststop";  // exists if the container has poststop hooks

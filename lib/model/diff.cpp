@@ -261,10 +261,8 @@ void Differ::list(Diff& diff, const FieldDescriptor* field, const Message* befor
         std::map<std::string, int> seen;  // services may share a name, checks as well
         for (int i = 0; i < reflection->FieldSize(*message, field); i++) {
             const Message& item = reflection->GetRepeatedMessage(*message, field, i);
-            std::string id = !key ? stable_bytes(item)
-                                                 : scalar_text(item, type->FindFieldByName(key));
-            if (const int others = !key ? 0 : seen[id]++; others > 0)
-                id += fmt::format("\xff{}", others);
+            std::string id = !key ? stable_bytes(item) : scalar_text(item, type->FindFieldByName(key));
+            if (const int others = !key ? 0 : seen[id]++; others > 0) id += fmt::format("\xff{}", others);
             out[id] = &item;
         }
         return out;
@@ -341,8 +339,8 @@ void Differ::blocks(Diff& diff, const Descriptor* type, const Message* before, c
             else if (auto made = strings(field, before, after))
                 diff.add_objects()->Swap(&*made);
         } else if (messages) {
-            auto made =
-                block(diff_block_name(field, field->message_type()), single(before, field), single(after, field));
+            auto made = block(diff_block_name(field, field->message_type()), single(before, field),
+                              single(after, field));
             if (made) diff.add_objects()->Swap(&*made);
         }
     }

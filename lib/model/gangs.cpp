@@ -38,14 +38,16 @@ void set_default_gang_recovery(Job& job, const Job* stored) {
         policy.set_recovery(std::string(kRecoveryTogether));
         return policy;
     };
-    // A program that reads a job, renames its gang and submits it also returns the policy that was added here.
+    // A program that reads a job, renames its gang and submits it also returns the policy that was added
+    // here.
     const auto is_leftover = [&](const GangPolicy& policy) {
         return !exempt.contains(policy.name()) && same_message(policy, default_policy(policy.name()));
     };
     auto& policies = *job.mutable_gangs();
     policies.erase(std::remove_if(policies.begin(), policies.end(), is_leftover), policies.end());
     for (auto& policy : policies)
-        if (const auto gang = exempt.extract(policy.name()); gang && !gang.mapped() && policy.recovery().empty())
+        if (const auto gang = exempt.extract(policy.name());
+            gang && !gang.mapped() && policy.recovery().empty())
             policy.set_recovery(std::string(kRecoveryTogether));
     for (const auto& [name, is_exempt] : exempt)
         if (!is_exempt) *policies.Add() = default_policy(name);

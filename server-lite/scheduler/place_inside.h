@@ -52,9 +52,9 @@ struct Placer::Scored {
     bool feasible = true;
     std::string lacks;  // why it is not feasible, or has no room; empty when it fits
     double binpack = 0, devices = 0, anti_affinity = 0, affinity = 0;
-    float locality = 0, packing = 0, numa = 0, otherwise = 0;  // of cores and devices; see HardwareOffer
-    double sum = 0;                                            // of those that count
-    int parts = 0;                                             // how many do
+    float locality = 0, packing = 0, numa = 0, otherwise = 0;      // of cores and devices; see HardwareOffer
+    double sum = 0;                                                // of those that count
+    int parts = 0;                                                 // how many do
     float stranded_before = 0, stranded_after = 0, free_gpus = 0;  // see model::GpuFragmentation
     bool packs_devices = false;                                    // Placer::score_packing() was used
 };
@@ -118,7 +118,7 @@ struct Placer::GroupView {
     std::vector<const model::Port*> static_ports;
     HardwareRequest hardware;
     mutable std::unique_ptr<Fragmentation> fragmentation;  // see Placer::fragmentation()
-    bool several_devices = false, prefers_numa = false;  // whether those parts of a score count
+    bool several_devices = false, prefers_numa = false;    // whether those parts of a score count
     double device_weights = 0;  // of all affinities of the devices asked for
     std::vector<const model::Affinity*> affinities;
     double affinity_weights = 0;

@@ -44,7 +44,7 @@ struct PlaceWish {
     bool as_before = false;  // runs what `previous` ran, and `group` is of that job
 };
 
-struct LaterWish {  // an allocation is to be looked at again: after its delay, or when its node is given up
+struct LaterWish {   // an allocation is to be looked at again: after its delay, or when its node is given up
     AllocPtr alloc;  // null if the evaluation is for a whole gang
     int64_t at = 0;  // unix ns
     std::string_view trigger = "alloc-reschedule";

@@ -17,8 +17,9 @@ struct DecayedUsage {
     double core_seconds = 0;
 };
 
-// Returns the namespace's usage up to `now_ns`, including running allocations. The weight of past usage halves
-// every `half_life_ns`, which must be positive. The cost does not depend on the number of jobs or allocations.
+// Returns the namespace's usage up to `now_ns`, including running allocations. The weight of past usage
+// halves every `half_life_ns`, which must be positive. The cost does not depend on the number of jobs or
+// allocations.
 DecayedUsage decayed_usage(const State& state, std::string_view ns, int64_t now_ns, int64_t half_life_ns);
 
 // Returns what the namespace's allocations hold now.

@@ -91,7 +91,8 @@ struct AllocRecord {
     // The allocation is stopping, and its resources already belong to its replacement on the same node. The
     // client starts the replacement only after this one has ended.
     bool handed_over;
-    // What its account is being charged. Stored because it depends on the node, which can change or disappear.
+    // What its account is being charged. Stored because it depends on the node, which can change or
+    // disappear.
     UsageRate rate;
 };
 

@@ -337,12 +337,12 @@ struct UsageAccounts : TableOf<cmd::UsageAccount, TableId::UsageAccounts> {
 };
 
 // All tables of the state, in the order of their TableId values.
-using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
-                          ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies,
-                          AccessTokens, AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas,
-                          AuthMethods, BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes,
-                          CsiVolumes, NodePools, ClusterCa, JoinTokens, Machines, AdmissionPolicies,
-                          UsageAccounts>;
+using Tables =
+    std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
+               ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,
+               AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods, BindingRules,
+               OneTimeTokens, PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools, ClusterCa,
+               JoinTokens, Machines, AdmissionPolicies, UsageAccounts>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for each table declaration T.
