@@ -13,10 +13,14 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kAgedAfterNs = 12 * kHour;
 // The limit per namespace and node pool keeps one team, or one full pool, from taking all reservations.
-constexpr int kLaneReservationsMax = 2, kReservationsMax = 64;
+constexpr int kLaneReservationsMax = 2, kAgedLaneReservationsMax = 8, kReservationsMax = 64;
 constexpr int64_t kForecastLifetimeNs = 10 * kMinute;
+
+// Returns the time at which the job's age level next rises.
+int64_t next_ageing_of(const BatchQueue::Entry& entry) {
+    return entry.age_level < kAgeLevelMax ? entry.since + age_level_threshold(entry.age_level + 1) : INT64_MAX;
+}
 
 JobId queued_job_id(const model::Evaluation& eval) {
     return {eval.namespace_(), eval.job_id()};
@@ -85,14 +89,15 @@ BatchQueue::Entry BatchQueue::entry_for(EvalPtr eval, const State& state) const 
     for (const auto& record : state.job_allocs(eval->namespace_(), eval->job_id()))
         since = std::max(since, record->brief.create_time);
     const uint64_t submitted = job ? job->job_modify_index() : eval->job_modify_index();
-    return {std::move(eval), submitted, since, fair_share_ && since + kAgedAfterNs <= now_};
+    return {std::move(eval), submitted, since, fair_share_ ? age_level(now_ - since) : 0};
 }
 
 BatchQueue::Rank BatchQueue::rank_of(const Entry& entry) const {
     const auto& eval = *entry.eval;
-    const auto share = shares_.find(eval.namespace_());
-    return {-eval.priority(), !entry.aged, share == shares_.end() ? 0 : share->second, entry.submitted,
-            queued_job_id(eval)};
+    const auto found = shares_.find(eval.namespace_());
+    const ShareRank share = found == shares_.end() ? ShareRank() : found->second;
+    const int level = entry.age_level + (share.light ? kAgeLevelMax : 0);
+    return {-eval.priority(), -level, share.rank, entry.submitted, queued_job_id(eval)};
 }
 
 BatchQueue::Waiting* BatchQueue::find(const JobId& job) {
@@ -141,7 +146,7 @@ EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     if (had_turn) end_turn();
     waiting.lane = lanes_.try_emplace({id.first, waiting.job ? waiting.job->node_pool() : ""}, lanes_.size())
                        .first->second;
-    if (!waiting.aged) next_ageing_ = std::min(next_ageing_, waiting.since + kAgedAfterNs);
+    next_ageing_ = std::min(next_ageing_, next_ageing_of(waiting));
     needs_scan_ = true;
     const Rank& rank = ranks_[id] = rank_of(waiting);
     auto& queued = queue_[rank] = std::move(waiting);
@@ -262,7 +267,7 @@ model::QueueContext BatchQueue::context_for(const model::Evaluation& eval, const
 // Sorts the queue again if namespaces have changed places or a job has aged.
 void BatchQueue::reorder(const State& state) {
     const bool fair_share = uses_fair_share(state);
-    auto shares = fair_share ? fair_share_ranks(state, now_) : std::map<std::string, int>();
+    auto shares = fair_share ? fair_share_ranks(state, now_) : ShareRanks();
     if (fair_share == fair_share_ && shares == shares_ && now_ < next_ageing_) return;
     fair_share_ = fair_share;
     shares_ = std::move(shares);
@@ -271,8 +276,8 @@ void BatchQueue::reorder(const State& state) {
     for (auto unsorted = std::exchange(queue_, {}); !unsorted.empty();) {
         auto item = unsorted.extract(unsorted.begin());
         auto& waiting = item.mapped();
-        waiting.aged = fair_share_ && waiting.since + kAgedAfterNs <= now_;
-        if (fair_share_ && !waiting.aged) next_ageing_ = std::min(next_ageing_, waiting.since + kAgedAfterNs);
+        waiting.age_level = fair_share_ ? age_level(now_ - waiting.since) : 0;
+        if (fair_share_) next_ageing_ = std::min(next_ageing_, next_ageing_of(waiting));
         if (const Rank rank = rank_of(waiting); rank != item.key()) {
             item.key() = ranks_.at(rank.job) = rank;
             if (waiting.reserves()) waiting.basis = 0;
@@ -323,8 +328,9 @@ EvalPtr BatchQueue::scan(const State& state) {
             if (reserves_node(*reservation, node.node->id())) node.reservations.push_back(reservation);
     };
     for (auto& [rank, waiting] : queue_) {
+        const int lane_limit = waiting.age_level > 0 ? kAgedLaneReservationsMax : kLaneReservationsMax;
         const bool entitled = fair_share_ && waiting.job && !waiting.quota_alone &&
-                              in_lane[waiting.lane] < kLaneReservationsMax &&
+                              in_lane[waiting.lane] < lane_limit &&
                               std::ssize(ahead) < kReservationsMax;
         if (waiting.forecast && !entitled) {
             replace_forecast(waiting, nullptr);

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "server-lite/broker/fair_share.h"
 #include "server-lite/broker/freed_capacity.h"
 
 namespace drover::server {
@@ -66,7 +67,7 @@ class BatchQueue {
         EvalPtr eval;
         uint64_t submitted = 0;  // the log index of the job's current version
         int64_t since = 0;       // when the job became eligible, or last had an allocation placed
-        bool aged = false;
+        int age_level = 0;  // see fair_share.h
         bool exceeds_quota = false;  // even if nothing else used it
         std::shared_ptr<const model::Forecast> forecast = nullptr;
 
@@ -81,7 +82,7 @@ class BatchQueue {
  private:
     struct Rank {
         int64_t negated_priority;
-        bool recent;  // not aged
+        int negated_age_level;
         int share;
         uint64_t submitted;
         JobId job;
@@ -134,7 +135,7 @@ class BatchQueue {
     std::set<JobId> reserving_;
     std::vector<JobId> outdated_;  // jobs whose forecasts are due for renewal; the last is next
     std::map<std::pair<std::string, std::string>, size_t> lanes_;
-    std::map<std::string, int> shares_;  // see fair_share_ranks()
+    ShareRanks shares_;
     bool fair_share_ = true;
     int64_t now_ = 0, next_ageing_ = INT64_MAX, reviewed_at_ = 0;
     FreedCapacity freed_;

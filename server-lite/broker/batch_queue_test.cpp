@@ -219,14 +219,29 @@ TEST(FairShare, OldUsageFades) {
 
 TEST(FairShare, AgedJobsGoFirstButAnOldBacklogCannotShutOthersOut) {
     QueueScenario s(1);
-    for (const auto* id : {"a1", "a2", "a3"}) s.submit(id, 4, 0, "a");
-    s.at_hour(6);
+    s.submit("b0", 4, 0, "b");
+    for (const auto* id : {"a1", "a2", "a3", "a4"}) s.submit(id, 4, 0, "a");
+    s.at_hour(4);
+    s.finish("b0");
+    s.at_hour(10);
     s.submit("b1", 4, 0, "b");
     EXPECT_EQ(s.entry("b1").position(), 1);
     s.at_hour(13);
     EXPECT_EQ(s.finish("a1"), "a2");
-    s.at_hour(19);
-    EXPECT_EQ(s.finish("a2"), "b1");
+    s.at_hour(23);
+    EXPECT_EQ(s.finish("a2"), "a3");  // both have aged, and a3 is older
+    s.at_hour(34);
+    EXPECT_EQ(s.finish("a3"), "b1");  // both have waited a day, so usage decides
+}
+
+TEST(FairShare, AgedJobsDoNotOvertakeALightUser) {
+    QueueScenario s(1);
+    for (const auto* id : {"a1", "a2"}) s.submit(id, 4, 0, "a");
+    s.at_hour(30);
+    for (const auto* id : {"b1", "b2"}) s.submit(id, 4, 0, "b");
+    EXPECT_EQ(s.finish("a1"), "b1");
+    s.at_hour(35);
+    EXPECT_EQ(s.finish("b1"), "a2");
 }
 
 }  // namespace

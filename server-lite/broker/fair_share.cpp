@@ -8,6 +8,8 @@ namespace drover::server {
 namespace {
 constexpr int64_t kUsageHalfLifeNs = kHour * 24 * 7;
 constexpr double kCoresPerGpu = 32;
+constexpr int64_t kAgedAfterNs = 12 * kHour, kAgeStepNs = 2 * kHour;
+constexpr double kLightUsage = 0.1;  // as a fraction of the highest usage per weight
 }  // namespace
 
 bool uses_fair_share(const State& state) {
@@ -19,15 +21,25 @@ double recent_usage(const State& state, std::string_view ns, int64_t now) {
     return usage.gpu_seconds + usage.core_seconds / kCoresPerGpu;
 }
 
-std::map<std::string, int> fair_share_ranks(const State& state, int64_t now) {
+int age_level(int64_t waited_ns) {
+    int level = 0;
+    while (level < kAgeLevelMax && age_level_threshold(level + 1) <= waited_ns) ++level;
+    return level;
+}
+
+int64_t age_level_threshold(int level) {
+    return kAgedAfterNs + (level - 1) * kAgeStepNs;
+}
+
+ShareRanks fair_share_ranks(const State& state, int64_t now) {
     std::map<double, std::vector<std::string>> by_usage;
     state.namespaces.each([&](std::string_view name, const auto&) {
         by_usage[recent_usage(state, name, now) / fair_share_weight(state, name)].emplace_back(name);
     });
-    std::map<std::string, int> ranks;
+    ShareRanks ranks;
     int rank = 0;
     for (const auto& [usage, names] : by_usage) {
-        for (const auto& name : names) ranks[name] = rank;
+        for (const auto& name : names) ranks[name] = {rank, usage < kLightUsage * by_usage.rbegin()->first};
         ++rank;
     }
     return ranks;

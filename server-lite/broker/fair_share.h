@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Orders namespaces by their recent usage and their weights. Pure.
+// Orders namespaces by their recent usage and their weights, and jobs by their age. Pure.
 #pragma once
 #include <map>
 
@@ -13,7 +13,20 @@ bool uses_fair_share(const State& state);
 // Returns the namespace's decayed usage in GPU-seconds, with its CPU time converted.
 double recent_usage(const State& state, std::string_view ns, int64_t now);
 
-// Numbers the namespaces from 0, by rising usage per weight. Namespaces that tie share a number.
-std::map<std::string, int> fair_share_ranks(const State& state, int64_t now);
+// A waiting job's age level rises from 0 to this limit, and higher levels go first. Without a limit, one
+// namespace's old backlog would override fair share for as long as it lasts.
+inline constexpr int kAgeLevelMax = 7;
+int age_level(int64_t waited_ns);
+// Returns the wait at which a job reaches `level`, which is at least 1.
+int64_t age_level_threshold(int level);
+
+struct ShareRank {
+    int rank = 0;  // from 0, by rising usage per weight; equal for namespaces that tie
+    // The namespace has used so little that the aged jobs of heavier users do not overtake its jobs.
+    bool light = false;
+    bool operator==(const ShareRank&) const = default;
+};
+using ShareRanks = std::map<std::string, ShareRank>;  // by namespace
+ShareRanks fair_share_ranks(const State& state, int64_t now);
 
 }  // namespace drover::server

@@ -97,7 +97,7 @@ class QueueReport {
         const auto forecast = forecast_for(job, entry);
         auto row = queued_job(job, forecast);
         row.set_waiting_since(entry.since);
-        row.set_aged(entry.aged);
+        row.set_aged(entry.age_level > 0);
         for (const auto& [group, metric] : entry.eval->failed_tg_allocs())
             row.set_allocations(row.allocations() + metric.coalesced_failures() + 1);
         if (forecast.outcome() != model::Forecast::NEVER_FITS && filter_.readable(job.namespace_())) {

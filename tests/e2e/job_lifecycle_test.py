@@ -269,7 +269,7 @@ class FullNode(OnOneAgent):
         agent, hour = self.agent, 3600 * 10**9
         node = agent.get("/v1/node/" + agent.get("/v1/nodes")[0]["ID"])
 
-        def part(name: str, percent: int, hours: int) -> dict[str, Any]:
+        def part(name: str, percent: int, hours: int) -> Any:
             cpu = node["NodeResources"]["Cpu"]["CpuShares"] * percent // 100
             return job(name, [task(Resources={"CPU": cpu, "MemoryMB": 16})], "batch", MaxRunDuration=hours * hour)
 
