@@ -16,10 +16,13 @@ namespace {
 // The limit per namespace and node pool keeps one team, or one full pool, from taking all reservations.
 constexpr int kLaneReservationsMax = 2, kAgedLaneReservationsMax = 8, kReservationsMax = 64;
 constexpr int64_t kForecastLifetimeNs = 10 * kMinute;
+// Any number of jobs can have a forecast without a reservation, so a review renews only the oldest.
+constexpr size_t kUnreservedPerReviewMax = 16;
 
 // Returns the time at which the job's age level next rises.
 int64_t next_ageing_of(const BatchQueue::Entry& entry) {
-    return entry.age_level < kAgeLevelMax ? entry.since + age_level_threshold(entry.age_level + 1) : INT64_MAX;
+    return entry.age_level < kAgeLevelMax ? entry.since + age_level_threshold(entry.age_level + 1)
+                                          : INT64_MAX;
 }
 
 JobId queued_job_id(const model::Evaluation& eval) {
@@ -87,7 +90,8 @@ BatchQueue::Entry BatchQueue::entry_for(EvalPtr eval, const State& state) const 
     int64_t since = job ? eligible_time(state, *job) : now_;
     // A job that is making progress does not age, or a large array would soon precede everything else.
     for (const auto& record : state.job_allocs(eval->namespace_(), eval->job_id()))
-        since = std::max(since, record->brief.create_time);
+        since =
+            std::max(since, record->brief.terminal() ? record->brief.modify_time : record->brief.create_time);
     const uint64_t submitted = job ? job->job_modify_index() : eval->job_modify_index();
     return {std::move(eval), submitted, since, fair_share_ ? age_level(now_ - since) : 0};
 }
@@ -330,8 +334,7 @@ EvalPtr BatchQueue::scan(const State& state) {
     for (auto& [rank, waiting] : queue_) {
         const int lane_limit = waiting.age_level > 0 ? kAgedLaneReservationsMax : kLaneReservationsMax;
         const bool entitled = fair_share_ && waiting.job && !waiting.quota_alone &&
-                              in_lane[waiting.lane] < lane_limit &&
-                              std::ssize(ahead) < kReservationsMax;
+                              in_lane[waiting.lane] < lane_limit && std::ssize(ahead) < kReservationsMax;
         if (waiting.forecast && !entitled) {
             replace_forecast(waiting, nullptr);
             freed = freed_.nodes(state);
@@ -388,8 +391,15 @@ std::vector<EvalPtr> BatchQueue::next(const State& state, int64_t now) {
     freed_.forget_nodes();
     if (review) {
         reviewed_at_ = now;
+        std::vector<const Waiting*> unreserved;
+        for (const auto& [rank, waiting] : queue_)
+            if (waiting.forecast && !waiting.reserves() && is_outdated(waiting, state))
+                unreserved.push_back(&waiting);
+        std::ranges::stable_sort(unreserved, {}, [](const Waiting* one) { return one->forecast->made_at(); });
+        unreserved.resize(std::min(unreserved.size(), kUnreservedPerReviewMax));
+        for (const auto* waiting : unreserved) outdated_.push_back(queued_job_id(*waiting->eval));
         for (auto it = queue_.rbegin(); it != queue_.rend(); ++it)
-            if (it->second.forecast) outdated_.push_back(it->first.job);
+            if (it->second.reserves()) outdated_.push_back(it->first.job);
     }
     auto ready = std::exchange(arrivals_, {});
     if (auto eval = refresh(state)) ready.insert(ready.begin(), std::move(eval));

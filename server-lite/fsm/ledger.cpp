@@ -100,6 +100,7 @@ void Ledger::add(const AllocRecord& record, int sign) {
 
 void Ledger::commit(StateWriter& writer) {
     const auto& state = writer.state();
+    bool prune = false;
     for (const auto& [ns, jobs] : changes_) {
         const auto total = settled_copy(state, ns, "", writer.time() / kSecond);
         int64_t idle = total->idle_jobs();
@@ -117,8 +118,10 @@ void Ledger::commit(StateWriter& writer) {
         for (; idle > kIdleJobAccountsMax; --idle) remove_longest_idle_account(writer, ns);
         total->set_idle_jobs(idle);
         writer.put<UsageAccounts>(total);
+        prune |= total->millicores() == 0 && !state.namespaces.get(ns);
     }
     changes_.clear();
+    if (prune) prune_accounts(writer);
 }
 
 void start_accounting(StateWriter& writer) {
@@ -138,7 +141,7 @@ void start_accounting(StateWriter& writer) {
 void prune_accounts(StateWriter& writer) {
     const auto accounts = writer.state().usage_accounts;
     auto deleted = accounts.in(UsageAccounts::ByActivity, UsageAccounts::kTotals);
-    // A namespace whose allocations are still stopping is pruned at the next deletion.
+    // A namespace whose allocations are still stopping is pruned when they have stopped.
     std::erase_if(deleted, [&](const auto& total) {
         return total->millicores() > 0 || writer.state().namespaces.get(total->namespace_());
     });

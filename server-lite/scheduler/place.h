@@ -174,6 +174,7 @@ class Placer {
     void explain_ports(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_absence(Shortages& lacking) const;
     // Returns true if only a reservation keeps the group off the node. In place_reserve.cpp.
+    void withhold(const Reservations& reservations);
     bool explain_reservation(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_preemption(const GroupView& group, model::Shortage& shortage);
 
@@ -222,6 +223,10 @@ class Placer {
     std::map<std::string, int64_t> available_by_dc_;
     int64_t in_pool_ = 0;
     std::set<std::string> vacated_;  // allocation IDs
+    RunWindow window_;
+    // Other namespaces' reservations. They apply only once the plan exceeds the quota's guarantee.
+    Reservations overridden_;
+    std::set<std::string> stopped_;  // allocations that the plan has stopped until then
     double spread_weights_ = 0;
 };
 

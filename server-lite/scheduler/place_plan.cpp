@@ -46,12 +46,14 @@ void Placer::change(const model::Allocation& alloc, int by) {
 }
 
 void Placer::stopped(const AllocRecord& record) {
+    if (!overridden_.empty()) stopped_.insert(record.alloc->id());
     quota_.release(record);
     guarantees_.count(record, -1);
     if (holds_resources(record)) change(*record.alloc, -1);
 }
 
 void Placer::restored(const AllocRecord& record) {
+    stopped_.erase(record.alloc->id());
     quota_.restore(record);
     guarantees_.count(record, 1);
     if (holds_resources(record)) change(*record.alloc, 1);

@@ -14,14 +14,22 @@ void Placer::vacate(const AllocRecord& record) {
 
 void Placer::respect(const Reservations& reservations, int64_t start) {
     if (reservations.empty()) return;
-    const RunWindow window{start, time_limit_of(job_)};
-    // A quota's guarantee takes precedence over other namespaces' reservations.
+    window_ = {start, time_limit_of(job_)};
     const bool guaranteed = has_guarantee() && may_reclaim(state_, job_);
+    Reservations binding;
+    for (const auto* one : reservations)
+        (guaranteed && one->namespace_() != job_.namespace_() ? overridden_ : binding).push_back(one);
+    withhold(binding);
+}
+
+void Placer::withhold(const Reservations& reservations) {
+    ranking_ = nullptr;
+    auto gone = vacated_;
+    gone.insert(stopped_.begin(), stopped_.end());
     std::map<std::string_view, Reservations> by_node;
     for (const auto* reservation : reservations) {
-        if (guaranteed && reservation->namespace_() != job_.namespace_()) continue;
         for (const auto& placed : reservation->placements()) {
-            if (!conflicts(*reservation, placed.node_id(), window)) continue;
+            if (!conflicts(*reservation, placed.node_id(), window_)) continue;
             auto& on_node = by_node[placed.node_id()];
             if (on_node.empty() || on_node.back() != reservation) on_node.push_back(reservation);
         }
@@ -29,7 +37,7 @@ void Placer::respect(const Reservations& reservations, int64_t start) {
     for (const auto& [node_id, on_node] : by_node) {
         auto* column = column_of(node_id);
         if (!column) continue;
-        add_reserved_usage(column->change_usage(), state_, *column->node, on_node, vacated_);
+        add_reserved_usage(column->change_usage(), state_, *column->node, on_node, gone);
         column->reserved = true;
     }
 }

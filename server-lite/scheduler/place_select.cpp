@@ -19,6 +19,11 @@ std::optional<PlaceOption> Placer::select_node(const PlaceRequest& request, mode
 
 std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::AllocationMetric& metric) {
     auto option = select_node(request, metric);
+    if (option && !overridden_.empty() && quota_.claim(demand(request, &*option)).empty()) {
+        withhold(std::exchange(overridden_, {}));
+        metric.Clear();
+        option = select_node(request, metric);
+    }
     const auto lacks = fit_quota(request, option, metric);
     if (option && lacks.empty()) return option;
     metric.mutable_quota_exhausted()->Assign(lacks.begin(), lacks.end());

@@ -128,5 +128,28 @@ TEST_F(QuotaSharing, GuaranteesAndAccountsSurviveLeaderChanges) {
     }
 }
 
+TEST_F(QuotaSharing, OnlyTheGuaranteedPartOfAJobOverridesReservations) {
+    const auto run = [&](const std::string& team, const std::string& id, int count, int64_t priority,
+                         const std::string& gang) {
+        cluster::JobRegisterRequest request;
+        auto& job = *request.mutable_job() = testing::job(id, "batch", count);
+        request.mutable_write()->set_namespace_(team);
+        job.set_namespace_(team);
+        job.set_priority(priority);
+        auto& group = *job.mutable_task_groups(0);
+        group.set_gang(gang);
+        group.set_max_run_duration(kHour);
+        group.mutable_tasks(0)->mutable_resources()->add_devices()->set_name("gpu");
+        call<cluster::JobRegisterResponse>("Job.Register", request);
+        world_.run_for(kMinute);
+        return servers_->state()->job_allocs(team, id).size();
+    };
+    add_team("waiting");
+    add_team("owner");
+    EXPECT_EQ(run("waiting", "first", 1, 55, ""), 1);
+    EXPECT_EQ(run("waiting", "whole-cluster", 8, 55, "ring"), 0);
+    EXPECT_EQ(run("owner", "sweep", 7, 50, ""), kGuaranteedGpus);
+}
+
 }  // namespace
 }  // namespace drover::server::sim
