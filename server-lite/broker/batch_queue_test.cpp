@@ -231,7 +231,7 @@ TEST(FairShare, AgedJobsGoFirstButAnOldBacklogCannotShutOthersOut) {
     s.at_hour(23);
     EXPECT_EQ(s.finish("a2"), "a3");  // both have aged, and a3 is older
     s.at_hour(34);
-    EXPECT_EQ(s.finish("a3"), "b1");  // both have waited a day, so usage decides
+    EXPECT_EQ(s.finish("a3"), "b1");  // both are at the highest age level, so usage decides
 }
 
 TEST(FairShare, AgedJobsDoNotOvertakeALightUser) {

@@ -8,7 +8,7 @@ namespace drover::server {
 namespace {
 constexpr int64_t kUsageHalfLifeNs = kHour * 24 * 7;
 constexpr double kCoresPerGpu = 32;
-constexpr int64_t kAgedAfterNs = 12 * kHour, kAgeStepNs = 2 * kHour;
+constexpr int64_t kAgedAfterNs = 10 * kHour, kAgeStepNs = 2 * kHour;
 constexpr double kLightUsage = 0.1;  // as a fraction of the highest usage per weight
 }  // namespace
 
