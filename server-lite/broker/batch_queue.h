@@ -65,9 +65,9 @@ class BatchQueue {
 
     struct Entry {
         EvalPtr eval;
-        uint64_t submitted = 0;  // the log index of the job's current version
-        int64_t since = 0;       // when the job became eligible, or last had an allocation placed
-        int age_level = 0;       // see fair_share.h
+        uint64_t submitted = 0;      // the log index of the job's current version
+        int64_t since = 0;           // when the job became eligible, or last had an allocation placed
+        int age_level = 0;           // see fair_share.h
         bool exceeds_quota = false;  // even if nothing else used it
         std::shared_ptr<const model::Forecast> forecast = nullptr;
 
