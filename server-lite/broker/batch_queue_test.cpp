@@ -223,7 +223,7 @@ TEST(FairShare, AgedJobsGoFirstButAnOldBacklogCannotShutOthersOut) {
     for (const auto* id : {"a1", "a2", "a3", "a4"}) s.submit(id, 4, 0, "a");
     s.at_hour(4);
     s.finish("b0");
-    s.at_hour(10);
+    s.at_hour(9);
     s.submit("b1", 4, 0, "b");
     EXPECT_EQ(s.entry("b1").position(), 1);
     s.at_hour(13);

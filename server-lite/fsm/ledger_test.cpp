@@ -29,6 +29,9 @@ class LedgerTest : public ::testing::Test {
         for (const char* card : {"whole", "halved", "halved"})
             gpus.add_instances()->mutable_locality()->set_pci_bus_id(card);
         write([&](StateWriter& writer) { writer.put_node(node); });
+        const auto team = std::make_shared<model::Namespace>();
+        team->set_name("team");
+        state_.namespaces.put(team);
         request_.set_start(now_ - 30 * kMinute);
     }
     void write(const std::function<void(StateWriter&)>& change) {
@@ -160,7 +163,9 @@ TEST_F(LedgerTest, KeepsTheTotalOfJobsThatAreNoLongerItemized) {
     }
     EXPECT_EQ(std::ssize(state_.usage_accounts), kIdleJobAccountsMax + 1);
     EXPECT_EQ(report(), ":1/2 ");
-    write(prune_accounts);  // the namespace does not exist
+    start("stopping");
+    state_.namespaces.remove("team");
+    finish("stopping");
     EXPECT_EQ(state_.usage_accounts.size(), 1u);
     EXPECT_EQ(report(), ":1/2 ");
 }
