@@ -41,7 +41,7 @@ FIELDS: Overrides = {
                                **omit("PemKey", "PemCert", "PemCertFile")},
     "QuotaLimit": {"Guaranteed": {"CPU": 1, "Devices": [{"Name": "gpu", "Count": 1}]}, **omit("VariablesLimit")},
     "QuotaResources": {"Devices": [{"Name": "gpu", "Count": 2}], **omit("Storage", "SecretsMB", "NUMA", "NodePools")},
-    "SchedulerConfiguration": {"SchedulerAlgorithm": "spread"},
+    "SchedulerConfiguration": {"SchedulerAlgorithm": "spread", "BatchQueueOrder": "fifo"},
     "Variable": {"Namespace": "default", "Path": "name", "Lock": OMIT},
     "WorkerConfig": {"num_schedulers": 1, "enabled_schedulers": ["_core", "batch", "service", "system"],
                      "server_id": OMIT},
