@@ -38,6 +38,7 @@ list(TRANSFORM model APPEND .proto)
 drover_protos(TARGET drover_proto FILES ${model} proto/cluster/cluster.proto proto/cluster/policy.proto
   proto/cluster/access.proto proto/cluster/dispatch.proto proto/cluster/home.proto proto/cluster/identities.proto proto/cluster/login.proto proto/cluster/namespaces.proto proto/cluster/operator.proto proto/cluster/regions.proto proto/cluster/replication.proto proto/cluster/restart.proto proto/cluster/search.proto proto/agent/config.proto proto/cluster/root_keys.proto
   proto/cluster/health.proto proto/model/agent_report.proto
+  proto/cluster/migration.proto
   proto/cluster/workers.proto
   proto/cluster/queue.proto proto/model/queue.proto
   proto/cluster/node_pools.proto proto/cluster/rollouts.proto proto/cluster/scaling.proto proto/cluster/job_versions.proto

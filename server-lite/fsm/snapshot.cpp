@@ -169,6 +169,7 @@ Status StateReader::head(const google::protobuf::Message& message) {
     state_.index = head.index();
     state_.ahead = head.ahead();
     state_.restored = head.restored();
+    state_.on_hold_since = head.on_hold_since();
     state_.cluster_id = head.cluster_id();
     for (int i = 0; i < head.table_index_size() && i < static_cast<int>(kTables); ++i)
         state_.table_index[static_cast<size_t>(i)] = head.table_index(i);
@@ -222,6 +223,7 @@ Status write_state(const State& state, const raft::RecordSink& sink, const std::
     head.mutable_head()->set_cluster_id(state.cluster_id);
     head.mutable_head()->set_ahead(state.ahead);
     head.mutable_head()->set_restored(state.restored);
+    head.mutable_head()->set_on_hold_since(state.on_hold_since);
     for (auto index : state.table_index) head.mutable_head()->add_table_index(index);
     DROVER_CHECK(sink(head.SerializeAsString()));
     Writer writer(sink);
