@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_network ROOM agent PCH FULL DEPS base model SUBS agent_task LIBS nlohmann_json::nlohmann_json
+drover_room(NAME agent_network ROOM agent PCH FULL DEPS base model net SUBS agent_task LIBS nlohmann_json::nlohmann_json
   SRCS
     alloc_network.cpp
     cni.cpp
     host_ports.cpp
     leases.cpp
-    netns.cpp
     redirect.cpp
 )
 drover_test(NAME agent_network PCH FULL DEPS agent_network

@@ -13,7 +13,7 @@
 #include "agent/network/bridge_config.h"
 #include "agent/network/host_ports.h"
 #include "agent/network/leases.h"
-#include "agent/network/netns.h"
+#include "net/netns.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -322,7 +322,7 @@ std::vector<std::string> AllocNetworks::all() const {
 std::optional<AllocNetwork> AllocNetworks::find(const std::string& alloc_id) const {
     auto record = read(alloc_id);
     if (!record || !record->ready || record->boot_id != boot_id_) return std::nullopt;
-    if (!record->netns.empty() && !is_netns(record->netns)) return std::nullopt;
+    if (!record->netns.empty() && !net::is_netns(record->netns)) return std::nullopt;
     return record->network();
 }
 
@@ -402,7 +402,7 @@ Result<AllocNetwork> AllocNetworks::set_up(const model::Allocation& alloc,
         if (made->path.empty()) record.config.reset();  // nothing that CNI could work on: the driver's own affair
         DROVER_CHECK(write(alloc.id(), record));
     } else {
-        DROVER_CHECK(make_netns(record.netns));
+        DROVER_CHECK(net::make_netns(record.netns));
     }
     failpoint("netns_made");
     record.attachment.netns = record.netns;
@@ -462,7 +462,7 @@ Status AllocNetworks::detach(const std::string& alloc_id) const {
     if (!record->config) return {};
     // After a reboot the namespace is gone, but not what plugins keep on disk: leased addresses. Plugins
     // know an empty path; one that is no namespace is an error to some.
-    if (!is_netns(record->netns)) record->attachment.netns.clear();
+    if (!net::is_netns(record->netns)) record->attachment.netns.clear();
     DROVER_TRY(const auto held, lock(alloc_id));
     record->attachment.lock_fd = held.file.get();
     if (record->mode == "bridge")
@@ -479,7 +479,7 @@ Status AllocNetworks::detach(const std::string& alloc_id) const {
 Status AllocNetworks::remove(const std::string& alloc_id) const {
     if (!known(alloc_id)) return {};
     DROVER_CHECK(detach(alloc_id));
-    DROVER_CHECK(remove_netns(netns_path(alloc_id)));
+    DROVER_CHECK(net::remove_netns(netns_path(alloc_id)));
     for (const auto& path : {lock_path(alloc_id), record_path(alloc_id)})
         if (::unlink(path.c_str()) != 0 && errno != ENOENT) return Error::from_errno(path);
     return {};

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "agent/network/netns.h"
+#include "net/netns.h"
 #include "base/files.h"
 #include "base/uuid.h"
 #include "proto/agent/config.pb.h"
@@ -21,9 +21,9 @@ class AllocNetworkTest : public ::testing::Test {
         if (::geteuid() != 0) GTEST_SKIP() << "network namespaces need root";
         char name[] = "/tmp/drover-net-XXXXXX";
         dir_ = ::mkdtemp(name);
-        auto probe = make_netns(dir_ + "/probe");
+        auto probe = net::make_netns(dir_ + "/probe");
         if (!probe) GTEST_SKIP() << probe.error().message();
-        EXPECT_TRUE(remove_netns(dir_ + "/probe"));
+        EXPECT_TRUE(net::remove_netns(dir_ + "/probe"));
         ASSERT_TRUE(write_file(dir_ + "/fake",
                                "#!/bin/sh\ncat > /dev/null; cd " + dir_ +
                                    "; echo $CNI_COMMAND >> log; [ ! -e broken ] || exit 1\n"
@@ -43,7 +43,7 @@ class AllocNetworkTest : public ::testing::Test {
     }
     void TearDown() override {
         if (dir_.empty()) return;
-        remove_netns(state() + "/" + alloc_.id()).has_value();
+        net::remove_netns(state() + "/" + alloc_.id()).has_value();
         EXPECT_TRUE(remove_tree(dir_));
     }
     std::string state() const { return dir_ + "/netns"; }
@@ -61,7 +61,7 @@ TEST_F(AllocNetworkTest, IsMadeFoundAgainAndRemoved) {
     EXPECT_FALSE(networks().find(alloc_.id()));  // not ready
     auto made = networks().set_up(alloc_, std::nullopt);
     ASSERT_TRUE(made) << made.error().message();
-    EXPECT_TRUE(is_netns(made->isolation.path));
+    EXPECT_TRUE(net::is_netns(made->isolation.path));
     EXPECT_EQ(made->address.ipv4, "10.1.2.3");
     EXPECT_EQ(made->isolation.hosts->address, "10.1.2.3");
     auto again = networks().find(alloc_.id());
@@ -109,7 +109,7 @@ TEST_F(AllocNetworkTest, OfADriversMaking) {
     theirs.mode = sdk::NetworkMode::Group;
     theirs.path = dir_ + "/theirs";
     theirs.labels = {{"docker_sandbox_container_id", "0123456789abcdef"}, {"more", "yes"}};
-    ASSERT_TRUE(make_netns(theirs.path));
+    ASSERT_TRUE(net::make_netns(theirs.path));
     ASSERT_TRUE(networks().intend(alloc_, "docker"));
     auto made = networks().set_up(alloc_, theirs);
     ASSERT_TRUE(made) << made.error().message();
@@ -122,10 +122,10 @@ TEST_F(AllocNetworkTest, OfADriversMaking) {
     EXPECT_EQ(log(), "ADD\nDEL\n");
     EXPECT_FALSE(networks().find(alloc_.id()));
     EXPECT_TRUE(networks().made_by_driver(alloc_.id()));  // still to be told
-    EXPECT_TRUE(is_netns(theirs.path));
+    EXPECT_TRUE(net::is_netns(theirs.path));
     ASSERT_TRUE(networks().remove(alloc_.id()));
     EXPECT_EQ(log(), "ADD\nDEL\n");
-    ASSERT_TRUE(remove_netns(theirs.path));
+    ASSERT_TRUE(net::remove_netns(theirs.path));
     // Without a namespace there is nothing that CNI could work on.
     ASSERT_TRUE(networks().intend(alloc_, "vm"));
     theirs.path.clear();

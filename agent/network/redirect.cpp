@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/network/redirect.h"
 
-#include "agent/network/netns.h"
+#include "net/netns.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"
@@ -45,7 +45,7 @@ Status write_redirect_rules(const std::string& rules) {
 }  // namespace
 
 Status redirect_connections(const std::string& netns, const Redirect& redirect) {
-    return run_in_netns(netns, [rules = redirect_rules(redirect)] { return write_redirect_rules(rules); });
+    return net::run_in_netns(netns, [rules = redirect_rules(redirect)] { return write_redirect_rules(rules); });
 }
 
 }  // namespace drover::agent

@@ -8,7 +8,7 @@
 #include <boost/asio/strand.hpp>
 #include <boost/asio/write.hpp>
 
-#include "agent/network/netns.h"
+#include "net/netns.h"
 #include "agent/remote/session_handle.h"
 #include "base/fd.h"
 #include "base/strings.h"
@@ -166,7 +166,7 @@ Result<std::unique_ptr<ports::ExecSession>> relay_port(const PortTarget& target,
     // Only the connect step has to run in the allocation's network namespace, because a socket stays in the
     // namespace in which it was created.
     const auto connect = [&] { return connect_relay(*relay, target); };
-    DROVER_CHECK(target.netns.empty() ? connect() : run_in_netns(target.netns, connect));
+    DROVER_CHECK(target.netns.empty() ? connect() : net::run_in_netns(target.netns, connect));
     return session_of(std::move(relay));
 }
 

@@ -7,7 +7,7 @@
 #include <future>
 
 #include "agent/network/alloc_network.h"
-#include "agent/network/netns.h"
+#include "net/netns.h"
 #include "agent/testing/test_agent.h"
 #include "base/clock.h"
 #include "base/files.h"
@@ -22,8 +22,8 @@ class NetworkHookTest : public AgentTest {
     void SetUp() override {
         AgentTest::SetUp();
         rules_ = {};
-        auto probe = make_netns(dir_ + "/probe");
-        ASSERT_TRUE(remove_netns(dir_ + "/probe"));
+        auto probe = net::make_netns(dir_ + "/probe");
+        ASSERT_TRUE(net::remove_netns(dir_ + "/probe"));
         if (!probe) GTEST_SKIP() << probe.error().message();
         driver_->abilities.network_modes = {sdk::NetworkMode::Host, sdk::NetworkMode::Group};
         alloc_.mutable_job()->mutable_task_groups(0)->add_networks()->set_mode("none");
@@ -32,7 +32,7 @@ class NetworkHookTest : public AgentTest {
     void TearDown() override {
         agent_.reset();
         networks_.reset();
-        ASSERT_TRUE(remove_netns(drivers_own()));
+        ASSERT_TRUE(net::remove_netns(drivers_own()));
         AgentTest::TearDown();
     }
     void boot() {
@@ -56,7 +56,7 @@ class NetworkHookTest : public AgentTest {
     void insist() {
         driver_->abilities.must_create_network = true;
         driver_->network_path = drivers_own();
-        ASSERT_TRUE(make_netns(drivers_own()));
+        ASSERT_TRUE(net::make_netns(drivers_own()));
     }
     std::string drivers_own() const { return dir_ + "/drivers-own"; }
     std::string netns() const { return dir_ + "/netns/" + alloc_.id(); }
@@ -68,7 +68,7 @@ class NetworkHookTest : public AgentTest {
 TEST_F(NetworkHookTest, TasksJoinAndTheEndRemovesIt) {
     give();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
-    EXPECT_TRUE(is_netns(netns()));
+    EXPECT_TRUE(net::is_netns(netns()));
     {
         std::lock_guard lock(driver_->mutex);
         ASSERT_EQ(driver_->tasks.size(), 1u);
@@ -80,7 +80,7 @@ TEST_F(NetworkHookTest, TasksJoinAndTheEndRemovesIt) {
     boot();  // the agent is killed and comes back
     agent_->registry->apply({{alloc_.id(), alloc_.alloc_modify_index()}}, {});
     ASSERT_TRUE(driver_->wait_until([&] { return !driver_->recovered.empty(); }));
-    EXPECT_TRUE(is_netns(netns()));
+    EXPECT_TRUE(net::is_netns(netns()));
     stop();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "complete"));
     EXPECT_FALSE(path_exists(netns()));
@@ -237,15 +237,15 @@ TEST_F(NetworkHookTest, ADriversNetworkThatIsGoneIsMadeAnewByTheNextAgent) {
     insist();
     give();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
-    ASSERT_TRUE(remove_netns(drivers_own()));
-    ASSERT_TRUE(make_netns(drivers_own() + "2"));
+    ASSERT_TRUE(net::remove_netns(drivers_own()));
+    ASSERT_TRUE(net::make_netns(drivers_own() + "2"));
     driver_->network_path = drivers_own() + "2";
     boot();
     ASSERT_TRUE(driver_->wait_until([&] { return driver_->networks.size() == 3; }));
     std::lock_guard lock(driver_->mutex);
     EXPECT_EQ(driver_->networks[1], fmt::format("destroy {} by fake", alloc_.id()));
     EXPECT_EQ(driver_->networks[2], fmt::format("create {} ", alloc_.id()));
-    ASSERT_TRUE(remove_netns(drivers_own() + "2"));
+    ASSERT_TRUE(net::remove_netns(drivers_own() + "2"));
 }
 
 // After a reboot the agent may be there before the daemon that makes the network: the tasks' restarts try
@@ -255,8 +255,8 @@ TEST_F(NetworkHookTest, ANetworkThatCannotBeMadeAnewYetDoesNotEndTheAllocation) 
     give();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
     driver_->forget();
-    ASSERT_TRUE(remove_netns(drivers_own()));
-    ASSERT_TRUE(make_netns(drivers_own()));
+    ASSERT_TRUE(net::remove_netns(drivers_own()));
+    ASSERT_TRUE(net::make_netns(drivers_own()));
     driver_->network_errors = {make_error(Code::Unknown, "no daemon yet")};
     boot();
     give();
@@ -275,9 +275,9 @@ TEST_F(NetworkHookTest, ANetworkThatIsGoneIsMadeAnewBeforeTheNextStartForAllTask
     give();
     ASSERT_TRUE(driver_->wait_until([&] { return driver_->running().size() == 2; }));
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
-    ASSERT_TRUE(remove_netns(drivers_own()));
+    ASSERT_TRUE(net::remove_netns(drivers_own()));
     const std::string second = drivers_own() + "2";
-    ASSERT_TRUE(make_netns(second));
+    ASSERT_TRUE(net::make_netns(second));
     std::string ended;
     {
         std::lock_guard lock(driver_->mutex);
@@ -305,7 +305,7 @@ TEST_F(NetworkHookTest, ANetworkThatIsGoneIsMadeAnewBeforeTheNextStartForAllTask
     stop();
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "complete"));
     EXPECT_TRUE(list_dir(dir_ + "/netns")->empty());
-    ASSERT_TRUE(remove_netns(second));
+    ASSERT_TRUE(net::remove_netns(second));
 }
 
 TEST_F(NetworkHookTest, AStopEndsWhatWaitsForANetworkThatIsGone) {
@@ -314,7 +314,7 @@ TEST_F(NetworkHookTest, AStopEndsWhatWaitsForANetworkThatIsGone) {
     give();
     ASSERT_TRUE(driver_->wait_until([&] { return driver_->running().size() == 2; }));
     ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
-    ASSERT_TRUE(remove_netns(drivers_own()));
+    ASSERT_TRUE(net::remove_netns(drivers_own()));
     std::vector<std::string> running;
     {
         std::lock_guard lock(driver_->mutex);

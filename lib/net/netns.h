@@ -7,7 +7,7 @@
 
 #include "base/result.h"
 
-namespace drover::agent {
+namespace drover::net {
 
 // A new namespace with its loopback interface up, mounted at `path` (made if missing, mode 0600).
 // AlreadyExists when a namespace is mounted there.
@@ -18,4 +18,4 @@ Status run_in_netns(const std::string& path, const std::function<Status()>& work
 // Unmounts and removes the file; the kernel ends the namespace when its last process has gone. Again is fine.
 Status remove_netns(const std::string& path);
 
-}  // namespace drover::agent
+}  // namespace drover::net

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/network/netns.h"
+#include "net/netns.h"
 
 #include <fcntl.h>
 #include <net/if.h>
@@ -15,7 +15,7 @@
 
 #include "base/fd.h"
 
-namespace drover::agent {
+namespace drover::net {
 namespace {
 
 constexpr decltype(statfs::f_type) kNsfsMagic = 0x6e736673;
@@ -87,4 +87,4 @@ Status remove_netns(const std::string& path) {
     return {};
 }
 
-}  // namespace drover::agent
+}  // namespace drover::net

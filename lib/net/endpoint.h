@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// Describes a network namespace's connection to a bridge on the host.
+#pragma once
+#include <string>
+#include <vector>
+
+namespace drover::net {
+
+struct Bridge {
+    std::string name;
+    std::string subnet;       // IPv4, in CIDR notation
+    std::string subnet_ipv6;  // optional
+    bool hairpin = false;     // endpoints can reach their own published ports
+    // Other hosts with a route to the subnet can reach every port of an endpoint, not only published ones.
+    bool routable = false;
+};
+
+// Publishes a port for both TCP and UDP.
+struct PortMapping {
+    std::string host_ip;  // empty: every address
+    int host_port = 0;
+    int container_port = 0;
+};
+
+struct Endpoint {
+    Bridge bridge;
+    std::string id;           // unique on the host, such as an allocation or task ID
+    std::string mac_address;  // optional
+    std::vector<PortMapping> ports;
+};
+
+struct Addresses {
+    std::string ipv4;
+    std::string ipv6;  // empty unless the bridge has an IPv6 subnet
+};
+
+// The endpoint's interface inside its namespace.
+inline constexpr const char* kInterface = "eth0";
+
+}  // namespace drover::net
