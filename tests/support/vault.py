@@ -63,11 +63,12 @@ class Vault(ExternalServer):
         self.put("/v1/sys/unseal", {"key": self._unseal_key})
         wait_for("Vault is active", lambda: self.get("/v1/sys/health"))
 
-    def enable_jwt_auth(self, agent_address: str, **role: object) -> None:
+    def enable_jwt_auth(self, agent_address: str, ca_pem: str = "", /, **role: object) -> None:
         """Accepts the workload identities of a running agent for the role nomad-workloads."""
         self.put("/v1/sys/policies/acl/workloads", {"policy": POLICY})
         self.put("/v1/sys/auth/jwt-nomad", {"type": "jwt"})
-        self.put("/v1/auth/jwt-nomad/config", {"jwks_url": f"{agent_address}/.well-known/jwks.json"})
+        self.put("/v1/auth/jwt-nomad/config", {"jwks_url": f"{agent_address}/.well-known/jwks.json",
+                                               "jwks_ca_pem": ca_pem})
         defaults: dict[str, object] = {"bound_audiences": ["vault.io"], "user_claim": "nomad_job_id",
                                        "token_policies": ["workloads"], "token_period": "1h"}
         self.update_role(**(defaults | role))
