@@ -308,6 +308,7 @@ void ClientAgent::Impl::make_link() {
         if (auto saved = save_cluster_id(client_.state_dir(), cluster_id); !saved)
             log::warn(kComponent, "cannot write down the cluster's id", {{"error", saved.error().message()}});
     };
+    callbacks.released = [this] { registry_->end_hold(); };
     callbacks.wanted = [this](const auto& list) { return registry_->wanted(list); };
     callbacks.apply = [this](const auto& list, std::vector<model::Allocation> allocs) {
         registry_->apply(list, std::move(allocs));

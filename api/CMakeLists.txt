@@ -38,6 +38,7 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     routes/login.cpp
     routes/metrics.cpp
     routes/multiregion.cpp
+    routes/migration.cpp
     routes/namespaces.cpp
     routes/nodes.cpp
     routes/operator.cpp

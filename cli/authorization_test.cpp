@@ -98,12 +98,13 @@ class Routes {
 
     std::string table() {
         std::vector<std::string> rows;
-        for (const auto family :
-             {api::access_routes(), api::agent_routes(), api::alloc_routes(), api::client_routes(),
-              api::cluster_routes(), api::eval_routes(), api::event_routes(), api::job_routes(),
-              api::health_routes(), api::login_routes(), api::namespace_routes(), api::node_routes(),
-              api::operator_routes(), api::service_routes(), api::variable_routes(), api::volume_routes(),
-              api::usage_routes(), api::enrollment_routes(), api::admission_routes()})
+        for (const auto family : {api::access_routes(),     api::agent_routes(),     api::alloc_routes(),
+                                  api::client_routes(),     api::cluster_routes(),   api::eval_routes(),
+                                  api::event_routes(),      api::job_routes(),       api::health_routes(),
+                                  api::login_routes(),      api::migration_routes(), api::namespace_routes(),
+                                  api::node_routes(),       api::operator_routes(),  api::service_routes(),
+                                  api::variable_routes(),   api::volume_routes(),    api::usage_routes(),
+                                  api::enrollment_routes(), api::admission_routes()})
             for (const auto& route : family) {
                 const std::string method(route.method == "*" ? "GET" : route.method);
                 rows.push_back(fmt::format("{} {} {}", route.pattern, method, status(method, route.pattern)));

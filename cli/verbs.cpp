@@ -30,6 +30,7 @@ std::vector<Command> eval_commands();
 std::vector<Command> fmt_commands();
 std::vector<Command> gossip_commands();
 std::vector<Command> health_commands();
+std::vector<Command> migrate_hold_commands();
 std::vector<Command> job_commands();
 std::vector<Command> job_dispatch_commands();
 std::vector<Command> job_init_commands();
@@ -99,6 +100,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     fmt_commands,
     gossip_commands,
     health_commands,
+    migrate_hold_commands,
     job_commands,
     job_dispatch_commands,
     job_init_commands,

@@ -48,6 +48,7 @@ drover_test(NAME server_leader PCH SERVER DEPS server-lite simulation jobspec
     leader/upgrade_watcher_test.cpp
     log/log_thread_test.cpp
     rpc/grpc_listener_test.cpp
+    rpc/hold_test.cpp
     rpc/rpc_router_test.cpp
     runtime/suspend_detector_test.cpp
 )

@@ -28,7 +28,7 @@ bool has_user_data(State state) {
     const size_t automatic = 1 /* the default namespace */ + state.config_rows.size() +
                              state.autopilot_rows.size() + state.nodes.size() + state.evals.size() +
                              state.requests.size() + state.root_keys.size() + state.signing_keys.size();
-    return ineligible ||
+    return ineligible || state.on_hold() ||
            std::apply([](const auto&... table) { return (table.size() + ...); }, state.all()) > automatic;
 }
 

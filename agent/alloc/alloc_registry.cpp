@@ -18,6 +18,7 @@
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "model/gangs.h"
+#include "model/migration_hold.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -54,6 +55,8 @@ std::shared_ptr<AllocRunner> AllocRegistry::make(std::shared_ptr<const model::Al
 
 void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
     Lock lock(mutex_);
+    // trusted path: the state directory
+    on_hold_ = path_exists(join_path(deps_.client.state_dir(), model::kMigrationHoldFile));
     // An instance that no record knows was started by an agent whose state was lost; if the servers still want its
     // allocation it is asked for by that id, not started twice. The allocation itself may be known again.
     orphans_ = find_instances(task_state_dir(deps_.client));
@@ -84,6 +87,15 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         entries_[id] = std::move(entry);
     }
     if (!entries_.empty()) log::info("client", "restored allocations", {{"count", entries_.size()}});
+}
+
+void AllocRegistry::end_hold() {
+    const Lock lock(mutex_);
+    if (closing_ || !std::exchange(on_hold_, false)) return;
+    // trusted path: the state directory
+    if (auto removed = remove_tree(join_path(deps_.client.state_dir(), model::kMigrationHoldFile)); !removed)
+        log::warn("client", "cannot record the end of the hold", {{"error", removed.error().message()}});
+    if (contacted_) destroy_unlisted();
 }
 
 // ---- the servers' list
@@ -125,9 +137,7 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
         run_on(found->second.runner->strand(),
                [runner = found->second.runner, shared] { runner->update(shared); });
     }
-    for (auto& [id, entry] : entries_) {
-        if (!list.contains(id)) destroy(entry);
-    }
+    if (!on_hold_) destroy_unlisted();
     release_stopped_waiters();
     if (contacted_) return;
     contacted_ = true;
@@ -343,10 +353,17 @@ void AllocRegistry::destroy(Entry& entry) {
     run_on(entry.runner->strand(), [runner = entry.runner] { runner->destroy(); });
 }
 
+void AllocRegistry::destroy_unlisted() {
+    for (auto& [id, entry] : entries_)
+        if (!list_.contains(id)) destroy(entry);
+}
+
 Status AllocRegistry::collect(const std::string& id) {
     Lock lock(mutex_);
     const auto found = entries_.find(id);
     if (found == entries_.end()) return make_error(Code::NotFound, "unknown allocation ID {:?}", id);
+    if (on_hold_)
+        return Error(Code::FailedPrecondition, "no allocation is collected until `drover migrate release`");
     if (!found->second.terminal)
         return make_error(Code::FailedPrecondition, "allocation {:?} has not ended", id);
     auto& entry = found->second;
@@ -363,7 +380,7 @@ void AllocRegistry::collect_all() {
 
 void AllocRegistry::collect_above(size_t keep) {
     Lock lock(mutex_);
-    if (closing_) return;
+    if (closing_ || on_hold_) return;
     for (auto next = ended_.begin(); next != ended_.end() && entries_.size() - destroying_ > keep;) {
         auto& entry = entries_.at((next++)->second);
         if (!entry.runner->keeps_disk() || unix_now() - entry.terminal_at_ns > kKeepDiskNsMax) destroy(entry);

@@ -37,6 +37,7 @@ class AllocRegistry {
     void load(std::map<std::string, Store::StoredAlloc> stored);
 
     // ---- for the link
+    void end_hold();  // does nothing unless the node is on hold
     std::vector<std::string> wanted(const std::map<std::string, uint64_t>& list) const;
     void apply(const std::map<std::string, uint64_t>& list, std::vector<model::Allocation> allocs);
     void acknowledged(const std::string& id, const std::string& client_status);
@@ -83,6 +84,7 @@ class AllocRegistry {
     void destroyed(const std::string& id);
     void release(const std::string& id);  // those that waited for it
     void destroy(Entry& entry);           // with the mutex held
+    void destroy_unlisted();              // with the mutex held
     void release_stopped_waiters();       // with the mutex held
     void collect_above(size_t keep);      // spares disks that a replacement needs
     using Each = std::function<void(AllocRunner&, std::function<void()> done)>;
@@ -103,6 +105,8 @@ class AllocRegistry {
     std::map<std::string, uint64_t> ignored_;  // not run here, by AllocModifyIndex
     Instances orphans_;
     std::atomic<bool> relieving_ = false;  // one is collected because the disk is full; then it is looked at again
+    // The node may go back to Nomad, so all allocations are kept, even those that the servers do not list.
+    bool on_hold_ = false;
     bool contacted_ = false;
     bool closing_ = false;
     bool detached_ = false;

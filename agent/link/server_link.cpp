@@ -144,6 +144,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                 self.expect_answer();
                 if (auto* credentials = self.callbacks.credentials)
                     credentials->on_heartbeat(result->identity_required());
+                if (self.callbacks.released && !result->on_hold()) self.callbacks.released();
                 if (self.node_dirty) {
                     self.after(self.beat_timer, kNodeChangePauseNs, &Impl::register_node);
                 } else {

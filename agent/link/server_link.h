@@ -53,6 +53,7 @@ class ServerLink {
         std::function<void()> volumes_wait;  // to be made or removed here
         NodeCredentials* credentials = nullptr;
         std::function<void(model::NodeReport&)> report = {};  // fills in a heartbeat's report
+        std::function<void()> released = {};  // after each heartbeat, unless the cluster is on hold
     };
     struct Timing {
         int64_t retry_min_ns = 250'000'000;

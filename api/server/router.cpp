@@ -24,11 +24,12 @@ const std::vector<Pattern>& patterns() {
     static const auto* table = [] {
         auto* list = new std::vector<Pattern>;
         // access_routes() ends with a catch-all for /v1/acl, so other routes below that path precede it.
-        for (auto family : {login_routes(),    node_routes(),   access_routes(),     event_routes(),
-                            service_routes(),  job_routes(),    namespace_routes(),  alloc_routes(),
-                            eval_routes(),     client_routes(), agent_routes(),      health_routes(),
-                            variable_routes(), volume_routes(), csi_routes(),        operator_routes(),
-                            cluster_routes(),  usage_routes(),  enrollment_routes(), admission_routes()})
+        for (auto family : {login_routes(),     node_routes(),     access_routes(),    event_routes(),
+                            service_routes(),   job_routes(),      namespace_routes(), alloc_routes(),
+                            eval_routes(),      client_routes(),   agent_routes(),     health_routes(),
+                            migration_routes(), variable_routes(), volume_routes(),    csi_routes(),
+                            operator_routes(),  cluster_routes(),  usage_routes(),     enrollment_routes(),
+                            admission_routes()})
             for (const auto& route : family) list->push_back({&route, split(route.pattern.substr(1), '/')});
         return list;
     }();

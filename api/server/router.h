@@ -25,6 +25,7 @@ struct Route {
 
 std::span<const Route> access_routes();
 std::span<const Route> health_routes();
+std::span<const Route> migration_routes();
 std::span<const Route> job_routes();
 std::span<const Route> login_routes();
 std::span<const Route> namespace_routes();

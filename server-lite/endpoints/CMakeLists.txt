@@ -38,6 +38,7 @@ drover_server_module(
     operator/cluster_endpoint.cpp
     operator/event_endpoint.cpp
     operator/keyring_endpoint.cpp
+    operator/migration_endpoint.cpp
     operator/namespace_admission.cpp
     operator/namespace_endpoint.cpp
     operator/operator_endpoint.cpp

@@ -29,6 +29,7 @@ void register_job_version_endpoints(Endpoints&);
 void register_keyring_endpoints(Endpoints&, Keyring&, const DutyRef<KeyRotator>&);
 void register_login_endpoints(Endpoints&, Keyring&, IdentityProviders&, const DutyRef<KeyRotator>&,
                               const DutyRef<Signer>&);
+void register_migration_endpoints(Endpoints&, const DutyRef<Heartbeats>&);
 void register_namespace_endpoints(Endpoints&, const Membership&);
 void register_node_endpoints(Endpoints&, const DutyRef<Heartbeats>&);
 void register_node_eval_endpoints(Endpoints&);
@@ -71,6 +72,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_job_version_endpoints(e);
     register_keyring_endpoints(e, deps.keyring, duty(&Leader::keys));
     register_login_endpoints(e, deps.keyring, deps.providers, duty(&Leader::keys), duty(&Leader::signer));
+    register_migration_endpoints(e, duty(&Leader::heartbeats));
     register_namespace_endpoints(e, deps.membership);
     register_node_endpoints(e, duty(&Leader::heartbeats));
     register_node_eval_endpoints(e);

@@ -7,6 +7,7 @@ drover_server_module(
     apply_csi.cpp
     apply_deployments.cpp
     apply_enrollment.cpp
+    apply_hold.cpp
     apply_launches.cpp
     apply_login.cpp
     apply_namespaces.cpp

@@ -280,6 +280,10 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return node_eligibility(w, command.node_eligibility());
         case Command::kNodeRemove:
             return node_remove(w, command.node_remove());
+        case Command::kHoldRelease:
+            return hold_release(w, command.hold_release());
+        case Command::kNodeReturn:
+            return node_return(w, command.node_return());
         case Command::kEnrollmentChange:
             return enrollment_change(w, command.enrollment_change());
         case Command::kNodePoolUpsert:

@@ -31,6 +31,10 @@ void collect_node_volumes(StateWriter& w, const std::string& node_id);
 // apply_csi.cpp
 Status csi_change(StateWriter& w, const cmd::CSIChange& change);
 
+// apply_hold.cpp
+Status hold_release(StateWriter& w, const cmd::HoldRelease& command);
+Status node_return(StateWriter& w, const std::string& node_id);
+
 // apply_launches.cpp
 Status job_launch(StateWriter& w, cmd::JobLaunch& launch);
 Status periodic_begins(StateWriter& w, const cmd::PeriodicLaunch& launch);

@@ -23,6 +23,10 @@ bool awaits_evaluation(const State& state, const model::Allocation& alloc, uint6
 }  // namespace
 
 void Heartbeats::begin(const State& state) {
+    {
+        const std::lock_guard lock(mutex_);
+        first_generation_ = generations_ + 1;
+    }
     state.nodes.each([&](std::string_view, const NodePtr& node) {
         if (node->status() != model::kNodeStatusDown)
             start(node->id(), replica_.config.failover_heartbeat_ttl());
@@ -117,6 +121,7 @@ void Heartbeats::expired(const std::string& node_id, uint64_t generation) {
         auto found = timers_.find(node_id);
         // Ignore this expiry if the timer was removed, or restarted by a heartbeat, just after it fired.
         if (found == timers_.end() || found->second.generation != generation) return;
+        if (generation < first_generation_) return;
         suspended = found->second.awake != awake_.since();
         if (!suspended) timers_.erase(found);
     }

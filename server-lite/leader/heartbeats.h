@@ -64,6 +64,9 @@ class Heartbeats final : public Duty {
     std::unordered_map<std::string, Timer> timers_;
     Reports reports_;
     uint64_t generations_ = 0;
+    // Timers from before begin() never expire. They only record the last contact while the cluster is on
+    // hold.
+    uint64_t first_generation_ = UINT64_MAX;
 };
 
 }  // namespace drover::server

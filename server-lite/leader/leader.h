@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Owns the leader's duties for one term, and passes each its dependencies. To add a duty, declare a member
-// here and list it in duties_.
+// here and list it in duties_. In a cluster that is on hold (rpc/hold.h), most duties begin only at the
+// release.
 #pragma once
+#include <algorithm>
 #include <array>
 
 #include "server-lite/leader/alloc_tracer.h"
@@ -47,11 +49,19 @@ class Leader final : public Term {
     // begin(), changed() and end() run on the thread that applies log entries.
     void begin() {
         const auto state = replica().store.snapshot();
-        for (auto* duty : duties_) duty->begin(*state);
+        on_hold_ = state->on_hold();
+        for (auto* duty : duties_)
+            if (!is_held(duty)) duty->begin(*state);
     }
     void changed(const Changes& changes) {
         const auto effects = effects_of(changes, replica().store.snapshot());
-        for (auto* duty : duties_) duty->changed(effects);
+        for (auto* duty : duties_) {
+            if (!is_held(duty))
+                duty->changed(effects);
+            else if (!effects.state->on_hold())
+                duty->begin(*effects.state);
+        }
+        on_hold_ = effects.state->on_hold();
     }
     void end() {
         mark_ended();
@@ -59,6 +69,13 @@ class Leader final : public Term {
     }
 
  private:
+    bool is_held(const Duty* duty) const {
+        if (!on_hold_) return false;
+        const std::array<const Duty*, 5> essential{&bootstrapper, &health, &locks, &restarts, &upgrades};
+        return std::ranges::find(essential, duty) == essential.end();
+    }
+
+    bool on_hold_ = false;
     const Dependencies deps_;  // must be initialized before the duties
 
  public:

@@ -4,6 +4,7 @@ drover_server_module(
     connection_limiter.cpp
     endpoints.cpp
     grpc_listener.cpp
+    hold.cpp
     ordered_list.cpp
     page.cpp
     rpc_router.cpp

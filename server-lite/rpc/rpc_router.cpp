@@ -9,6 +9,7 @@
 #include "rpc/server_channel.h"
 #include "server-lite/auth/authoritative_region.h"
 #include "server-lite/rpc/endpoints.h"
+#include "server-lite/rpc/hold.h"
 
 namespace drover::server {
 namespace {
@@ -224,6 +225,8 @@ Status RpcRouter::authorize(const PendingCall& rpc) const {
 void RpcRouter::serve(const CallPtr& rpc) {
     if (auto allowed = authorize(*rpc); !allowed) return rpc->done(std::move(allowed).error());
     if (replay_response(rpc)) return;
+    if (auto allowed = check_hold(*replica_.store.snapshot(), rpc->method, *rpc->request); !allowed)
+        return rpc->done(std::move(allowed).error());
     const auto attempt = rpc->new_attempt();
     const uint64_t id = rpc->blocks ? add_blocked(rpc, attempt) : 0;
     endpoints_->call(

@@ -92,7 +92,7 @@ struct State {
 
     std::shared_ptr<const cmd::FeatureLevel> features;  // null at the base level; see feature_level.h
 
-    // When the state was imported from Nomad, in Unix ns; 0 once it is released. See replica/hold.h.
+    // When the state was imported from Nomad, in Unix ns; 0 once it is released. See rpc/hold.h.
     int64_t on_hold_since = 0;
     bool on_hold() const { return on_hold_since != 0; }
 

@@ -25,12 +25,13 @@ from storage import Storage  # noqa: E402
 from token_agent import TokenAgent  # noqa: E402
 
 OPENAPI_SCHEMA = Path("/usr/share/openapi-specification/schemas/v3.0/schema.json")
-# Operations that no test calls, because they succeed only with a second or a failed agent.
+# Operations that no test calls, because they succeed only with a second, a failed or an imported agent.
 NOT_CALLED = {
     "DELETE /v1/operator/raft/peer",
     "DELETE /v1/volume/csi/{volume_id}/detach",
     "GET /v1/client/allocation/{alloc_id}/snapshot",
     "PUT /v1/deployment/unblock/{deployment_id}",
+    "PUT /v1/operator/migration/return",
 }
 SECOND = 10**9
 CONFIG = f"""
@@ -365,6 +366,8 @@ class Responses(unittest.TestCase):
             self.run_web()
             self.get("/v1/", "status/leader", "status/peers", "regions", "problems", "utilization?gpus=true")
             self.get("/v1/event/stream?index=1&topic=", "Job", "Allocation", "Evaluation", "Deployment", "Node")
+            self.call("GET /v1/operator/migration")
+            self.call("PUT /v1/operator/migration/release", {})
             self.call("PUT /v1/search", {"Prefix": "we", "Context": "all"})
             self.call("PUT /v1/search/fuzzy", {"Text": "we", "Context": "all"})
 

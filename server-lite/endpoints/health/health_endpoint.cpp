@@ -54,10 +54,11 @@ class HealthService {
         const auto of_jobs = jobs ? cache_.get(replica_) : std::make_shared<const ProblemVector>();
         const auto of_nodes =
             nodes ? find_node_problems(*state, leader->heartbeats.reports(), now) : ProblemVector();
+        const auto of_region = find_region_problems(*state, replica_.region);
         const auto of_servers = servers ? server_problems(leader->health, now) : ProblemVector();
 
         std::vector<const cluster::Problem*> visible;
-        for (const auto* found : {&of_servers, &of_nodes, of_jobs.get()})
+        for (const auto* found : {&of_region, &of_servers, &of_nodes, of_jobs.get()})
             for (const auto& problem : *found)
                 if (problem.job_id().empty() || scope.includes(problem.namespace_()))
                     visible.push_back(&problem);

@@ -168,6 +168,16 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
     return out;
 }
 
+ProblemVector find_region_problems(const State& state, const std::string& region) {
+    ProblemVector out;
+    if (state.on_hold())
+        ProblemSubject(out, region)
+            .add("cluster-on-hold", kSeverityWarning,
+                 "Nothing is scheduled or changed until the move from Nomad ends. Run: drover migrate status",
+                 state.on_hold_since);
+    return out;
+}
+
 ProblemVector find_server_problems(const cluster::OperatorHealth& health,
                                    const std::map<std::string, model::ServerReport>& reports, int64_t now) {
     ProblemVector out;

@@ -13,6 +13,8 @@ using ProblemVector = std::vector<cluster::Problem>;
 // stopped.
 ProblemVector find_job_problems(const State& state);
 ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now);
+// Returns the problems that concern every user of the region.
+ProblemVector find_region_problems(const State& state, const std::string& region);
 // `reports` is keyed by server ID.
 ProblemVector find_server_problems(const cluster::OperatorHealth& health,
                                    const std::map<std::string, model::ServerReport>& reports, int64_t now);

@@ -35,6 +35,7 @@ void fill(Replica& replica, const DutyRef<Heartbeats>& current_heartbeats, NodeH
     for (auto& address : replica.server_addresses()) response.add_servers(std::move(address));
     response.set_identity_required(requires_introduction(replica));
     const auto state = replica.store.snapshot();
+    response.set_on_hold(state->on_hold());
     if (const auto node = state->node(node_id))  // a restored state knows nothing of what the node said since
         response.set_given_up_index(std::max(node->last_missed_heartbeat_index(), state->restored));
 }

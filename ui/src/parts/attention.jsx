@@ -20,6 +20,7 @@ const KINDS = {
   'server-unhealthy': 'Server unhealthy',
   'certificate-expiring': 'Certificate expiring',
   'backup-overdue': 'Backup overdue',
+  'cluster-on-hold': 'Cluster on hold',
 };
 
 const useProblems = () => usePolled('/v1/problems?namespace=*');
