@@ -46,7 +46,14 @@ int release_migration(Invocation& in) {
     cluster::MigrationWriteResponse response;
     if (auto put = client->put_message("/v1/operator/migration/release", request, response); !put)
         return fail(in, "Error releasing the cluster: {}", put.error().message());
-    in.io.line("The cluster is released: it accepts changes and schedules jobs");
+    in.io.line("The cluster is released");
+    // Operators pause Nomad's scheduler for the snapshot, and that setting is imported too.
+    cluster::SchedulerConfigResponse config;
+    if (client->get_message("/v1/operator/scheduler/configuration", config) &&
+        config.scheduler_config().pause_eval_broker())
+        in.io.line(
+            "Scheduling is still paused. To resume it, run: drover operator scheduler set-config "
+            "-pause-eval-broker=false");
     return kExitOk;
 }
 
