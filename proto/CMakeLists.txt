@@ -32,7 +32,7 @@ function(drover_protos)
   target_link_libraries(${A_TARGET} PUBLIC drover_flags_generated drover_grpc)
 endfunction()
 
-set(model access allocation api autopilot csi deployment diff evaluation event host_volume job login model namespace_file node operator options quota resources scaling service shortage value variable)
+set(model access allocation api autopilot csi deployment diff evaluation event host_volume job login model namespace_file node operator options prefetch quota resources scaling service shortage value variable)
 list(TRANSFORM model PREPEND proto/model/)
 list(TRANSFORM model APPEND .proto)
 drover_protos(TARGET drover_proto FILES ${model} proto/cluster/cluster.proto proto/cluster/policy.proto

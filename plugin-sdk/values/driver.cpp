@@ -27,6 +27,10 @@ Status Driver::confine_task(const std::string&, const std::string&) {
     return make_error(Code::Unimplemented, "driver does not confine tasks");
 }
 
+Status Driver::prefetch_task(const TaskConfig& /*config*/) {
+    return make_error(Code::Unimplemented, "driver does not prefetch");
+}
+
 Result<ExecOutput> Driver::exec_task(const std::string&, const std::vector<std::string>&, int64_t) {
     return unsupported("ExecTask");
 }

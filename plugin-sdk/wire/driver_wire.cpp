@@ -142,6 +142,7 @@ void to_proto(const Capabilities& in, driverpb::DriverCapabilities* out) {
     out->set_disable_log_collection(in.disable_log_collection);
     out->set_dynamic_workload_users(in.dynamic_workload_users);
     out->set_self_contained(in.self_contained);
+    for (const auto& key : in.prefetch_keys) out->add_prefetch_keys(key);
 }
 
 Capabilities from_proto(const driverpb::DriverCapabilities& in) {
@@ -156,6 +157,7 @@ Capabilities from_proto(const driverpb::DriverCapabilities& in) {
     out.disable_log_collection = in.disable_log_collection();
     out.dynamic_workload_users = in.dynamic_workload_users();
     out.self_contained = in.self_contained();
+    out.prefetch_keys.assign(in.prefetch_keys().begin(), in.prefetch_keys().end());
     return out;
 }
 

@@ -130,13 +130,14 @@ struct State {
     Rows<Machines> machines;
     Rows<AdmissionPolicies> admission_policies;
     Rows<UsageAccounts> usage_accounts;
+    Rows<Prefetches> prefetches;
     auto all() {
         return std::tie(jobs, versions, submissions, summaries, evals, nodes, allocs, deployments,
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
                         access_policies, access_tokens, access_roles, access_bootstrap, signing_keys,
                         namespaces, quotas, auth_methods, binding_rules, one_time_tokens, periodic_launches,
                         scaling, volumes, csi_volumes, node_pools, cluster_ca, join_tokens, machines,
-                        admission_policies, usage_accounts);
+                        admission_policies, usage_accounts, prefetches);
     }
     template <class T>
     Rows<T>& of() {

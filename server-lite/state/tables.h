@@ -79,7 +79,8 @@ enum class TableId {
     JoinTokens,
     Machines,
     AdmissionPolicies,
-    UsageAccounts
+    UsageAccounts,
+    Prefetches
 };
 
 // Defaults for a table: no secondary indexes and no events.
@@ -336,13 +337,23 @@ struct UsageAccounts : TableOf<cmd::UsageAccount, TableId::UsageAccounts> {
     }
 };
 
+// Image pulls that updates wait for, by the ID of the running allocation; see scheduler/prefetch.h.
+struct Prefetches : TableOf<model::Prefetch, TableId::Prefetches> {
+    static std::string key(const Row& prefetch) { return prefetch.replacement().previous_allocation(); }
+    enum Group : size_t { ByJob, ByNode, ByPreviousNode };
+    static std::array<std::string, 3> groups(const Row& prefetch) {
+        const auto& alloc = prefetch.replacement();
+        return {job_key(alloc.namespace_(), alloc.job_id()), alloc.node_id(), prefetch.previous_node_id()};
+    }
+};
+
 // All tables of the state, in the order of their TableId values.
 using Tables =
     std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
                ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,
                AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods, BindingRules,
                OneTimeTokens, PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools, ClusterCa,
-               JoinTokens, Machines, AdmissionPolicies, UsageAccounts>;
+               JoinTokens, Machines, AdmissionPolicies, UsageAccounts, Prefetches>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for each table declaration T.

@@ -137,6 +137,13 @@ class Driver {
     virtual Result<CreatedNetwork> create_network(const std::string& alloc_id, const std::string& hostname);
     virtual Status destroy_network(const std::string& alloc_id, const NetworkIsolation& network);
 
+    // Downloads what start_task would download, such as an image, and starts nothing. During an update,
+    // drover stops the old task only after this has succeeded. Keep the download for at least ten minutes.
+    // `config` has the task's names and the config keys listed in Capabilities::prefetch_keys, but no
+    // directories or resources. Events emitted for it appear on the old task. May block, and may be repeated.
+    // An error with Retry::Yes is retried; any other fails the update. Nomad never calls it.
+    virtual Status prefetch_task(const TaskConfig& config);
+
  protected:
     const DriverContext& context() const { return context_; }
 

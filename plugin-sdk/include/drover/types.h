@@ -79,6 +79,9 @@ struct Capabilities {
     // Else drover prepares what drivers of Nomad's own SDK find there beyond the protocol: a cgroup for each task
     // (cpuset_cgroup), and the FIFOs of its output among the allocation's logs.
     bool self_contained = true;
+    // The top-level task config keys that Driver::prefetch_task() reads, including all required keys.
+    // Empty if the driver does not prefetch.
+    std::vector<std::string> prefetch_keys = {};
     friend bool operator==(const Capabilities&, const Capabilities&) = default;
 };
 
