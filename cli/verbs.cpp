@@ -168,6 +168,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"job", "Runs, inspects and stops jobs", true},
     {"job periodic", "Controls periodic jobs"},
     {"job tag", "Manages job version tags"},
+    {"migrate", "Moves a running Nomad cluster to drover"},
     {"namespace", "Manages namespaces"},
     {"node", "Inspects and drains nodes", true},
     {"node device", "Manages a node's devices"},
