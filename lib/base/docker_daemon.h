@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// Lists the task config options that only a Docker daemon implements. Job validation, the scheduler and the
+// oci driver all use this list.
+#pragma once
+#include <algorithm>
+#include <array>
+#include <string_view>
+
+namespace drover {
+
+struct DaemonOption {
+    std::string_view key;                           // a top-level key, or "block.key"
+    std::array<std::string_view, 4> portable = {};  // the values that work without a daemon
+    std::string_view fallback = {};                 // the value in a block that omits the key
+};
+
+inline constexpr auto kDaemonOptions = std::to_array<DaemonOption>({
+    {"ipc_mode", {"host", "private"}},
+    {"ipv4_address"},
+    {"ipv6_address"},
+    {"logging.driver", {"json-file", "local"}},
+    {"logging.type", {"json-file", "local"}},
+    {"mount.type", {"bind", "tmpfs"}, "volume"},
+    {"mounts.type", {"bind", "tmpfs"}, "volume"},
+    {"network_aliases"},
+    {"network_mode", {"bridge", "default", "host", "none"}},
+    {"pid_mode", {"host", "private"}},
+    {"runtime", {"nvidia", "runc"}},
+    {"storage_opt"},
+    {"volume_driver"},
+});
+
+// Returns true if only a daemon implements this value. For a list or map, call it with each element.
+constexpr bool needs_docker_daemon(std::string_view key, std::string_view value) {
+    const auto* option = std::ranges::find(kDaemonOptions, key, &DaemonOption::key);
+    return option != kDaemonOptions.end() && !value.empty() &&
+           std::ranges::find(option->portable, value) == option->portable.end();
+}
+
+// Returns true if a bind mount of this host path gives a task the daemon's API.
+constexpr bool is_docker_socket(std::string_view path) {
+    return path == "/var/run/docker.sock" || path == "/run/docker.sock";
+}
+
+}  // namespace drover
