@@ -281,6 +281,7 @@ Status ClientAgent::Impl::start_host() {
 
 void ClientAgent::Impl::make_networks() {
     networks_ = std::make_unique<AllocNetworks>(client_, boot_id_);
+    networks_->watch_firewall(io_);
     // Of allocations that no record tells of any more (the state file was lost), unless their tasks may still run.
     const Instances kept = find_instances(task_state_dir(client_));
     for (const auto& id : networks_->all()) {

@@ -2,8 +2,8 @@
 drover_room(NAME agent_network ROOM agent PCH FULL DEPS base model net SUBS agent_task LIBS nlohmann_json::nlohmann_json
   SRCS
     alloc_network.cpp
+    bridge_config.cpp
     cni.cpp
-    host_ports.cpp
     leases.cpp
     redirect.cpp
 )

@@ -5,21 +5,22 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <thread>
 
 #include "agent/common/failpoint.h"
 #include "agent/common/strand.h"
 #include "agent/network/bridge_config.h"
-#include "agent/network/host_ports.h"
 #include "agent/network/leases.h"
-#include "net/netns.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "base/subprocess.h"
 #include "base/uuid.h"
+#include "net/bridge.h"
+#include "net/host_ports.h"
+#include "net/netns.h"
 #include "proto/agent/config.pb.h"
 #include "proto/model/model.pb.h"
 
@@ -31,9 +32,8 @@ namespace {
 
 constexpr int kRecordVersion = 1;
 constexpr int kAddTries = 3;
-constexpr const char* kAdminChain = "NOMAD-ADMIN";  // where operators of Nomad put their own rules
-constexpr int64_t kCniCallNs = 30 * kSecond;        // iptables may wait for its lock, dhcp for a server
-constexpr int64_t kIptablesNs = 30 * kSecond;
+constexpr int64_t kCniCallNs = 30 * kSecond;  // iptables may wait for its lock, dhcp for a server
+constexpr std::chrono::seconds kFirewallCheckPeriod{30};
 constexpr size_t kThreads = 4;
 constexpr useconds_t kLockNapUs = 20'000;
 
@@ -62,52 +62,13 @@ cni::Attachment attachment_of(const model::Allocation& alloc, const model::TaskG
     return out;
 }
 
-// A rule of one allocation in bridge mode.
-struct Rule {
-    std::string tool, table;
-    std::vector<std::string> text;  // begins with the chain
-};
-
-// What an address on the bridge needs beside the plugins' rules: what leaves the bridge has the machine's address (the
-// bridge plugin's own rules for that are not found again once a namespace is lost); and where the machine drops what
-// it forwards by default (as with Docker), forwarded ports need to be allowed.
-std::vector<Rule> bridge_rules(const cni::Config& config, const Json& result, const std::string& alloc_id) {
-    std::string bridge;
-    for (const auto& plugin : config.plugins)
-        if (plugin.value("type", "") == "bridge") bridge = plugin.value("bridge", "");
-    const auto address = cni::address_of(result);
-    std::vector<Rule> out;
-    for (const auto& [tool, ip] : {std::pair("iptables", address.ipv4), std::pair("ip6tables", address.ipv6)}) {
-        if (ip.empty()) continue;
-        const std::vector<std::string> name = {"-m", "comment", "--comment", "alloc " + alloc_id};
-        Rule masked{tool, "nat", {"POSTROUTING", "-s", ip, "!", "-o", bridge, "-j", "MASQUERADE"}};
-        Rule allowed{tool, "filter", {kAdminChain, "-o", bridge, "-d", ip, "-j", "ACCEPT"}};
-        for (Rule* rule : {&masked, &allowed}) {
-            rule->text.insert(rule->text.end(), name.begin(), name.end());
-            out.push_back(std::move(*rule));
-        }
-    }
-    return out;
-}
-
-// Returns the output. `how`: -A, -D or -S. NotFound: there is no such rule, or no such chain.
-Result<std::string> run_iptables(const Rule& rule, const char* how) {
-    for (const char* dir : {"/usr/sbin/", "/sbin/"}) {
-        const std::string path = dir + rule.tool;
-        if (::access(path.c_str(), X_OK) != 0) continue;
-        std::vector<std::string> command = {path, "-w", "-t", rule.table, how};
-        command.insert(command.end(), rule.text.begin(), rule.text.end());
-        DROVER_TRY(const auto done, run_command(command, {.timeout_ns = kIptablesNs}));
-        if (done.exit_code == 0) return done.output;
-        return make_error(done.exit_code == 1 ? Code::NotFound : Code::Unknown, "{} {} {}: {}", rule.tool,
-                          how, rule.text.empty() ? rule.table : rule.text.front(), trim(done.both()));
-    }
-    return make_error(Code::NotFound, "{} is not installed", rule.tool);
-}
-
-Status change_rule(const Rule& rule, const char* how) {
-    DROVER_CHECK(run_iptables(rule, how));
-    return {};
+// Records store the addresses of every kind of network as a CNI result.
+Json as_cni_result(const net::Addresses& addresses, const std::string& netns) {
+    Json ips = Json::array();
+    for (const auto& ip : {addresses.ipv4, addresses.ipv6})
+        if (!ip.empty()) ips.push_back(Json{{"interface", 0U}, {"address", ip}});
+    const Json interface = {{"name", net::kInterface}, {"sandbox", netns}};
+    return Json{{"interfaces", Json::array({interface})}, {"ips", ips}};
 }
 
 const model::TaskGroup* group_of(const model::Allocation& alloc) {
@@ -117,30 +78,6 @@ const model::TaskGroup* group_of(const model::Allocation& alloc) {
 }
 
 }  // namespace
-
-cni::Config bridge_config(const agentconfig::Client& client) {
-    Json ranges = Json::array({Json::array({Json{{"subnet", client.bridge_network_subnet()}}})});
-    Json routes = Json::array({Json{{"dst", "0.0.0.0/0"}}});
-    if (!client.bridge_network_subnet_ipv6().empty()) {
-        ranges.push_back(Json::array({Json{{"subnet", client.bridge_network_subnet_ipv6()}}}));
-        routes.push_back(Json{{"dst", "::/0"}});
-    }
-    cni::Config config;
-    config.version = "0.4.0";
-    config.name = kBridgeNetwork;
-    config.plugins = {
-        Json{{"type", "loopback"}},
-        Json{{"type", "bridge"},
-             {"bridge", client.bridge_network_name()},
-             {"isGateway", true},
-             {"forceAddress", true},
-             {"hairpinMode", client.bridge_network_hairpin_mode()},
-             {"ipam",
-              Json{{"type", "host-local"}, {"dataDir", kLeaseRoot}, {"ranges", ranges}, {"routes", routes}}}},
-        Json{{"type", "firewall"}, {"backend", "iptables"}, {"iptablesAdminChainName", kAdminChain}},
-        Json{{"type", "portmap"}, {"capabilities", Json{{"portMappings", true}}}, {"snat", true}}};
-    return config;
-}
 
 std::string isolated_mode(const model::TaskGroup& group) {
     if (group.networks_size() == 0) return "";
@@ -168,6 +105,7 @@ struct AllocNetworks::Record {
     std::string netns;
     std::map<std::string, std::string> labels;
     std::string hostname;
+    bool builtin = false;  // attached by lib/net; otherwise by CNI, if there is a `config`
     std::optional<cni::Config> config;
     cni::Attachment attachment;
     Json result;
@@ -184,6 +122,7 @@ struct AllocNetworks::Record {
                     {"netns", netns},
                     {"labels", labels},
                     {"hostname", hostname},
+                    {"builtin", builtin},
                     {"config", config ? config->to_json() : Json()},
                     {"container_id", attachment.container_id},
                     {"args", attachment.args},
@@ -204,6 +143,7 @@ struct AllocNetworks::Record {
             record.netns = json.at("netns").get<std::string>();
             record.labels = json.at("labels").get<std::map<std::string, std::string>>();
             record.hostname = json.at("hostname").get<std::string>();
+            record.builtin = json.value("builtin", false);
             if (!json.at("config").is_null()) {
                 DROVER_TRY(record.config, cni::Config::parse(json.at("config").dump()));
             }
@@ -335,8 +275,7 @@ std::optional<AllocNetwork> AllocNetworks::made_by_driver(const std::string& all
 // ---- making
 
 Result<std::optional<cni::Config>> AllocNetworks::config_for(const std::string& mode) const {
-    if (mode == "none") return std::optional<cni::Config>();
-    if (mode == "bridge") return std::optional(bridge_config(client_));
+    if (!starts_with(mode, "cni/")) return std::optional<cni::Config>();
     DROVER_TRY(auto config, cni::find_config(client_.cni_config_dir(), mode.substr(4)));
     return std::optional(std::move(config));
 }
@@ -352,14 +291,12 @@ bool AllocNetworks::forwards(int64_t port) const {
 // This agent's own rules do not count: the scheduler reuses a port only when its allocation is ending.
 Status AllocNetworks::check_ports_free(const model::Allocation& alloc) const {
     const auto& ports = alloc.allocated_resources().shared().ports();
-    if (ports.empty()) return {};
-    auto used = listening_ports();
-    for (auto& rule : forwarded_ports(run_iptables({"iptables", "nat", {}}, "-S").value_or("")))
-        used.push_back(std::move(rule));
+    std::vector<net::PortMapping> wanted;
+    for (const auto& port : ports) wanted.push_back({port.host_ip(), static_cast<int>(port.value()), 0});
+    DROVER_TRY(const auto used, net::find_port_conflicts(wanted));
     for (const auto& port : ports)
         for (const auto& other : used)
-            if (other.port == port.value() && (other.ip.empty() || other.ip == port.host_ip()) &&
-                !forwards(other.port))
+            if (other.port == port.value() && !forwards(other.port))
                 return make_error(Code::AlreadyExists,
                                   "port {:?}: host port {} is in use by {}; free it, or exclude it with the "
                                   "client's reserved.reserved_ports or min_dynamic_port and max_dynamic_port",
@@ -377,6 +314,11 @@ Status AllocNetworks::intend(const model::Allocation& alloc, const std::string& 
     record.netns = driver.empty() ? netns_path(alloc.id()) : "";
     record.hostname = group->networks(0).hostname().empty() ? std::string(short_id(alloc.id()))
                                                             : group->networks(0).hostname();
+    record.builtin = record.mode == "bridge";
+    if (record.builtin) {
+        DROVER_CHECK(net::validate(bridge_of(client_)));
+        DROVER_CHECK(check_ports_free(alloc));
+    }
     DROVER_TRY(record.config, config_for(record.mode));
     if (record.config) {
         for (const auto& plugin : record.config->plugins)
@@ -399,15 +341,25 @@ Result<AllocNetwork> AllocNetworks::set_up(const model::Allocation& alloc,
     if (made) {
         record.netns = made->path;
         record.labels = made->labels;
-        if (made->path.empty()) record.config.reset();  // nothing that CNI could work on: the driver's own affair
+        if (made->path.empty()) {  // no namespace to attach: the driver provides the network itself
+            record.builtin = false;
+            record.config.reset();
+        }
         DROVER_CHECK(write(alloc.id(), record));
     } else {
         DROVER_CHECK(net::make_netns(record.netns));
     }
     failpoint("netns_made");
     record.attachment.netns = record.netns;
-    if (record.config) {
-        if (record.mode == "bridge") DROVER_CHECK(mirror_leases(client_.bridge_network_name()));
+    if (record.builtin) {
+        const net::Endpoint endpoint{bridge_of(client_), alloc.id(), "", record.attachment.ports};
+        const auto what =
+            fmt::format("failed to configure networking for alloc: bridge {:?}", endpoint.bridge.name);
+        DROVER_CHECK(mirror_leases(endpoint.bridge.name));
+        DROVER_TRY(const auto addresses, net::attach(endpoint, record.netns).context(what));
+        DROVER_CHECK(mirror_leases(endpoint.bridge.name));
+        record.result = as_cni_result(addresses, record.netns);
+    } else if (record.config) {
         const auto add = [&] {
             return runner_.add(*record.config, record.attachment, [&](const Json& known) {
                 record.result = known;
@@ -426,10 +378,6 @@ Result<AllocNetwork> AllocNetworks::set_up(const model::Allocation& alloc,
             return std::move(result).error().context(fmt::format(
                 "failed to configure networking for alloc: CNI network {:?}", record.config->name));
         record.result = std::move(*result);
-        if (record.mode == "bridge") {
-            DROVER_CHECK(mirror_leases(client_.bridge_network_name()));
-            DROVER_CHECK(open_bridge(record, alloc.id()));
-        }
     }
     failpoint("network_made");
     record.ready = true;
@@ -438,15 +386,14 @@ Result<AllocNetwork> AllocNetworks::set_up(const model::Allocation& alloc,
     return record.network();
 }
 
-Status AllocNetworks::open_bridge(const Record& record, const std::string& alloc_id) {
-    for (const auto& rule : bridge_rules(*record.config, record.result, alloc_id)) {
-        auto made = change_rule(rule, "-A");
-        if (!made && rule.table != "filter") return made;
-        if (!made)
-            log::warn("client.network", "forwarding to the bridge is not allowed explicitly",
-                      {{"alloc_id", alloc_id}, {"error", made.error().message()}});
-    }
-    return {};
+void AllocNetworks::watch_firewall(boost::asio::io_context& io) const {
+    post([this, &io] {
+        if (const auto repaired = all().empty() ? Status() : net::repair_firewall(); !repaired)
+            log::warn("client.network", "cannot repair the bridge's firewall rules",
+                      {{"error", repaired.error().message()}});
+        const auto timer = std::make_shared<boost::asio::steady_timer>(io, kFirewallCheckPeriod);
+        timer->async_wait([this, &io, timer](const boost::system::error_code&) { watch_firewall(io); });
+    });
 }
 
 // ---- the end
@@ -455,23 +402,27 @@ Status AllocNetworks::detach(const std::string& alloc_id) const {
     auto record = read(alloc_id);
     if (!record) {
         // Not readable (a record is never half written): what can be removed by name is.
-        if (record.error().code() != Code::NotFound)
-            log::error("client.network", "network record lost", {{"error", record.error().message()}});
-        return {};
+        if (record.error().code() == Code::NotFound) return {};
+        log::error("client.network", "network record lost", {{"error", record.error().message()}});
+        return net::detach(alloc_id);
     }
-    if (!record->config) return {};
+    if (!record->builtin && !record->config) return {};
     // After a reboot the namespace is gone, but not what plugins keep on disk: leased addresses. Plugins
     // know an empty path; one that is no namespace is an error to some.
     if (!net::is_netns(record->netns)) record->attachment.netns.clear();
     DROVER_TRY(const auto held, lock(alloc_id));
     record->attachment.lock_fd = held.file.get();
-    if (record->mode == "bridge")
-        for (const auto& rule : bridge_rules(*record->config, record->result, alloc_id))
-            if (auto gone = change_rule(rule, "-D"); !gone && gone.error().code() != Code::NotFound) return gone;
-    DROVER_CHECK(runner_.remove(*record->config, record->attachment, record->result));
+    if (record->builtin) {
+        DROVER_CHECK(net::detach(alloc_id));
+    } else {
+        if (record->mode == "bridge")
+            DROVER_CHECK(remove_cni_bridge_rules(*record->config, record->result, alloc_id));
+        DROVER_CHECK(runner_.remove(*record->config, record->attachment, record->result));
+    }
     if (record->mode == "bridge") DROVER_CHECK(mirror_leases(client_.bridge_network_name()));
     failpoint("network_deleted");
     record->ready = false;
+    record->builtin = false;
     record->config.reset();
     return write(alloc_id, *record);
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // AllocNetworks: the network of each allocation whose group asks for mode bridge, none or cni/NAME.
 //
-//   set_up:  record (intent, durable) -> namespace -> CNI ADD -> record (ready, durable)
-//   remove:  CNI DEL -> namespace -> record
+//   set_up:  record (intent, durable) -> namespace -> net::attach or CNI ADD -> record (ready, durable)
+//   remove:  net::detach or CNI DEL -> namespace -> record
 //
 // Everything can be done again; the record holds the configuration that was used and the result, so that what
 // was made is removed as it was made also by an agent with another configuration. A record of another boot,
@@ -22,8 +22,9 @@
 #include "drover/types.h"
 
 namespace boost::asio {
+class io_context;
 class thread_pool;
-}
+}  // namespace boost::asio
 namespace drover::agentconfig {
 class Client;
 }
@@ -55,6 +56,8 @@ class AllocNetworks {
     ~AllocNetworks();
     void post(std::function<void()> work) const;
     void join();  // waits for what was posted; nothing more is done
+    // Reinstalls the bridge's rules if the firewall has lost them: now, and periodically until `io` stops.
+    void watch_firewall(boost::asio::io_context& io) const;
 
     // The namespace of the allocation if it is ready and still there: nothing is touched.
     std::optional<AllocNetwork> find(const std::string& alloc_id) const;
@@ -69,7 +72,7 @@ class AllocNetworks {
     // After intend(). `made`: what the driver's CreateNetwork answered; none: the namespace is made here.
     Result<AllocNetwork> set_up(const model::Allocation& alloc,
                                 std::optional<sdk::NetworkIsolation> made) const;
-    // The first half of remove(): CNI DEL, while the namespace is there. For one that a driver destroys next.
+    // The first half of remove(), while the namespace is there. For one that a driver destroys next.
     Status detach(const std::string& alloc_id) const;
     // Again is fine; without a record it is a success. A driver's own namespace must be destroyed by it
     // before.
@@ -93,7 +96,6 @@ class AllocNetworks {
     Status write(const std::string& alloc_id, const Record& record) const;
     Status check_ports_free(const model::Allocation& alloc) const;
     bool forwards(int64_t port) const;  // for any allocation of this agent
-    static Status open_bridge(const Record& record, const std::string& alloc_id);
     Result<std::optional<cni::Config>> config_for(const std::string& mode) const;
 
     const agentconfig::Client& client_;

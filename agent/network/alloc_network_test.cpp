@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "net/netns.h"
 #include "base/files.h"
 #include "base/uuid.h"
+#include "net/netns.h"
 #include "proto/agent/config.pb.h"
 #include "proto/model/model.pb.h"
 
@@ -146,7 +146,8 @@ TEST_F(AllocNetworkTest, ModesWithoutPluginsAndWithoutTheirs) {
     network.set_mode("bridge");
     auto bridge = networks().intend(alloc_, "");
     ASSERT_FALSE(bridge);
-    EXPECT_EQ(bridge.error().message(), "CNI plugin \"loopback\" is in none of " + dir_);
+    EXPECT_EQ(bridge.error().message(),
+              "bridge name: expected 1 to 15 letters, digits, '-', '_' or '.', found \"\"");
     network.set_mode("cni/nosuch");
     auto unknown = networks().intend(alloc_, "");
     ASSERT_FALSE(unknown);

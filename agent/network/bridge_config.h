@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The CNI configuration of the built-in `bridge` network mode.
+// The configuration of the built-in `bridge` network mode.
 #pragma once
 #include "agent/network/cni.h"
 
@@ -9,6 +9,13 @@ class Client;
 
 namespace drover::agent {
 
+net::Bridge bridge_of(const agentconfig::Client& client);
+
+// The equivalent CNI configuration, with which Nomad and earlier versions of drover create bridge networks.
 cni::Config bridge_config(const agentconfig::Client& client);
+
+// Removes the two rules that earlier versions added to those of the CNI plugins. Idempotent.
+Status remove_cni_bridge_rules(const cni::Config& config, const cni::Json& result,
+                               const std::string& alloc_id);
 
 }  // namespace drover::agent

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "net/endpoint.h"
 
 #include <nlohmann/json.hpp>
 
@@ -31,11 +32,7 @@ struct Config {
 // says where was looked, and which files could not be read or parsed (one of them may be it).
 Result<Config> find_config(const std::string& dir, const std::string& name);
 
-struct PortMapping {
-    std::string host_ip;  // empty: every address
-    int host_port = 0;
-    int container_port = 0;
-};
+using net::PortMapping;
 
 // What one attachment is called with; the same again to remove it.
 struct Attachment {

@@ -1,11 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/network/redirect.h"
 
+#include "net/iptables.h"
 #include "net/netns.h"
-#include "base/clock.h"
-#include "base/files.h"
-#include "base/strings.h"
-#include "base/subprocess.h"
 
 namespace drover::agent {
 namespace {
@@ -30,22 +27,17 @@ std::string redirect_rules(const Redirect& to) {
 }
 
 Status write_redirect_rules(const std::string& rules) {
-    constexpr int64_t kCallNs = 30 * kSecond;
-    const std::string tool = path_exists("/usr/sbin/iptables") ? "/usr/sbin/iptables" : "/sbin/iptables";
-    DROVER_TRY(const auto there,
-               run_command({tool, "-w", "-t", "nat", "-S", "MESH-IN"}, {.timeout_ns = kCallNs}));
-    if (there.exit_code == 0) return {};
-    DROVER_TRY(const auto done,
-               run_command({tool + "-restore", "-w", "--noflush"}, {.timeout_ns = kCallNs, .input = rules}));
-    if (done.exit_code == 0) return {};
-    return make_error(Code::Unknown, "iptables-restore exited with {}: {}", done.exit_code,
-                      trim(done.both()));
+    const net::Iptables iptables;
+    const auto installed = iptables.run("nat", {"-S", "MESH-IN"});
+    if (installed) return {};
+    return installed.error().code() == Code::NotFound ? iptables.restore(rules) : Status(installed.error());
 }
 
 }  // namespace
 
 Status redirect_connections(const std::string& netns, const Redirect& redirect) {
-    return net::run_in_netns(netns, [rules = redirect_rules(redirect)] { return write_redirect_rules(rules); });
+    return net::run_in_netns(netns,
+                             [rules = redirect_rules(redirect)] { return write_redirect_rules(rules); });
 }
 
 }  // namespace drover::agent

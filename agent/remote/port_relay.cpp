@@ -8,10 +8,10 @@
 #include <boost/asio/strand.hpp>
 #include <boost/asio/write.hpp>
 
-#include "net/netns.h"
 #include "agent/remote/session_handle.h"
 #include "base/fd.h"
 #include "base/strings.h"
+#include "net/netns.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::agent {

@@ -1,5 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME net DEPS base
+drover_room(NAME net DEPS base crypto LIBS ${DROVER_LIBMNL} nlohmann_json::nlohmann_json
   SRCS
+    bridge.cpp
+    conntrack.cpp
+    firewall.cpp
+    host_ports.cpp
+    host_state.cpp
+    ip.cpp
+    iptables.cpp
+    leases.cpp
+    links.cpp
+    netlink.cpp
     netns.cpp
+    task_network.cpp
 )
+drover_test(NAME net SRCS task_network_test.cpp DEPS net)
+drover_fuzz(NAME net_parse SRCS parse_fuzz.cpp DEPS net SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/net_parse)

@@ -13,6 +13,8 @@ struct Bridge {
     bool hairpin = false;     // endpoints can reach their own published ports
     // Other hosts with a route to the subnet can reach every port of an endpoint, not only published ones.
     bool routable = false;
+
+    bool operator==(const Bridge&) const = default;
 };
 
 // Publishes a port for both TCP and UDP.
@@ -21,6 +23,10 @@ struct PortMapping {
     int host_port = 0;
     int container_port = 0;
 };
+
+inline bool is_wildcard(const std::string& host_ip) {
+    return host_ip.empty() || host_ip == "0.0.0.0" || host_ip == "::";
+}
 
 struct Endpoint {
     Bridge bridge;

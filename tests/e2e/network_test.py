@@ -16,6 +16,7 @@ import tempfile
 import unittest
 import urllib.request
 import uuid
+from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
@@ -94,7 +95,8 @@ def left_over(agent):
     found += os.listdir(netns) if os.path.isdir(netns) else []
     found += re.findall(r"veth\w+", run("ip", "-o", "link", "show", "type", "veth").replace("out", ""))
     found += [line for line in (run("iptables-save") + run("ip6tables-save")).splitlines()
-              if re.search(rf"CNI-[A-Z]+-[0-9a-f]{{8}}|172\.26\.|/128|id: |{BRIDGE}|alloc ", line)]
+              if re.search(rf"CNI-[A-Z]+-[0-9a-f]{{8}}|172\.26\.|/128|id: |{BRIDGE}|alloc ", line)
+              and not re.match("-A DROVER-(FORWARD|MASQUERADE|LOOPBACK) ", line)]  # these belong to the bridge
     for leases in (LEASES, OWN + "-leases/own", OWN + "-leases/refusing", OWN + "-leases/hangs",
                    OWN + "-leases/unplugged"):
         found += [n for n in (os.listdir(leases) if os.path.isdir(leases) else []) if re.match(r"\d+\.", n)]
@@ -104,7 +106,7 @@ def left_over(agent):
 def lose_rules():
     """As a reboot does: no rule, no bridge."""
     for tool in ("iptables", "ip6tables"):
-        for table in ("filter", "nat"):
+        for table in ("filter", "nat", "mangle"):
             run(tool, "-t", table, "-F")
             run(tool, "-t", table, "-X")
     subprocess.run(["ip", "link", "del", BRIDGE], check=False, capture_output=True)
@@ -285,6 +287,28 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
         wait_for("answer", lambda: fetch(f"{alloc['NetworkStatus']['Address']}:8000") == 200)
         # The configuration may go while the network is there: it is removed as it was made.
         os.unlink(os.path.join(OWN, "own.conflist"))
+        self.purge()
+
+    def test_bridge_network_of_an_earlier_version(self) -> None:
+        self.agent.stop()
+        ipam = {"type": "host-local", "dataDir": os.path.dirname(LEASES), "subnet": "172.26.64.0/20"}
+        conflist("nomad", {"type": "bridge", "bridge": BRIDGE, "isDefaultGateway": True, "ipam": ipam},
+                 {"type": "portmap", "capabilities": {"portMappings": True}})
+        self.agent.start()
+        self.agent.run_job(self.group("cni/nomad", ReservedPorts=[{"Label": "www", "Value": 8000}]))
+        alloc = self.running()
+        self.agent.kill9()
+        path = Path(self.agent.data_dir, "client", "netns", alloc["ID"] + ".json")
+        record = dict(json.loads(path.read_text()), mode="bridge")
+        del record["builtin"]
+        path.write_text(json.dumps(record))
+        run("iptables", "-t", "nat", "-A", "POSTROUTING", "-s", alloc["NetworkStatus"]["Address"], "!", "-o", BRIDGE,
+            "-j", "MASQUERADE", "-m", "comment", "--comment", f"alloc {alloc['ID']}")
+        self.agent.start()
+        self.agent.run_job(job("new", [task()], Networks=[{"Mode": "bridge"}]))
+        self.agent.wait_running("new", 1)
+        wait_for("answer", lambda: fetch("127.0.0.1:8000") == 200)
+        self.agent.delete("/v1/job/new?purge=true")
         self.purge()
 
     def test_tasks_of_a_group_share_it(self):

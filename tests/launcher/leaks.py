@@ -12,6 +12,7 @@ import linux
 TEMPORARY_FILES = ("/tmp/*", "/var/tmp/*", "/dev/shm/*", "/run/drover*/*")
 NOT_LEAKS = (
     r"file /tmp/hsperfdata_",  # the JVM keeps one such directory per user
+    r"file /run/drover-net/\d+$",  # describes the bridges, which outlive their allocations
     # A driver that is killed during its self-test leaves this cgroup behind, and removes it on its next start.
     r"cgroup /sys/fs/cgroup/[^/]+/trial-",
 )

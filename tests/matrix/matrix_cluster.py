@@ -196,7 +196,7 @@ class Cluster:
             "Vault lease": self.vault.leases(),
             "IP address": [f"{path.name} {path.read_text()!r}" for root in ("/var/lib/cni", "/var/run/cni")
                            for path in Path(root).rglob("172.*")],
-            "iptables rule": re.findall(r".*(?:CNI-[A-Z]+-[0-9a-f]{8}|172\.26\.\S+/32).*", rules),
+            "iptables rule": re.findall(r".*(?:CNI-[A-Z]+-[0-9a-f]{8}|-j DNAT|172\.26\.\S+/32).*", rules),
         }
         return {f"{kind} {item}" for kind, items in found.items() for item in items}
 

@@ -7,11 +7,11 @@
 #include <future>
 
 #include "agent/network/alloc_network.h"
-#include "net/netns.h"
 #include "agent/testing/test_agent.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "net/netns.h"
 #include "tests/support/eventually.h"
 
 namespace drover::agent {

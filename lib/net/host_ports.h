@@ -3,10 +3,12 @@
 // to an allocation would misdirect either that program's traffic or the allocation's.
 #pragma once
 #include <string>
-#include <string_view>
 #include <vector>
 
-namespace drover::agent {
+#include "base/result.h"
+#include "net/endpoint.h"
+
+namespace drover::net {
 
 struct UsedPort {
     std::string ip;  // empty: every address
@@ -14,10 +16,8 @@ struct UsedPort {
     std::string user;  // for error messages: "a tcp socket"
 };
 
-// Returns the ports of listening TCP sockets and unconnected UDP sockets. Blocking.
-std::vector<UsedPort> listening_ports();
+// Returns the users of these host ports: listening TCP sockets, unconnected UDP sockets, and the forwarding
+// rules of drover, CNI and Docker. Blocking.
+Result<std::vector<UsedPort>> find_port_conflicts(const std::vector<PortMapping>& ports);
 
-// The ports that CNI's portmap and Docker forward, from the output of `iptables -t nat -S`.
-std::vector<UsedPort> forwarded_ports(std::string_view rules);
-
-}  // namespace drover::agent
+}  // namespace drover::net

@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "net/bridge.h"
+
+#include <net/if.h>
+#include <netinet/ether.h>
+
+#include <algorithm>
+#include <cctype>
+
+#include "base/log.h"
+#include "base/strings.h"
+#include "net/conntrack.h"
+#include "net/firewall.h"
+#include "net/leases.h"
+#include "net/links.h"
+
+namespace drover::net {
+namespace {
+
+Result<std::string> parse_mac(const std::string& text) {
+    if (text.empty()) return text;
+    ether_addr mac{};
+    const bool parsed = text.size() == 17 && text == valid_utf8(text) &&
+                        ::ether_aton_r(replace_all(text, "-", ":").c_str(), &mac) != nullptr;
+    std::string bytes(std::begin(mac.ether_addr_octet), std::end(mac.ether_addr_octet));
+    if (!parsed || (bytes[0] & 1) != 0 || bytes == std::string(ETH_ALEN, '\0'))
+        return make_error(Code::InvalidArgument,
+                          "mac_address: expected a unicast address such as 02:42:ac:11:00:02, found {:?}",
+                          text);
+    if (bytes.starts_with(kMacPrefix))
+        return make_error(Code::InvalidArgument,
+                          "mac_address: {} has the prefix that is reserved for generated addresses", text);
+    return bytes;
+}
+
+// A duplicate would divert the other endpoint's traffic.
+Status check_mac_free(const Ruleset& live, const Endpoint& endpoint) {
+    const auto mac = parse_mac(endpoint.mac_address).value_or("");
+    for (const auto& [other, addresses] : live.attachments)
+        if (other.bridge.name == endpoint.bridge.name && parse_mac(other.mac_address).value_or("") == mac)
+            return make_error(Code::AlreadyExists, "mac_address: {} is in use by {}", endpoint.mac_address,
+                              addresses.ipv4);
+    return {};
+}
+
+// Spells the host address as iptables prints it.
+Status normalize(PortMapping& port) {
+    for (const int number : {port.host_port, port.container_port})
+        if (number < 1 || number > UINT16_MAX)
+            return make_error(Code::InvalidArgument, "expected a port from 1 to 65535, found {}", number);
+    if (is_wildcard(port.host_ip)) {
+        port.host_ip.clear();
+        return {};
+    }
+    const auto ip = Ip::parse(port.host_ip);
+    if (!ip)
+        return make_error(Code::InvalidArgument, "port {}: expected an IP address, found {:?}",
+                          port.host_port, port.host_ip);
+    port.host_ip = ip->text();
+    return {};
+}
+
+// Returns one entry for each IP version that the bridges use.
+std::vector<Iptables> firewalls(const HostState& state, const std::vector<Bridge>& bridges) {
+    std::vector<Iptables> out = {{false, state.lock_fd()}};
+    if (std::ranges::any_of(bridges, [](const Bridge& bridge) { return !bridge.subnet_ipv6.empty(); }))
+        out.push_back({true, state.lock_fd()});
+    return out;
+}
+
+// A veth pair disappears with its namespace, even if its owner never calls detach().
+bool is_live(const Attachment& attachment) {
+    return link_exists(veth_name(attachment.endpoint.id));
+}
+
+// Idle bridges keep their rules, so that their next endpoint is cheap.
+Result<Ruleset> live_ruleset(const HostState& state) {
+    Ruleset out;
+    DROVER_TRY(out.attachments, state.attachments());
+    std::erase_if(out.attachments, [](const Attachment& attachment) { return !is_live(attachment); });
+    for (const auto& [endpoint, addresses] : out.attachments)
+        if (std::ranges::count(out.bridges, endpoint.bridge) == 0) out.bridges.push_back(endpoint.bridge);
+    for (const auto& bridge : state.bridges())
+        if (std::ranges::count(out.bridges, bridge.name, &Bridge::name) == 0 && link_exists(bridge.name))
+            out.bridges.push_back(bridge);
+    return out;
+}
+
+// Not fatal: the kernel may lack conntrack's netlink interface, and new flows are unaffected.
+void reset_flows(const std::vector<PortMapping>& ports, bool v6) {
+    if (const auto done = forget_udp_flows(ports, v6); !done)
+        log::warn("network", "existing UDP flows keep their old destination",
+                  {{"error", done.error().message()}});
+}
+
+Status reconcile(const Iptables& iptables, const Ruleset& ruleset) {
+    if (rules_match(iptables, ruleset)) return {};
+    DROVER_CHECK(replace_rules(iptables, ruleset));
+    std::vector<PortMapping> ports;
+    for (const auto& [endpoint, addresses] : ruleset.attachments)
+        ports.insert(ports.end(), endpoint.ports.begin(), endpoint.ports.end());
+    reset_flows(ports, iptables.v6);
+    log::info("network", "rebuilt the bridge firewall rules", {{"family", iptables.v6 ? "IPv6" : "IPv4"}});
+    return {};
+}
+
+Status reconcile_all(const HostState& state) {
+    DROVER_TRY(const auto ruleset, live_ruleset(state));
+    for (const auto& iptables : firewalls(state, ruleset.bridges)) DROVER_CHECK(reconcile(iptables, ruleset));
+    return state.set_bridges(ruleset.bridges);
+}
+
+// When the configured subnet changes, removes the routes to earlier ones that no endpoint uses.
+Status drop_unused_subnets(const HostState& state, const Bridge& bridge) {
+    DROVER_TRY(const auto attachments, state.attachments());
+    std::vector<Subnet> used;
+    for (const auto& [endpoint, addresses] : attachments)
+        if (const auto subnet = Subnet::parse(endpoint.bridge.subnet)) used.push_back(*subnet);
+    return remove_other_gateways(bridge.name, used);
+}
+
+Status publish(const HostState& state, const Attachment& attachment, bool known_bridge) {
+    const auto& endpoint = attachment.endpoint;
+    const auto versions = firewalls(state, {endpoint.bridge});
+    // Rules of a dead endpoint, or rules restored from an earlier boot, would shadow the new ones.
+    DROVER_TRY(const auto publishers, state.publishers(endpoint.ports));
+    bool added = known_bridge && std::ranges::all_of(publishers, is_live);
+    for (const auto& iptables : versions) added = added && add_rules(iptables, attachment);
+    if (!added) DROVER_CHECK(reconcile_all(state));
+    const auto on_loopback = [](const PortMapping& port) {
+        return port.host_ip.empty() || port.host_ip.starts_with("127.");
+    };
+    if (std::ranges::any_of(endpoint.ports, on_loopback))
+        DROVER_CHECK(set_sysctl("ipv4/conf/" + endpoint.bridge.name + "/route_localnet", "1"));
+    for (const auto& iptables : versions) reset_flows(endpoint.ports, iptables.v6);
+    return {};
+}
+
+// Removes the endpoint's rules when they are unknown or not as recorded.
+Status purge_rules(const HostState& state, const Iptables& iptables, const std::string& id) {
+    DROVER_TRY(const bool installed, has_rules(iptables));
+    if (!installed) return {};
+    DROVER_TRY(auto ruleset, live_ruleset(state));
+    std::erase_if(ruleset.attachments, [&](const Attachment& other) { return other.endpoint.id == id; });
+    return reconcile(iptables, ruleset);
+}
+
+Result<std::optional<Attachment>> unpublish(const std::string& id) {
+    DROVER_TRY(const auto state, HostState::lock());
+    auto attachment = state.find(id);
+    if (attachment) {
+        for (const auto& iptables : firewalls(state, {attachment->endpoint.bridge})) {
+            if (!remove_rules(iptables, *attachment)) DROVER_CHECK(purge_rules(state, iptables, id));
+            reset_flows(attachment->endpoint.ports, iptables.v6);
+        }
+    } else {
+        // A host that saves its firewall restores the rules after a reboot.
+        DROVER_CHECK(purge_rules(state, {false, state.lock_fd()}, id));
+        if (path_exists("/proc/sys/net/ipv6")) DROVER_CHECK(purge_rules(state, {true, state.lock_fd()}, id));
+    }
+    DROVER_CHECK(state.remove(id));
+    return attachment;
+}
+
+}  // namespace
+
+Status validate(const Bridge& bridge) {
+    const auto& name = bridge.name;
+    const auto allowed = [](unsigned char c) {
+        return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
+    };
+    if (name.empty() || name.size() >= IFNAMSIZ || !std::ranges::all_of(name, allowed))
+        return make_error(Code::InvalidArgument,
+                          "bridge name: expected 1 to 15 letters, digits, '-', '_' or '.', found {:?}", name);
+    if (const auto subnet = Subnet::parse(bridge.subnet); !subnet || subnet->network.v6())
+        return make_error(Code::InvalidArgument,
+                          "bridge subnet: expected an IPv4 CIDR block of at least 4 addresses, found {:?}",
+                          bridge.subnet);
+    if (bridge.subnet_ipv6.empty()) return {};
+    if (const auto subnet = Subnet::parse(bridge.subnet_ipv6); !subnet || !subnet->network.v6())
+        return make_error(Code::InvalidArgument,
+                          "bridge subnet: expected an IPv6 CIDR block of at least 4 addresses, found {:?}",
+                          bridge.subnet_ipv6);
+    return {};
+}
+
+Result<Addresses> attach(const Endpoint& endpoint, const std::string& netns) {
+    const auto& bridge = endpoint.bridge;
+    DROVER_CHECK(validate(bridge));
+    if (endpoint.id.empty() || endpoint.id != valid_utf8(endpoint.id))
+        return make_error(Code::InvalidArgument, "expected an endpoint ID in UTF-8, found {:?}", endpoint.id);
+    Attachment attachment{endpoint, {}};
+    for (auto& port : attachment.endpoint.ports) DROVER_CHECK(normalize(port));
+    DROVER_TRY(const auto mac, parse_mac(endpoint.mac_address));
+    Veth veth{veth_name(endpoint.id), bridge.name, bridge.hairpin, netns, mac, {}};
+
+    DROVER_TRY(const auto state, HostState::lock());
+    if (!mac.empty()) {
+        DROVER_TRY(const auto live, live_ruleset(state));
+        DROVER_CHECK(check_mac_free(live, endpoint));
+    }
+    for (const auto& text : {bridge.subnet, bridge.subnet_ipv6}) {
+        const auto subnet = Subnet::parse(text);
+        if (!subnet) continue;
+        DROVER_TRY(const auto ip, lease_address(*subnet, endpoint.id));
+        (ip.v6() ? attachment.addresses.ipv6 : attachment.addresses.ipv4) = ip.text();
+        veth.addresses.push_back({ip, *subnet});
+    }
+    DROVER_CHECK(state.add(attachment));
+    const bool known_bridge = std::ranges::count(state.bridges(), bridge) != 0;
+    if (!known_bridge) DROVER_CHECK(drop_unused_subnets(state, bridge));
+    DROVER_CHECK(create_veth(veth));
+    DROVER_CHECK(publish(state, attachment, known_bridge));
+    return attachment.addresses;
+}
+
+Status detach(const std::string& id) {
+    DROVER_TRY(const auto attachment, unpublish(id));
+    DROVER_CHECK(delete_link(veth_name(id)));  // without the lock, because the kernel waits for RCU
+    return release_addresses(id, attachment ? &attachment->addresses : nullptr);
+}
+
+Status repair_firewall() {
+    if (::geteuid() != 0 || !HostState::has_attachments()) return {};
+    DROVER_TRY(const auto state, HostState::lock());
+    return reconcile_all(state);
+}
+
+}  // namespace drover::net

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+// The bridges and endpoints of all agents and drivers on the host, from which the firewall can be rebuilt.
+// Like the kernel state that they describe, the files last until the next reboot.
+#pragma once
+#include <optional>
+
+#include "net/directory_lock.h"
+#include "net/endpoint.h"
+
+namespace drover::net {
+
+struct Attachment {
+    Endpoint endpoint;
+    Addresses addresses;
+};
+
+// The name of the host's end of an endpoint's veth pair.
+std::string veth_name(const std::string& id);
+
+// Holds a host-wide lock, which also serializes changes to the firewall.
+class HostState {
+ public:
+    static Result<HostState> lock();
+    // Does not lock or create anything.
+    static bool has_attachments();
+    int lock_fd() const { return lock_.fd(); }
+
+    std::optional<Attachment> find(const std::string& id) const;
+    Result<std::vector<Attachment>> attachments() const;
+    // Returns the attachments that publish any of these host port numbers.
+    Result<std::vector<Attachment>> publishers(const std::vector<PortMapping>& ports) const;
+    Status add(const Attachment& attachment) const;
+    Status remove(const std::string& id) const;
+
+    // The bridges whose firewall rules have been installed.
+    std::vector<Bridge> bridges() const;
+    Status set_bridges(const std::vector<Bridge>& bridges) const;
+
+ private:
+    HostState(std::string dir, DirectoryLock held) : dir_(std::move(dir)), lock_(std::move(held)) {}
+    Result<std::vector<Attachment>> containing(const std::vector<std::string>& texts) const;
+
+    std::string dir_;
+    DirectoryLock lock_;
+};
+
+}  // namespace drover::net

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+// Creates and configures bridges and veth pairs through rtnetlink.
+#pragma once
+#include <vector>
+
+#include "base/result.h"
+#include "net/ip.h"
+
+namespace drover::net {
+
+// Generated MAC addresses are this prefix and the IPv4 address, so ARP caches stay valid when one is reused.
+inline constexpr std::string_view kMacPrefix = "\x02\x64";
+
+struct LinkAddress {
+    Ip ip;
+    Subnet subnet;
+};
+
+struct Veth {
+    std::string name;  // of the host's end
+    std::string bridge;
+    bool hairpin = false;
+    std::string netns;
+    std::string mac;                     // six bytes, or empty to generate one
+    std::vector<LinkAddress> addresses;  // IPv4, then optionally IPv6
+};
+
+// Connects the namespace to the bridge. Creates the bridge if needed, and makes it the subnets' gateway.
+Status create_veth(const Veth& veth);
+// Succeeds if there is no such link.
+Status delete_link(const std::string& name);
+bool link_exists(const std::string& name);
+// Removes the bridge's IPv4 gateway addresses, except for those of `keep`.
+Status remove_other_gateways(const std::string& name, const std::vector<Subnet>& keep);
+// `name` is a path below /proc/sys/net.
+Status set_sysctl(const std::string& name, const std::string& value);
+
+}  // namespace drover::net

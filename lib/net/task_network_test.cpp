@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs against the kernel and iptables, in private namespaces. tests/e2e/bridge_test.py tests the traffic.
+#include "net/task_network.h"
+
+#include <gtest/gtest.h>
+#include <sched.h>
+#include <sys/mount.h>
+
+#include <set>
+#include <thread>
+
+#include "base/clock.h"
+#include "base/files.h"
+#include "base/subprocess.h"
+#include "net/bridge.h"
+#include "net/host_state.h"
+#include "net/links.h"
+
+namespace drover::net {
+namespace {
+
+std::string shell(const std::string& script) {
+    return run_command({"/bin/sh", "-ec", script}, {.timeout_ns = 60 * kSecond}).value().both();
+}
+
+class TaskNetworkTest : public ::testing::Test {
+ protected:
+    void SetUp() override {
+        if (::unshare(CLONE_NEWNET | CLONE_NEWNS) != 0) GTEST_SKIP() << "namespaces need root";
+        ASSERT_EQ(::mount("", "/", nullptr, MS_REC | MS_PRIVATE, nullptr), 0);
+        ASSERT_EQ(::mount("tmpfs", "/run", "tmpfs", 0, nullptr), 0);
+    }
+    // Returns the address, or the error message.
+    std::string create(const std::string& id, const std::vector<PortMapping>& ports = {},
+                       const std::string& mac = "") {
+        EXPECT_TRUE(make_dirs("/run/" + id));
+        const auto network = create_task_network("/run/" + id, {bridge_, id, mac, ports});
+        return network ? network->addresses.ipv4 : network.error().message();
+    }
+    static std::string leftovers() {
+        return shell(
+            "iptables-save | sed -n /to-destination/p; ip -o link show type veth; "
+            "find /run -name 'veth*' -o -name '10.*' -o -name 'net*'");
+    }
+
+    Bridge bridge_{"test0", "10.5.0.0/29", "", true, false};
+};
+
+TEST_F(TaskNetworkTest, RotatesAddressesUntilTheSubnetIsFull) {
+    EXPECT_EQ(create("a"), "10.5.0.2");
+    EXPECT_EQ(create("a"), "10.5.0.3");
+    for (const char* id : {"b", "c", "d"}) create(id);
+    EXPECT_EQ(create("e"), "10.5.0.2");
+    EXPECT_TRUE(create("f").starts_with("all addresses of 10.5.0.0/29 are leased"));
+    for (const std::string id : {"a", "a", "b", "c", "d", "e"})
+        EXPECT_TRUE(remove_task_network("/run/" + id));
+    EXPECT_EQ(leftovers(), "");
+}
+
+TEST_F(TaskNetworkTest, ConcurrentTasksCannotShareAPort) {
+    std::string first;
+    std::thread other([&] { first = create("a", {{"", 80, 81}}); });
+    const auto second = create("b", {{"127.0.0.1", 80, 81}});
+    other.join();
+    EXPECT_EQ(
+        (std::set<std::string>{first, second}),
+        (std::set<std::string>{"10.5.0.2", "host port 80 is in use by a forwarding rule to 10.5.0.2:81"}));
+}
+
+TEST_F(TaskNetworkTest, TakesOverThePortOfADeadEndpoint) {
+    create("a", {{"", 80, 80}});
+    ASSERT_TRUE(delete_link(veth_name("a")));
+    create("b", {{"", 80, 80}});
+    const std::string destinations = "iptables-save | sed -n 's/.*to-destination //p'";
+    EXPECT_EQ(shell(destinations), "10.5.0.3:80\n10.5.0.3:80\n");
+    EXPECT_TRUE(remove_task_network("/run/a"));
+    EXPECT_EQ(shell(destinations), "10.5.0.3:80\n10.5.0.3:80\n");
+}
+
+TEST_F(TaskNetworkTest, CleansUpWithoutHostState) {
+    for (const char* damage : {"rm -r /run/drover-net", "truncate -s 9 /run/drover-net/*/*"}) {
+        EXPECT_TRUE(create("a \"b\"\nc", {{"", 80, 80}}).starts_with("10.5.0."));
+        ASSERT_EQ(shell(damage), "");
+        EXPECT_TRUE(remove_task_network("/run/a \"b\"\nc"));
+        EXPECT_EQ(leftovers(), "");
+    }
+}
+
+TEST_F(TaskNetworkTest, RejectsBadInputAndLeavesNothing) {
+    EXPECT_EQ(create("a", {{"", 80, 65536}}), "expected a port from 1 to 65535, found 65536");
+    EXPECT_EQ(create("a", {{"web", 80, 80}}), "port 80: expected an IP address, found \"web\"");
+    EXPECT_TRUE(create("a", {{"fd00::1", 80, 80}}).starts_with("cannot publish port 80"));
+    for (const char* mac : {"x", "01:00:00:00:00:01", "02:64:0a:05:00:01"})
+        EXPECT_TRUE(create("a", {}, mac).starts_with("mac_address: ")) << mac;
+    bridge_.name = "lo";
+    EXPECT_TRUE(create("a").starts_with("the interface lo is not a bridge"));
+    for (const char* subnet : {"", "10.5.0.0", "10.5.0.0/31", "fd00::/64"}) {
+        bridge_.subnet = subnet;
+        EXPECT_FALSE(validate(bridge_)) << subnet;
+    }
+    EXPECT_EQ(leftovers(), "");
+}
+
+TEST_F(TaskNetworkTest, MacAddressesAreUnique) {
+    create("a", {}, "02:42:00:00:00:aa");
+    EXPECT_EQ(shell("nsenter -n/run/a/netns ip link show eth0 | grep -c 02:42:00:00:00:aa"), "1\n");
+    EXPECT_EQ(create("b", {}, "02:42:00:00:00:AA"), "mac_address: 02:42:00:00:00:AA is in use by 10.5.0.2");
+}
+
+TEST_F(TaskNetworkTest, ANewSubnetReplacesOnlyUnusedOnes) {
+    create("a");
+    bridge_.subnet = "10.6.0.0/24";
+    create("b");
+    bridge_.subnet = "10.7.0.0/24";
+    create("b");
+    EXPECT_EQ(shell("ip route | cut -d' ' -f1"), "10.5.0.0/29\n10.7.0.0/24\n");
+}
+
+TEST_F(TaskNetworkTest, OtherHostsReachOnlyPublishedPorts) {
+    create("a", {{"", 80, 81}});
+    // Nothing listens, so a connection that arrives is refused. The DROP rule's counter shows the other.
+    EXPECT_EQ(shell(R"(ip netns add peer
+ip link add out0 up type veth peer eth0 netns peer
+ip address add 10.9.0.1/24 dev out0
+ip -n peer address add 10.9.0.2/24 dev eth0
+ip -n peer link set eth0 up
+ip -n peer route add default via 10.9.0.1
+dropped() { iptables -nvL DROVER-FORWARD | awk '/DROP/ {print $1}'; }
+LC_ALL=C nsenter -n/run/netns/peer bash -c ': > /dev/tcp/10.9.0.1/80' 2>&1 | grep -om1 refused
+dropped
+nsenter -n/run/netns/peer bash -c 'echo > /dev/udp/10.5.0.2/81'
+until [ $(dropped) = 1 ]; do :; done)"),
+              "refused\n0\n");
+}
+
+}  // namespace
+}  // namespace drover::net
