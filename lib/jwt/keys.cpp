@@ -84,6 +84,34 @@ Result<KeyHandle> from_openssl(const EVP_PKEY* key) {
     return own(made);
 }
 
+// Converts a private key with its prime factors, which make signing several times faster.
+Result<KeyHandle> private_rsa_key(const EVP_PKEY* key, const std::string& id) {
+    cjose_jwk_rsa_keyspec spec{};
+    std::vector<Number> numbers;
+    const auto copy = [&](const char* name, uint8_t*& data, size_t& size) {
+        auto& number = numbers.emplace_back(number_of(key, name));
+        data = number.data(), size = number.size();
+    };
+    copy(OSSL_PKEY_PARAM_RSA_N, spec.n, spec.nlen);
+    copy(OSSL_PKEY_PARAM_RSA_E, spec.e, spec.elen);
+    copy(OSSL_PKEY_PARAM_RSA_D, spec.d, spec.dlen);
+    copy(OSSL_PKEY_PARAM_RSA_FACTOR1, spec.p, spec.plen);
+    copy(OSSL_PKEY_PARAM_RSA_FACTOR2, spec.q, spec.qlen);
+    copy(OSSL_PKEY_PARAM_RSA_EXPONENT1, spec.dp, spec.dplen);
+    copy(OSSL_PKEY_PARAM_RSA_EXPONENT2, spec.dq, spec.dqlen);
+    copy(OSSL_PKEY_PARAM_RSA_COEFFICIENT1, spec.qi, spec.qilen);
+    if (std::ranges::any_of(numbers, [](const Number& number) { return number.size() * 8 > kRsaBitsMax; }))
+        return bad_key("the key has more than {} bits", kRsaBitsMax);
+    cjose_err error{};
+    auto* made = cjose_jwk_create_RSA_spec(&spec, &error);
+    for (auto& number : numbers) OPENSSL_cleanse(number.data(), number.size());
+    if (!made) return bad_key("the key cannot be used ({})", error.message);
+    auto handle = own(made);
+    if (!id.empty() && !cjose_jwk_set_kid(made, id.data(), id.size(), &error))
+        return make_error(Code::Internal, "cannot set the key ID: {}", error.message);
+    return handle;
+}
+
 std::unique_ptr<BIO, decltype(&BIO_free)> pem_reader(std::string_view pem) {
     return {BIO_new_mem_buf(pem.data(), static_cast<int>(std::min(pem.size(), kJwksBytesMax))), BIO_free};
 }
@@ -123,19 +151,18 @@ Result<SigningKey> SigningKey::from_pem(std::string_view text) {
         in ? PEM_read_bio_PrivateKey(in.get(), nullptr, no_password, nullptr) : nullptr, EVP_PKEY_free);
     if (!key || EVP_PKEY_get_base_id(key.get()) != EVP_PKEY_RSA)
         return bad_key("expected an unencrypted RSA private key in PEM");
-    auto n = number_of(key.get(), OSSL_PKEY_PARAM_RSA_N), e = number_of(key.get(), OSSL_PKEY_PARAM_RSA_E),
-         d = number_of(key.get(), OSSL_PKEY_PARAM_RSA_D);
-    if (std::max({n.size(), e.size(), d.size()}) * 8 > kRsaBitsMax)
-        return bad_key("the key has more than {} bits", kRsaBitsMax);
-    cjose_jwk_rsa_keyspec spec{};
-    spec.n = n.data(), spec.nlen = n.size(), spec.e = e.data(), spec.elen = e.size();
-    spec.d = d.data(), spec.dlen = d.size();
-    cjose_err error{};
-    auto* made = cjose_jwk_create_RSA_spec(&spec, &error);
-    OPENSSL_cleanse(d.data(), d.size());
-    if (!made) return bad_key("the key cannot be used ({})", error.message);
     SigningKey out;
-    out.key_ = own(made);
+    DROVER_TRY(out.key_, private_rsa_key(key.get(), ""));
+    return out;
+}
+
+Result<SigningKey> SigningKey::from_der(std::string_view der, const std::string& id) {
+    const auto* bytes = reinterpret_cast<const unsigned char*>(der.data());
+    const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key(
+        d2i_PrivateKey(EVP_PKEY_RSA, nullptr, &bytes, std::ssize(der)), EVP_PKEY_free);
+    if (!key) return bad_key("expected an RSA private key in DER");
+    SigningKey out;
+    DROVER_TRY(out.key_, private_rsa_key(key.get(), id));
     return out;
 }
 

@@ -23,6 +23,8 @@ class SigningKey {
     static Result<SigningKey> read(std::string_view secret);
     // Parses an unencrypted RSA private key. Its tokens have no `kid`.
     static Result<SigningKey> from_pem(std::string_view text);
+    // Parses an RSA private key in PKCS #1 DER. `id` becomes the `kid` header of its tokens.
+    static Result<SigningKey> from_der(std::string_view der, const std::string& id);
     // Wraps a shared secret for the HS algorithms. Such a key has no public part.
     static Result<SigningKey> hmac(std::string_view secret);
 
