@@ -6,6 +6,7 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
     agent_address.cpp
     agent_config.cpp
     agent_flags.cpp
+    agent_nomad_state.cpp
     agent_protection.cpp
     config_findings.cpp
     config_validate.cpp
@@ -20,7 +21,6 @@ drover_room(NAME daemon PCH FULL
   SRCS
     agent_leave.cpp
     agent_main.cpp
-    agent_nomad_state.cpp
     agent_process.cpp
     agent_process_join.cpp
     agent_self.cpp

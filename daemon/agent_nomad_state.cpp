@@ -56,7 +56,7 @@ Status check_no_nomad_state(const agentconfig::AgentConfig& config) {
             if (const auto path = path_in(dir, name); path_exists(path))
                 return nomad_state_error(
                     path, "server",
-                    "an empty data_dir, and submit the jobs, variables and ACL policies to the new cluster");
+                    "an empty data_dir, and import Nomad's snapshot with `drover migrate state`");
     return {};
 }
 

@@ -11,6 +11,7 @@ namespace drover::migrate {
 
 // Non-empty fields that drover has no place for, each as "Message.Field".
 using LostFields = std::set<std::string>;
+void note_lost_field(std::string_view type, std::string_view field, LostFields& lost);
 
 // Fills an empty message of any type. Every job in it, such as an allocation's, gets the form that drover
 // would have stored, so servers and clients that convert the same job agree. An error names the field.

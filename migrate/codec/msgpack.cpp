@@ -31,7 +31,8 @@ class RecordBuilder final : public Record::json_sax_t {
         return true;
     }
     bool parse_error(size_t offset, const std::string&, const Record::exception& error) override {
-        const bool truncated = std::string_view(error.what()).find("unexpected end") != std::string_view::npos;
+        const bool truncated =
+            std::string_view(error.what()).find("unexpected end") != std::string_view::npos;
         return fail(fmt::format("{} at byte {}", truncated ? "truncated" : "malformed", offset));
     }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the codec needs to know of a message type, worked out once from its descriptor and options and kept
-// for the life of the process. Only for model/json.
+// for the life of the process. Only for model/json and migrate/codec.
 #pragma once
 #include <memory>
 #include <string>

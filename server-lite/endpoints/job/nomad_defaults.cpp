@@ -87,6 +87,7 @@ void keep_nomad_defaults(const AgentConfig& config, const model::Job& stored, mo
     if (job.has_multiregion()) return;  // all regions must store the same job, whatever they stored before
     each_pair_by_name(stored.task_groups(), *job.mutable_task_groups(), [&](const auto& old, auto& group) {
         keep_equivalent_list(old.constraints(), *group.mutable_constraints(), is_nomad_version_default);
+        if (group.has_scaling()) group.mutable_scaling()->set_id(old.scaling().id());
         each_pair_by_name(old.services(), *group.mutable_services(), [&](const auto& before, auto& service) {
             keep_service_defaults(config, "", before, service);
         });

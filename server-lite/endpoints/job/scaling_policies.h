@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Derives the IDs and indexes of scaling policies, which are not stored.
+// Derives the IDs and indexes of scaling policies. Only IDs imported from Nomad are stored.
 #pragma once
 #include "base/hash.h"
 #include "server-lite/scheduler/place.h"
@@ -11,7 +11,7 @@ inline void identify_scaling_policy(const model::Job& job, const std::string& gr
                                     model::ScalingPolicy& policy) {
     const auto name =
         fmt::format("{}\n{}\n{}\n{}\n{}", job.namespace_(), job.id(), group, task, policy.type());
-    policy.set_id(Seeded(fnv64(name.data(), name.size())).uuid());
+    if (policy.id().empty()) policy.set_id(Seeded(fnv64(name.data(), name.size())).uuid());
     policy.set_create_index(job.create_index());
     policy.set_modify_index(job.job_modify_index());
 }

@@ -22,6 +22,8 @@ Error with_repair_advice(Error error);
 
 class RaftStore {
  public:
+    static constexpr std::string_view kWatermarkName = "raft.watermark";
+
     // With an empty `dir`, nothing is stored (agent -dev). `new_id` is used if the server has no ID yet.
     static Result<std::unique_ptr<RaftStore>> open(std::string dir, const std::string& new_id);
 
@@ -52,7 +54,6 @@ class RaftStore {
     bool stores() const { return db_.has_value(); }
 
  private:
-    static constexpr std::string_view kWatermarkName = "raft.watermark";
     explicit RaftStore(std::string dir) : dir_(std::move(dir)), watermark_(path(kWatermarkName)) {}
     Status open_db();
     Status upgrade_format();
