@@ -20,6 +20,7 @@ drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS d
     oci/task_bundle.cpp
     oci/task_files.cpp
 )
+add_subdirectory(images)
 add_subdirectory(mock)
 add_subdirectory(raw_exec)
 add_subdirectory(exec)

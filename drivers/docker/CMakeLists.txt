@@ -6,7 +6,7 @@ set_source_files_properties(pause_image.cpp PROPERTIES
   OBJECT_DEPENDS ${pause_file} COMPILE_DEFINITIONS DROVER_PAUSE_FILE="${pause_file}")
 
 drover_room(NAME drivers_docker ROOM drivers DEPS base cdi cgroup http plugin-sdk LIBS drover_drivers_common
-  drover_drivers_oci
+  drover_drivers_oci drover_drivers_registry
   SRCS
     container_devices.cpp
     container_mounts.cpp
@@ -21,13 +21,11 @@ drover_room(NAME drivers_docker ROOM drivers DEPS base cdi cgroup http plugin-sd
     docker_upkeep.cpp
     docker_watch.cpp
     engine.cpp
-    image_ref.cpp
     image_store.cpp
     log_collector.cpp
     log_parser.cpp
     log_spool.cpp
     pause_image.cpp
-    registry_auth.cpp
 )
 add_dependencies(drover_drivers_docker drover-pause)
 drover_plugin(NAME drover-driver-docker ROOM drivers SRCS main.cpp DEPS base cgroup plugin-sdk
@@ -43,9 +41,4 @@ drover_fuzz(NAME docker_log DEPS base
   SRCS
     log_fuzz.cpp
     log_parser.cpp
-)
-drover_fuzz(NAME docker_image_ref DEPS base
-  SRCS
-    image_ref.cpp
-    image_ref_fuzz.cpp
 )

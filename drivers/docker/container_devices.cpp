@@ -7,7 +7,7 @@
 
 #include "base/strings.h"
 #include "drivers/common/limits.h"
-#include "drivers/docker/json_read.h"
+#include "drivers/common/json_read.h"
 
 namespace drover::drivers {
 namespace {

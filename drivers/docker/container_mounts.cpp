@@ -12,7 +12,7 @@
 #include "base/strings.h"
 #include "drivers/common/command_path.h"
 #include "drivers/docker/container_spec.h"
-#include "drivers/docker/json_read.h"
+#include "drivers/common/json_read.h"
 
 namespace drover::drivers {
 namespace {

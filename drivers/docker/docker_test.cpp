@@ -9,9 +9,9 @@
 #include "drivers/docker/container_spec.h"
 #include "drivers/docker/docker_task.h"
 #include "drivers/docker/engine.h"
-#include "drivers/docker/image_ref.h"
-#include "drivers/docker/json_read.h"
-#include "drivers/docker/registry_auth.h"
+#include "drivers/images/image_ref.h"
+#include "drivers/common/json_read.h"
+#include "drivers/images/registry_auth.h"
 #include "plugin-sdk/wire/msgpack.h"
 
 namespace drover::drivers {

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "drivers/docker/container_spec.h"
-#include "drivers/docker/json_read.h"
+#include "drivers/common/json_read.h"
 
 namespace drover::drivers {
 namespace {

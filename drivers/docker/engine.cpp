@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
-#include "drivers/docker/json_read.h"
+#include "drivers/common/json_read.h"
 #include "http/connection.h"
 #include "http/url.h"
 

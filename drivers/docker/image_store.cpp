@@ -11,7 +11,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "drivers/docker/container_spec.h"
-#include "drivers/docker/registry_auth.h"
+#include "drivers/images/registry_auth.h"
 
 namespace drover::drivers {
 namespace {

@@ -16,7 +16,7 @@
 
 #include "drivers/docker/docker_config.h"
 #include "drivers/docker/engine.h"
-#include "drivers/docker/image_ref.h"
+#include "drivers/images/image_ref.h"
 #include "drover/types.h"
 
 namespace drover::drivers {

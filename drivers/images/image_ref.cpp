@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "drivers/docker/image_ref.h"
+#include "drivers/images/image_ref.h"
 
 #include "base/strings.h"
 

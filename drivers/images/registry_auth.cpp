@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "drivers/docker/registry_auth.h"
+#include "drivers/images/registry_auth.h"
 
 #include "base/clock.h"
 #include "base/files.h"
@@ -7,7 +7,7 @@
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "drivers/common/command_path.h"
-#include "drivers/docker/json_read.h"
+#include "drivers/common/json_read.h"
 
 namespace drover::drivers {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fuzzes image references. The name sent to the daemon must select the registry whose credentials were
 // chosen.
-#include "drivers/docker/image_ref.h"
+#include "drivers/images/image_ref.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using drover::drivers::parse_image;
