@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "jobspec/agent_config.h"
 #include "jobspec/telemetry_config.h"
+#include "model/image_tasks.h"
 #include "model/worker_config.h"
 #include "proto/agent/config.pb.h"
 
@@ -217,6 +218,9 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
         c.client().min_dynamic_port() > c.client().max_dynamic_port())
         findings += fmt::format("client: dynamic ports {} to {} are no range within 1 to 65535\n",
                                 c.client().min_dynamic_port(), c.client().max_dynamic_port());
+    if (c.client().has_docker_driver() && !model::takes_docker_config(c.client().docker_driver()))
+        findings += fmt::format("client: docker_driver: expected \"docker\" or \"oci\", found {:?}\n",
+                                c.client().docker_driver());
     for (const auto& volume : c.client().host_volume())
         if (volume.path().empty() || volume.path()[0] != '/')
             findings += fmt::format("client: host_volume \"{}\" needs an absolute path, found \"{}\"\n", volume.name(),

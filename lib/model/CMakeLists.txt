@@ -15,6 +15,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     field_path.cpp
     filter.cpp
     gangs.cpp
+    image_tasks.cpp
     implied.cpp
     integration_env.cpp
     job_compare.cpp

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/strings.h"
+#include "model/image_tasks.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::model {
@@ -39,7 +40,9 @@ Task envoy_task(const TaskGroup& group, const Service& service) {
     const auto uses = [&](const char* driver) {
         return std::ranges::any_of(group.tasks(), [&](const Task& one) { return one.driver() == driver; });
     };
-    task.set_driver(uses("podman") && !uses("docker") ? "podman" : "docker");
+    const std::array drivers{kDockerDriver, "podman", kOciDriver};
+    const auto* used = std::ranges::find_if(drivers, uses);
+    task.set_driver(used != drivers.end() ? *used : kDockerDriver);
     auto& config = *task.mutable_config()->mutable_fields();
     config["image"].set_string_value(sidecar ? "${meta.connect.sidecar_image}"
                                              : "${meta.connect.gateway_image}");
@@ -63,8 +66,9 @@ Task envoy_task(const TaskGroup& group, const Service& service) {
 void apply_sidecar_task(const SidecarTask& wanted, Task& task) {
     if (!wanted.name().empty()) task.set_name(wanted.name());
     if (!wanted.driver().empty() && wanted.driver() != task.driver()) {
+        // The default config is driver-specific.
+        if (!takes_docker_config(wanted.driver()) || !takes_docker_config(task.driver())) task.clear_config();
         task.set_driver(wanted.driver());
-        task.clear_config();  // the default config is driver-specific
     }
     for (const auto& [key, value] : wanted.config().fields())
         (*task.mutable_config()->mutable_fields())[key] = value;

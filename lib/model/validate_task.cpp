@@ -10,6 +10,7 @@
 #include "base/sys/logd_wire.h"
 #include "model/csi.h"
 #include "model/devices.h"
+#include "model/image_tasks.h"
 #include "model/run_schedule.h"
 #include "model/status.h"
 #include "model/validate_parts.h"
@@ -300,6 +301,9 @@ Findings check_task(const Job& job, const TaskGroup& group, const Task& task) {
     if (task.name() == "alloc")
         findings.add("no task can be called \"alloc\": that is the directory which the tasks share");
     if (task.driver().empty()) findings.add("Missing task driver");
+    if (task.driver() == kOciDriver)
+        for (const auto& option : docker_daemon_options(task.config()))
+            findings.add("config: {} needs a Docker daemon; remove it, or use driver = \"docker\"", option);
     check_times(job, group, task, findings);
     findings.nest(check_resources(task.resources()));
     check_logs(group, task, findings);

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "model/image_tasks.h"
+
+#include <fmt/format.h>
+
+#include "base/docker_daemon.h"
+#include "base/strings.h"
+
+namespace drover::model {
+namespace {
+
+// Returns the key's value, or its elements if it is a list. Job files store blocks as lists.
+std::vector<const Value*> config_values(const MapValue& config, std::string_view key) {
+    const auto found = config.fields().find(std::string(key));
+    if (found == config.fields().end() || found->second.has_null_value()) return {};
+    if (!found->second.has_list_value()) return {&found->second};
+    std::vector<const Value*> values;
+    for (const auto& value : found->second.list_value().values()) values.push_back(&value);
+    return values;
+}
+
+void check_daemon_option(const DaemonOption& option, const MapValue& block, std::string_view key,
+                         std::vector<std::string>& found) {
+    const auto values = config_values(block, key);
+    if (values.empty() && needs_docker_daemon(option.key, option.fallback))
+        found.push_back(fmt::format("{} = {:?} (the default)", option.key, option.fallback));
+    for (const auto* value : values) {
+        const auto& text = value->string_value();
+        // A trailing variable cannot make "container:${name}" portable.
+        const auto variable = std::min(text.find("${"), text.find("%{"));
+        const auto may_become = [&](std::string_view portable) {
+            return !portable.empty() && portable.starts_with(text.substr(0, variable));
+        };
+        if (variable != std::string::npos && std::ranges::any_of(option.portable, may_become)) continue;
+        if (needs_docker_daemon(option.key, text))
+            found.push_back(fmt::format("{} = {:?}", option.key, text));
+        else if (value->bool_value() || value->int_value() != 0 || !value->map_value().fields().empty())
+            found.emplace_back(option.key);
+    }
+}
+
+void check_socket_mounts(const MapValue& config, std::vector<std::string>& found) {
+    const auto check = [&](std::string_view key, const Value& value) {
+        const auto& text = value.string_value();
+        if (is_docker_socket(text.substr(0, text.find(':'))))
+            found.push_back(fmt::format("{} = {:?}", key, text));
+    };
+    for (const auto* volume : config_values(config, "volumes")) check("volumes", *volume);
+    for (const std::string key : {"mount", "mounts"})
+        for (const auto* mount : config_values(config, key))
+            for (const auto* source : config_values(mount->map_value(), "source"))
+                check(key + ".source", *source);
+}
+
+}  // namespace
+
+std::vector<std::string> docker_daemon_options(const MapValue& config) {
+    std::vector<std::string> found;
+    for (const auto& option : kDaemonOptions) {
+        const auto dot = option.key.find('.');
+        if (dot == std::string_view::npos)
+            check_daemon_option(option, config, option.key, found);
+        else
+            for (const auto* block : config_values(config, option.key.substr(0, dot)))
+                check_daemon_option(option, block->map_value(), option.key.substr(dot + 1), found);
+    }
+    check_socket_mounts(config, found);
+    return found;
+}
+
+std::string prefetch_attribute(std::string_view driver) {
+    return fmt::format("driver.{}.prefetch", driver);
+}
+
+MapValue prefetch_config(const Task& task, const Node& node) {
+    MapValue config;
+    const auto keys = node.attributes().find(prefetch_attribute(task.driver()));
+    if (keys == node.attributes().end()) return config;
+    for (const auto& key : split(keys->second, ','))
+        if (const auto found = task.config().fields().find(key); found != task.config().fields().end())
+            (*config.mutable_fields())[key] = found->second;
+    return config;
+}
+
+bool has_runtime_variables(const Task& task) {
+    return !task.secrets().empty() || task.has_vault() || task.identity().env() ||
+           std::ranges::any_of(task.identities(), &WorkloadIdentity::env) ||
+           std::ranges::any_of(task.templates(), &Template::envvars);
+}
+
+}  // namespace drover::model
