@@ -86,7 +86,8 @@ bool CheckedPlan::empty() const {
     return accepted.placements().empty() && accepted.updates().empty() && accepted.stops().empty() &&
            !accepted.has_deployment() && accepted.deployment_updates().empty() && accepted.evals().empty() &&
            accepted.followups().empty() && accepted.final_evals().empty() &&
-           accepted.disconnected().empty() && accepted.reconnected().empty();
+           accepted.disconnected().empty() && accepted.reconnected().empty() &&
+           accepted.prefetches().empty() && accepted.prefetches_removed().empty();
 }
 
 CheckedPlan check_plan(const State& state, cmd::Plan plan) {

@@ -33,6 +33,7 @@ drover_server_module(
     node/node_eval_endpoint.cpp
     node/node_identity_endpoint.cpp
     node/pool_endpoint.cpp
+    node/prefetch_endpoint.cpp
     operator/accounting_endpoint.cpp
     operator/admission_endpoint.cpp
     operator/cluster_endpoint.cpp

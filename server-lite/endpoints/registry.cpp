@@ -33,6 +33,7 @@ void register_migration_endpoints(Endpoints&, const DutyRef<Heartbeats>&);
 void register_namespace_endpoints(Endpoints&, const Membership&);
 void register_node_endpoints(Endpoints&, const DutyRef<Heartbeats>&);
 void register_node_eval_endpoints(Endpoints&);
+void register_prefetch_endpoints(Endpoints&);
 void register_node_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
 void register_operator_endpoints(Endpoints&, const Membership&, const DutyRef<HealthMonitor>&,
                                  const DutyRef<UpgradeWatcher>&, ServerReporter&);
@@ -76,6 +77,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_namespace_endpoints(e, deps.membership);
     register_node_endpoints(e, duty(&Leader::heartbeats));
     register_node_eval_endpoints(e);
+    register_prefetch_endpoints(e);
     register_node_identity_endpoints(e, duty(&Leader::signer));
     register_operator_endpoints(e, deps.membership, duty(&Leader::health), duty(&Leader::upgrades), reporter);
     register_pool_endpoints(e);

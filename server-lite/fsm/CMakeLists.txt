@@ -13,6 +13,7 @@ drover_server_module(
     apply_namespaces.cpp
     apply_node_pools.cpp
     apply_nodes.cpp
+    apply_prefetches.cpp
     apply_scaling.cpp
     apply_services.cpp
     apply_variables.cpp

@@ -215,6 +215,7 @@ std::string_view event_type(const cmd::Command& command) {
                    : command.csi_change().has_remove() ? "CSIVolumeDeregistered"
                                                        : "CSIVolumeClaim";
         case Command::kEnrollmentChange:
+        case Command::kPrefetchUpdate:
         case Command::kVariableReseal:
         case Command::kRootKeySet:
         case Command::kRootKeyRemove:
@@ -292,6 +293,8 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return node_pool_remove(w, command.node_pool_remove());
         case Command::kAllocClientUpdate:
             return client_update(w, *command.mutable_alloc_client_update());
+        case Command::kPrefetchUpdate:
+            return prefetch_update(w, command.prefetch_update());
         case Command::kAllocTransition:
             for (const auto& [id, wanted] : in_key_order(command.alloc_transition().transitions()))
                 transition(w, id, wanted);

@@ -168,6 +168,7 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
         w.put_deployment(std::move(deployment));
     }
     for (const auto& update : plan.deployment_updates()) deployment_status(w, update);
+    plan_prefetches(w, plan);
     for (const auto& stop : plan.stops()) stop_alloc(w, stop);
     for (const auto& id : plan.disconnected()) disconnect_alloc(w, w.state().alloc(id));
     for (const auto& id : plan.reconnected())

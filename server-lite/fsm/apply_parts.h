@@ -42,6 +42,10 @@ Status periodic_begins(StateWriter& w, const cmd::PeriodicLaunch& launch);
 // it before `job` replaces `existing`, which is null for a new job.
 void keep_schedule(StateWriter& w, const model::Job* existing, const model::Job& job);
 
+// apply_prefetches.cpp
+void plan_prefetches(StateWriter& w, const cmd::Plan& plan);
+Status prefetch_update(StateWriter& w, const cmd::PrefetchUpdate& update);
+
 // apply_scaling.cpp
 Status job_scaling(StateWriter& w, const cmd::JobScaling& scaling);
 

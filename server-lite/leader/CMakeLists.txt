@@ -19,6 +19,7 @@ drover_server_module(
     peer_manager.cpp
     periodic_dispatcher.cpp
     plan_applier.cpp
+    prefetch_watcher.cpp
     region_replicator.cpp
     remote_workers.cpp
     rolling_restart.cpp

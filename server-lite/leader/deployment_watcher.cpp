@@ -46,6 +46,18 @@ bool attempts_used_up(const model::Job& job, model::Allocation alloc, int64_t no
     return group && !reschedule_time(alloc, *group, now);
 }
 
+// Returns a failed image pull that the running deployment waits for, or null.
+RowPtr<Prefetches> failed_prefetch(const State& state, const model::Deployment& deployment) {
+    if (deployment.status() != model::kDeploymentRunning) return nullptr;
+    for (auto& request :
+         state.prefetches.in(Prefetches::ByJob, job_key(deployment.namespace_(), deployment.job_id())))
+        if (request->status() == model::Prefetch::FAILED &&
+            request->job_modify_index() == deployment.job_spec_modify_index() &&
+            deployment.task_groups().contains(request->replacement().task_group()))
+            return request;
+    return nullptr;
+}
+
 // The newest stable version before this one.
 JobPtr stable_version(const State& state, const model::Deployment& deployment) {
     for (const auto& job : state.job_versions(deployment.namespace_(), deployment.job_id()))
@@ -83,6 +95,13 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
     if (seen.failing) return;
     const auto job = state->job(deployment->namespace_(), deployment->job_id());
     if (!job) return;
+    if (const auto pull = failed_prefetch(*state, *deployment)) {
+        seen.failing = true;
+        return fail(*state, *deployment,
+                    fmt::format("Failed to pull an image on node {}: {}", pull->replacement().node_name(),
+                                pull->error()),
+                    pull->replacement().task_group());
+    }
 
     int64_t healthy = 0, unhealthy = 0;
     for (const auto& [name, group] : deployment->task_groups()) {

@@ -70,6 +70,11 @@ Effects effects_of(const Changes& changes, StatePtr state) {
                 if (before && after) out.rules_changed = true;  // a guarantee affects who may preempt whom
             } else if constexpr (std::is_same_v<T, Deployments>) {
                 out.deployments.insert(after ? after->id() : before->id());
+            } else if constexpr (std::is_same_v<T, Prefetches>) {
+                if (after && after->status() == model::Prefetch::FAILED)
+                    if (const auto latest = state->latest_deployment(after->replacement().namespace_(),
+                                                                     after->replacement().job_id()))
+                        out.deployments.insert(latest->id());
             } else if constexpr (std::is_same_v<T, Variables>) {
                 out.variables[T::key(after ? *after : *before)] = change.now<Variables>();
             } else if constexpr (std::is_same_v<T, Config>) {

@@ -21,6 +21,7 @@
 #include "server-lite/leader/multiregion_watcher.h"
 #include "server-lite/leader/periodic_dispatcher.h"
 #include "server-lite/leader/plan_applier.h"
+#include "server-lite/leader/prefetch_watcher.h"
 #include "server-lite/leader/region_replicator.h"
 #include "server-lite/leader/remote_workers.h"
 #include "server-lite/leader/rolling_restart.h"
@@ -90,6 +91,7 @@ class Leader final : public Term {
     Signer signer{*this, deps_.keyring, keys};
     CaManager ca{*this, deps_.keyring, keys};
     DeploymentWatcher deployments{*this, deps_.awake};
+    PrefetchWatcher prefetches{*this, deps_.awake};
     Drainer drainer{*this, deps_.awake};
     RollingRestart restarts{*this};
     Janitor janitor{*this};
@@ -103,10 +105,11 @@ class Leader final : public Term {
     UpgradeWatcher upgrades{*this, deps_.membership, health};
 
  private:
-    const std::array<Duty*, 21> duties_{
-        &bootstrapper, &plans,       &evaluations, &workers,   &heartbeats,   &locks,    &keys,
-        &signer,       &deployments, &drainer,     &restarts,  &janitor,      &periodic, &health,
-        &replicator,   &multiregion, &tracer,      &csi_calls, &csi_attacher, &upgrades, &ca};
+    const std::array<Duty*, 22> duties_{&bootstrapper, &plans,     &evaluations, &workers,      &heartbeats,
+                                        &locks,        &keys,      &signer,      &deployments,  &drainer,
+                                        &restarts,     &janitor,   &periodic,    &health,       &replicator,
+                                        &multiregion,  &tracer,    &csi_calls,   &csi_attacher, &upgrades,
+                                        &ca,           &prefetches};
 };
 
 // Given a function that returns the current Leader, builds a function that returns that Leader's member

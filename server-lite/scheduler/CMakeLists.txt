@@ -32,6 +32,7 @@ drover_server_module(LIBS re2
     place_reserve.cpp
     place_select.cpp
     preempt.cpp
+    prefetch.cpp
     quota_dimension.cpp
     quota_guarantee.cpp
     quota_headroom.cpp

@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "base/strings.h"
 #include "model/equal.h"
+#include "model/image_tasks.h"
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/shortage.h"
@@ -225,6 +226,9 @@ GroupFeasibility::GroupFeasibility(const model::Job& job, const model::TaskGroup
     for (const auto& task : group.tasks()) {
         take(task.constraints());
         drivers.insert(task.driver());
+        if (task.driver() != model::kDockerDriver || !daemon_option_.empty()) continue;
+        if (const auto options = model::docker_daemon_options(task.config()); !options.empty())
+            daemon_option_ = options.front();
     }
     drivers_.assign(drivers.begin(), drivers.end());
 }
@@ -254,6 +258,8 @@ const std::string& GroupFeasibility::reason(const model::Node& node) {
 std::string GroupFeasibility::class_reason(const model::Node& node) const {
     for (const auto* c : by_class_constraints_)
         if (!check_constraint(*c, node)) return constraint_text(*c);
+    if (!daemon_option_.empty() && node.attributes().contains(model::kDockerServedBy))
+        return "missing Docker daemon for " + daemon_option_;
     return {};
 }
 

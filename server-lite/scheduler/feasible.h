@@ -67,6 +67,7 @@ class GroupFeasibility {
     const model::TaskGroup& group_;
     std::vector<const model::Constraint*> by_class_constraints_, by_node_constraints_;
     std::vector<std::string> drivers_;
+    std::string daemon_option_;  // the first option of a docker task that needs a Docker daemon
     HardwareRequest devices_;
     std::vector<const model::VolumeRequest*> volumes_;
     bool escaped_ = false;

@@ -6,6 +6,7 @@
 #include "server-lite/scheduler/gang_ranks.h"
 #include "server-lite/scheduler/gang_recovery.h"
 #include "server-lite/scheduler/gang_topology.h"
+#include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/scheduler.h"
 
@@ -87,6 +88,7 @@ class Placements {
 
     // False: there was no room.
     bool place(const PlaceWish& wish, const GroupCounts& rest_of_gang = {}) {
+        if (work_.prefetch->holds(wish)) return true;
         const auto& group = *wish.group;
         // The first failure speaks for the rest of the group, except for those that make room themselves.
         if (work_.failed.contains(group.name()) && !makes_room(wish)) {
@@ -100,6 +102,8 @@ class Placements {
             request.preferred_node = wish.previous->alloc->node_id();
         const bool recovers = wish.previous && model::recovers_together(*work_.job, group.name());
         if (recovers && restarts_in_place(wish)) request.preferred_node = wish.previous->alloc->node_id();
+        if (auto node = work_.prefetch->preferred_node(wish); !node.empty())
+            request.preferred_node = std::move(node);
         request.rest_of_gang = rest_of_gang;
         if (steer_) steer_(placer, request);
         model::AllocationMetric metric;
@@ -138,6 +142,8 @@ class Placements {
     }
 
     void place_gang(const std::string& gang, std::vector<const PlaceWish*> wishes) {
+        if (std::ranges::any_of(wishes, [&](const PlaceWish* wish) { return work_.prefetch->holds(*wish); }))
+            return;
         const auto& policy = model::gang_policy(*work_.job, gang);
         // Members that stay on their nodes go first, so that no other member takes their capacity.
         if (policy.recovery() == model::kRecoveryTogether)

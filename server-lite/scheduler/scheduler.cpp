@@ -7,6 +7,7 @@
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/forecast.h"
+#include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/shortage.h"
 #include "server-lite/state/dependencies.h"
@@ -288,6 +289,10 @@ void finish(Work& work) {
     } else {
         eval.set_status(std::string(model::kEvalStatusComplete));
         eval.clear_status_description();
+        if (const size_t held = work.prefetch->held(); held > 0)
+            eval.set_status_description(
+                fmt::format("{} running until the new images are pulled",
+                            held == 1 ? "1 allocation keeps" : fmt::format("{} allocations keep", held)));
         if (waits) {
             work.out.blocked = blocked_eval(eval, work.placer.get(), work.state.index, work.seeded.uuid());
             *work.out.blocked->mutable_failed_tg_allocs() = eval.failed_tg_allocs();
@@ -330,13 +335,13 @@ Decision hold_for_dependencies(detail::Work& work, std::string reason) {
     return std::move(work.out);
 }
 
-}  // namespace
-
-Decision schedule(const ScheduleInput& input) {
+// Returns nothing if `prefetch` needs another pass.
+std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& prefetch) {
     const auto& eval = *input.eval;
     Seeded seeded(input.seed);
     detail::Work work{*input.state, eval,   input.state->job(eval.namespace_(), eval.job_id()),
                       input.now,    input.placements_max, seeded, nullptr, {}, {}, {}, {}, {}};
+    work.prefetch = &prefetch;
     // Not run by itself, whatever an evaluation of an earlier version was for. `job plan` asks as if one were launched.
     if (work.job && !eval.annotate_plan() && (model::is_periodic(*work.job) || model::is_parameterized(*work.job)))
         work.job = nullptr;
@@ -382,10 +387,20 @@ Decision schedule(const ScheduleInput& input) {
     } else {
         detail::schedule_generic(work);
     }
+    if (!prefetch.admit(plan)) return std::nullopt;
     detail::finish(work);
-    if (input.queue && input.queue->wants_forecast() && work.placer && plan.placements().empty())
+    if (input.queue && input.queue->wants_forecast() && work.placer && plan.placements().empty() &&
+        prefetch.held() == 0)
         work.out.forecast = make_forecast(input, *work.job, work.out.eval);
     return std::move(work.out);
+}
+
+}  // namespace
+
+Decision schedule(const ScheduleInput& input) {
+    PrefetchGate prefetch(*input.state, *input.eval, input.now);
+    for (;;)
+        if (auto decision = schedule_pass(input, prefetch)) return std::move(*decision);
 }
 
 bool still_waits(const model::Evaluation& eval, const Decision& decision) {
@@ -393,7 +408,7 @@ bool still_waits(const model::Evaluation& eval, const Decision& decision) {
     if (eval.status() != model::kEvalStatusBlocked || decision.eval.status() != model::kEvalStatusBlocked ||
         plan.placements_size() + plan.updates_size() + plan.stops_size() + plan.deployment_updates_size() +
                 plan.evals_size() + plan.followups_size() + plan.disconnected_size() +
-                plan.reconnected_size() >
+                plan.reconnected_size() + plan.prefetches_size() + plan.prefetches_removed_size() >
             0 ||
         plan.has_deployment())
         return false;

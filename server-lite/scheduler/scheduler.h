@@ -63,6 +63,7 @@ bool handles_trigger(std::string_view eval_type, std::string_view trigger);
 model::Evaluation blocked_eval(const model::Evaluation& of, const Placer* placer, uint64_t snapshot_index,
                                std::string id);
 
+class PrefetchGate;
 struct DeploymentPlan;
 struct LaterWish;
 
@@ -83,6 +84,7 @@ struct Work {
     std::string deployment_id;  // that is being rolled out
     std::vector<std::string> notes = {};       // for PlanAnnotations
     std::set<std::string> awaited_evals = {};  // delayed evaluations that a gang still needs
+    const PrefetchGate* prefetch = nullptr;    // always set by schedule()
 };
 // `steer` may change each request before the placer gets it.
 using Steer = std::function<void(Placer&, PlaceRequest&)>;

@@ -3,6 +3,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/scheduler.h"
 
@@ -83,6 +84,7 @@ void defer_ineligible(Work& work, const model::TaskGroup& group, Sorted& sorted)
 enum class Placing { Done, NoRoom, Unfit };  // Unfit: the node can never take it
 
 Placing place_on(Work& work, const PlaceWish& wish, const std::string& node_id) {
+    if (work.prefetch->holds(wish)) return Placing::Done;  // it keeps its turn in the rollout
     if (wish.stop) work.placer->stopped(*wish.stop->alloc);
     PlaceRequest request{wish.group, {}, "", node_id, wish.name};
     model::AllocationMetric metric;

@@ -59,6 +59,10 @@ boost::unordered_flat_set<std::string> keys_of(const Changes& changes,
             } else if constexpr (std::is_same_v<T, Volumes>) {
                 for (const auto* one : {before, after})
                     if (one) keys.insert(watch::client(one->node_id()));
+            } else if constexpr (std::is_same_v<T, Prefetches>) {
+                keys.insert(watch::client(row.previous_node_id()));
+                for (const auto* one : {before, after})
+                    if (one) keys.insert(watch::client(one->replacement().node_id()));
             }
         });
     return keys;

@@ -34,4 +34,18 @@ std::string client_alloc(const State& state, const AllocRecord& record, std::str
     return bytes;
 }
 
+void list_prefetches(const State& state, const std::string& node_id,
+                     google::protobuf::RepeatedPtrField<model::Prefetch>& out) {
+    size_t bytes = 0;
+    for (const auto& request : state.prefetches.in(Prefetches::ByNode, node_id)) {
+        auto& replacement = *(*out.Add() = *request).mutable_replacement();
+        const auto job = state.job(replacement.namespace_(), replacement.job_id());
+        if (request->status() == model::Prefetch::PENDING && bytes <= kClientAllocsBytes && job &&
+            job->job_modify_index() == request->job_modify_index())
+            bytes += (*replacement.mutable_job() = full_job(*job)).ByteSizeLong();
+    }
+    for (const auto& request : state.prefetches.in(Prefetches::ByPreviousNode, node_id))
+        if (request->replacement().node_id() != node_id) *out.Add() = *request;
+}
+
 }  // namespace drover::server

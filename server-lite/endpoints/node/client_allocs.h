@@ -14,4 +14,9 @@ inline constexpr size_t kClientAllocsBytes = 8 << 20;
 // an empty ID if the caller is not a node.
 std::string client_alloc(const State& state, const AllocRecord& record, std::string_view caller_node_id);
 
+// Lists the prefetches on the node and those for its allocations. The ones that it must perform include
+// their job, up to kClientAllocsBytes; the others get theirs as earlier ones finish.
+void list_prefetches(const State& state, const std::string& node_id,
+                     google::protobuf::RepeatedPtrField<model::Prefetch>& out);
+
 }  // namespace drover::server

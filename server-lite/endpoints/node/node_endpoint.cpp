@@ -435,10 +435,11 @@ void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_he
                                   "node not found");  // at once: the client must register again
             DROVER_CHECK(check_secret(*node, r.secret_id()));
             DROVER_CHECK(check_node_instance(*node, r.instance_id()));
-            const uint64_t index = std::max(
-                {s.usage_of(r.node_id()).placed_index, node->create_index(), s.table(TableId::Volumes)});
+            const uint64_t index = std::max({s.usage_of(r.node_id()).placed_index, node->create_index(),
+                                             s.table(TableId::Volumes), s.table(TableId::Prefetches)});
             const bool leads = current_heartbeats() != nullptr;
             list_client_allocs(r, s, leads, out);
+            list_prefetches(s, r.node_id(), *out.mutable_prefetches());
             s.volumes.each_in(Volumes::ByNode, r.node_id(), [&](const RowPtr<Volumes>& volume) {
                 if (model::awaits_node(*volume)) out.set_volumes_wait(true);
             });

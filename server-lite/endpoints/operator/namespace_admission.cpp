@@ -5,6 +5,7 @@
 #include "base/glob.h"
 #include "base/strings.h"
 #include "crypto/digest.h"
+#include "model/image_tasks.h"
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/scheduler/quota_dimension.h"
@@ -186,10 +187,15 @@ Status admit_to_namespace(const State& state, const model::Job& job) {
         return make_error(Code::InvalidArgument, "job \"{}\" is in nonexistent namespace \"{}\"", job.id(),
                           job.namespace_());
     const auto& may = of->capabilities();
+    // Disabling docker disables oci, which runs the same containers, unless oci is enabled by name.
+    auto disabled = may.disabled_task_drivers();
+    if (contains_name(disabled, model::kDockerDriver) && !contains_name(disabled, model::kOciDriver) &&
+        !contains_name(may.enabled_task_drivers(), model::kOciDriver))
+        *disabled.Add() = model::kOciDriver;
     for (const auto& group : job.task_groups()) {
         for (const auto& task : group.tasks())
-            DROVER_CHECK(check_allowed(job, "task driver", task.driver(), may.enabled_task_drivers(),
-                                       may.disabled_task_drivers()));
+            DROVER_CHECK(
+                check_allowed(job, "task driver", task.driver(), may.enabled_task_drivers(), disabled));
         for (const auto& network : group.networks())
             DROVER_CHECK(check_allowed(job, "group network mode",
                                        network.mode().empty() ? "host" : network.mode(),

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// Bounds the wait for prefetches (scheduler/prefetch.h). It fails a request at its deadline. It removes one
+// whose node accepts no placements, or that failed a while ago, so that the scheduler can make a new one.
+#pragma once
+#include <atomic>
+
+#include "server-lite/leader/duty.h"
+#include "server-lite/runtime/suspend_detector.h"
+
+namespace drover::server {
+
+class PrefetchWatcher final : public Duty {
+ public:
+    PrefetchWatcher(Term& term, SuspendDetector& awake) : Duty(term), awake_(awake) {}
+    void begin(const State& state) override;
+    void changed(const Effects& effects) override { arm(*effects.state); }
+
+ private:
+    void arm(const State& state);
+    void sweep();
+
+    SuspendDetector& awake_;
+    int64_t elected_at_ = 0;
+    std::atomic<bool> armed_ = false;
+};
+
+// Adds the evaluation that continues the update, unless a newer job version has replaced it.
+void add_prefetch_eval(Runtime& runtime, const State& state, const model::Prefetch& request,
+                       cmd::PrefetchUpdate& update);
+
+}  // namespace drover::server
