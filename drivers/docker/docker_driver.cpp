@@ -61,7 +61,8 @@ sdk::Capabilities DockerDriver::capabilities() const {
             .must_create_network = true,
             .accepts_mounts = true,
             .disable_log_collection = config().disable_log_collection,
-            .dynamic_workload_users = false};
+            .dynamic_workload_users = false,
+            .prefetch_keys = {"auth", "auth_soft_fail", "force_pull", "image", "image_pull_timeout", "load"}};
 }
 
 Status DockerDriver::set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) {

@@ -47,6 +47,7 @@ class DockerDriver final : public sdk::Driver {
     Result<sdk::TaskStatus> inspect_task(const std::string& task_id) override;
     Result<sdk::TaskStats> task_stats(const std::string& task_id) override;
     Status signal_task(const std::string& task_id, const std::string& signal) override;
+    Status prefetch_task(const sdk::TaskConfig& task) override;
     Status confine_task(const std::string& task_id, const std::string& shared_cpus) override;
     Result<sdk::ExecOutput> exec_task(const std::string& task_id, const std::vector<std::string>& command,
                                       int64_t timeout_ns) override;

@@ -123,6 +123,18 @@ Result<sdk::StartedTask> DockerDriver::start_task(const sdk::TaskConfig& task) {
     return started;
 }
 
+Status DockerDriver::prefetch_task(const sdk::TaskConfig& task) {
+    DROVER_TRY(const auto config, docker_task_schema().decode(task.msgpack_driver_config));
+    if (!config.load.empty()) return {};  // the archive arrives with the task's artifacts
+    DROVER_TRY(Core * core, this->core());
+    Status pulled = core->images.prefetch(task, config, this->config(),
+                                          [this, task](const std::string& message, const StringMap& notes) {
+                                              tell(task.id, task.alloc_id, task.name, message, notes);
+                                          });
+    core->watch->poke_chores();
+    return pulled;
+}
+
 Status DockerDriver::remove_task_dir(const std::string& dir) {
     DROVER_CHECK(sdk::unmount_memory_dir(dir + kPinnedMounts));
     return remove_tree(dir);

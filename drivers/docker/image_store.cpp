@@ -18,6 +18,7 @@ namespace {
 
 constexpr int64_t kTellNs = 10 * kSecond;  // between two events about a pull's progress
 constexpr int64_t kRemoveRetryNs = kMinute;
+constexpr int64_t kKeepPrefetchedNs = 15 * kMinute;
 
 bool contains_any(const std::string& text, std::initializer_list<const char*> words) {
     for (const char* word : words)
@@ -134,6 +135,18 @@ Result<std::string> ImageStore::acquire(const sdk::TaskConfig& task, const Docke
     return id;
 }
 
+Status ImageStore::prefetch(const sdk::TaskConfig& task, const DockerTaskConfig& config,
+                            const DockerPluginConfig& plugin, const Tell& tell) {
+    const auto id = acquire(task, config, plugin, tell);
+    if (id) {
+        const std::lock_guard lock(mutex_);
+        std::erase_if(kept_until_, [](const auto& kept) { return kept.second < mono_now(); });
+        kept_until_[*id] = mono_now() + kKeepPrefetchedNs;
+    }
+    release(task.id, plugin);
+    return id ? Status() : Status(id.error());
+}
+
 Result<std::string> ImageStore::use(const std::string& reference, const std::string& task_id) {
     std::unique_lock lock(mutex_);
     for (;;) {
@@ -145,6 +158,7 @@ Result<std::string> ImageStore::use(const std::string& reference, const std::str
         if (removals_ != before) continue;  // it may be gone since we looked
         users_[id].insert(task_id);
         unused_since_.erase(id);
+        kept_until_.erase(id);
         return id;
     }
 }
@@ -296,7 +310,9 @@ int64_t ImageStore::collect_one(const std::string& reference, int64_t delay_ns) 
         // Then release() sees to it that we come again.
         if (arriving_.count(reference) > 0 || (id && users_.count(*id) > 0)) return http::kForever;
         if (id) {
-            const int64_t due = unused_since_.emplace(*id, mono_now()).first->second + delay_ns;
+            int64_t due = unused_since_.emplace(*id, mono_now()).first->second + delay_ns;
+            if (const auto kept = kept_until_.find(*id); kept != kept_until_.end())
+                due = std::max(due, kept->second);
             if (mono_now() < due) return due;
             removing_ = *id;
         }

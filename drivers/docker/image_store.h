@@ -32,6 +32,9 @@ class ImageStore {
     // The image's id, the task counted among its users until release(). Pulls or loads as the task says.
     Result<std::string> acquire(const sdk::TaskConfig& task, const DockerTaskConfig& config,
                                 const DockerPluginConfig& plugin, const Tell& tell);
+    // Like acquire(), but keeps the image only until a task uses it, or for a limited time.
+    Status prefetch(const sdk::TaskConfig& task, const DockerTaskConfig& config,
+                    const DockerPluginConfig& plugin, const Tell& tell);
     // The task is not to start after all: its acquire() ends at once, and the pull with it unless others wait for that.
     void give_up(const std::string& task_id);
     // A task that was found running uses this image.
@@ -65,6 +68,7 @@ class ImageStore {
     std::multiset<std::string> arriving_;                 // references
     std::map<std::string, std::set<std::string>> users_;  // image id -> task ids
     std::map<std::string, int64_t> unused_since_;         // image id -> when it was first seen without users
+    std::map<std::string, int64_t> kept_until_;           // image id -> when its prefetch expires
     int64_t collect_at_ = 0;
     std::string removing_;  // an image id; who has found that image waits and looks again
     uint64_t removals_ = 0;

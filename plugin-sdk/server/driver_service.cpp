@@ -141,6 +141,13 @@ grpc::ServerWriteReactor<driverpb::DriverTaskEvent>* DriverService::TaskEvents(C
     return events_.subscribe();
 }
 
+DriverService::Reactor* DriverService::PrefetchTask(Context* context,
+                                                    const driverpb::PrefetchTaskRequest* request,
+                                                    driverpb::PrefetchTaskResponse* /*response*/) {
+    return run(context, "PrefetchTask", request->task().id(),
+               [this, request] { return driver_.prefetch_task(wire::from_proto(request->task())); });
+}
+
 DriverService::Reactor* DriverService::ConfineTask(Context* context,
                                                    const driverpb::ConfineTaskRequest* request,
                                                    driverpb::ConfineTaskResponse*) {

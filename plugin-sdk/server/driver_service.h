@@ -38,6 +38,8 @@ class DriverService final : public driverpb::Driver::CallbackService {
     grpc::ServerWriteReactor<driverpb::DriverTaskEvent>* TaskEvents(Context*,
                                                                     const driverpb::TaskEventsRequest*) override;
     Reactor* SignalTask(Context*, const driverpb::SignalTaskRequest*, driverpb::SignalTaskResponse*) override;
+    Reactor* PrefetchTask(Context* context, const driverpb::PrefetchTaskRequest* request,
+                          driverpb::PrefetchTaskResponse* response) override;
     Reactor* ConfineTask(Context*, const driverpb::ConfineTaskRequest*,
                          driverpb::ConfineTaskResponse*) override;
     Reactor* ExecTask(Context*, const driverpb::ExecTaskRequest*, driverpb::ExecTaskResponse*) override;
