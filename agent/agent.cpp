@@ -6,7 +6,9 @@
 
 #include "agent/agent_files.h"
 #include "agent/alloc/alloc_registry.h"
+#include "agent/alloc/docker_routing.h"
 #include "agent/alloc/hooks/factories.h"
+#include "agent/alloc/prefetcher.h"
 #include "agent/allocdir/user_pool.h"
 #include "agent/artifacts/artifacts.h"
 #include "agent/cgroup_parent.h"
@@ -124,6 +126,7 @@ class ClientAgent::Impl {
     std::unique_ptr<Csi> csi_;
     std::unique_ptr<AllocRunner::Deps> runner_deps_;
     std::unique_ptr<AllocRegistry> registry_;
+    std::unique_ptr<Prefetcher> prefetcher_;
     std::shared_ptr<HostVolumes> volumes_;
     std::unique_ptr<NodeCredentials> credentials_;
     std::unique_ptr<ServerLink> link_;
@@ -231,11 +234,7 @@ Status ClientAgent::Impl::start() {
                                       options_.config->telemetry(), *this->node(), client_.alloc_dir());
     make_link();
     make_service();
-    task_events_ = host_->on_task_event([this](const sdk::TaskEvent& event) {
-        if (auto runner = registry_->find(event.alloc_id)) {
-            run_on(runner->strand(), [runner, event] { runner->driver_event(event); });
-        }
-    });
+    task_events_ = host_->on_task_event([this](const auto& event) { registry_->driver_event(event); });
     logd_->on_event([this](const LogEvent& event) { registry_->log_event(event); });
     registry_->load(std::move(contents_.allocs));
     host_->when_settled(kSettleNs, [this] { link_->start(); });
@@ -322,6 +321,8 @@ void ClientAgent::Impl::make_link() {
     volumes_ = std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_, client_);
     volumes_->restore(boot_id_);
     callbacks.volumes_wait = [this] { volumes_->sync(); };
+    prefetcher_ = std::make_unique<Prefetcher>(*runner_deps_, *registry_, cluster_);
+    callbacks.prefetches = [this](auto requests) { prefetcher_->sync(std::move(requests)); };
     if (auto* remote = dynamic_cast<RemoteCluster*>(&cluster_))
         callbacks.servers = track_servers(client_.state_dir(), *remote);
     credentials_ = std::make_unique<NodeCredentials>(io_, cluster_, identity_, client_.state_dir(),
@@ -336,7 +337,7 @@ void ClientAgent::Impl::make_link() {
         if (status.detected && !status.healthy && status.generation != 0)
             log::warn(kComponent, "driver is unhealthy",
                       {{"driver", status.name}, {"reason", status.description}});
-        change_node([&](model::Node& node) { PluginHost::apply(status, node); });
+        change_node([&](model::Node& node) { advertise_driver(client_, status, node); });
     });
     device_changes_ = host_->on_device_change(
         [this] { change_node([this](model::Node& node) { devices_->apply(node); }); });
@@ -387,7 +388,7 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
         node.set_secret_id(identity_.secret_id);
         metadata_->set_static(node);
         metadata_->apply(node);
-        for (const auto& status : host_->drivers()) PluginHost::apply(status, node);
+        for (const auto& status : host_->drivers()) advertise_driver(client_, status, node);
         devices_->apply(node);
         integrations_->apply(node);
         csi_->plugins.apply(node);

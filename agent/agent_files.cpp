@@ -47,7 +47,8 @@ Status hide_agent_files(const agentconfig::AgentConfig& config, const std::strin
     for (const auto& sink : config.audit().sink()) paths.push_back(sink.path());
     for (const auto& keyring : config.keyring()) collect_strings(keyring.settings(), "tls_client_key", paths);
     for (const auto& plugin : config.plugin())  // auth.config holds registry credentials
-        if (plugin.name().ends_with("docker")) collect_strings(plugin.config(), "config", paths);
+        if (plugin.name().ends_with("docker") || plugin.name().ends_with("oci"))
+            collect_strings(plugin.config(), "config", paths);
 
     std::erase_if(paths, [](const std::string& path) { return path.empty() || is_system_directory(path); });
     for (std::string& path : paths) {

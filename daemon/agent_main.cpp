@@ -30,6 +30,7 @@
 #include "daemon/agent_nomad_state.h"
 #include "daemon/agent_process.h"
 #include "daemon/agent_protection.h"
+#include "daemon/dev_docker.h"
 #include "daemon/syslog_writer.h"
 #include "jobspec/agent_config.h"
 
@@ -285,6 +286,9 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     streams.line(settings.config_files.empty()
                      ? "==> No configuration files loaded"
                      : fmt::format("==> Loaded configuration from {}", join(settings.config_files, ", ")));
+    if (flags.dev)
+        if (const auto notice = use_oci_without_daemon(settings.config); !notice.empty())
+            streams.line("==> " + notice);
     streams.line("==> Starting drover agent...");
 
     // Every thread inherits the mask, so only sigwaitinfo below sees these. Children get a clean mask when

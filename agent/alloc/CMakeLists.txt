@@ -26,11 +26,12 @@ drover_test(NAME agent_alloc_machine PCH FULL DEPS agent_alloc_machine
 )
 
 drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS agent_alloc_machine agent_network
-  agent_task agent_volumes
+  agent_host agent_task agent_volumes
   SRCS
     alloc_registry.cpp
     alloc_requests.cpp
     alloc_runner.cpp
+    docker_routing.cpp
     hooks/csi_hook.cpp
     hooks/disk_transfer.cpp
     hooks/handover_hook.cpp
@@ -39,6 +40,7 @@ drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS
     hooks/services_hook.cpp
     hooks/transparent_hook.cpp
     instances.cpp
+    prefetcher.cpp
 )
 drover_test(NAME agent_alloc PCH FULL DEPS agent_wiring http_testing
   SRCS

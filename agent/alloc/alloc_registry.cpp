@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "agent/alloc/diff.h"
+#include "agent/alloc/docker_routing.h"
 #include "agent/allocdir/user_pool.h"
 #include "agent/common/client_config.h"
 #include "agent/common/disk_usage.h"
@@ -211,6 +212,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     }
     entry.mounts_for_others = model::runs_csi_node_plugin(alloc.job(), alloc.task_group());
     entry.gang = gang;
+    route_docker_tasks(deps_.client, alloc);
     entry.runner = make(std::make_shared<const model::Allocation>(std::move(alloc)));
     if (follows) {
         for (const auto& other : before) waiters_.emplace(other, id);
@@ -245,6 +247,11 @@ void AllocRegistry::acknowledged(const std::string& id, const std::string& clien
 void AllocRegistry::servers_silent(int64_t for_ns) {
     for (const auto& runner : all())
         run_on(runner->strand(), [runner, for_ns] { runner->servers_silent(for_ns); });
+}
+
+void AllocRegistry::driver_event(const sdk::TaskEvent& event) const {
+    if (auto runner = find(event.alloc_id))
+        run_on(runner->strand(), [runner, event] { runner->driver_event(event); });
 }
 
 void AllocRegistry::log_event(const LogEvent& event) {

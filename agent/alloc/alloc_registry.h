@@ -44,6 +44,7 @@ class AllocRegistry {
     void servers_silent(int64_t for_ns);
     bool has_unfinished() const;
 
+    void driver_event(const sdk::TaskEvent& event) const;
     void log_event(const LogEvent& event);  // of logd, for the task that it is about
 
     // ---- for the API

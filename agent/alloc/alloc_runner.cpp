@@ -4,6 +4,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/alloc/alloc_spec.h"
+#include "agent/alloc/docker_routing.h"
 #include "agent/common/client_config.h"
 #include "agent/common/failpoint.h"
 #include "agent/integrations/common/tokens.h"
@@ -281,6 +282,7 @@ void AllocRunner::perform(const alloc_action::Settled&) {
 void AllocRunner::update(std::shared_ptr<const model::Allocation> alloc) {
     if (alloc->alloc_modify_index() <= alloc_->alloc_modify_index() && alloc_->alloc_modify_index() != 0)
         return;
+    alloc = keep_docker_routing(*alloc_, std::move(alloc));
     const bool is_back = alloc->client_status() == model::kAllocClientUnknown;
     const auto* group = model::find_group(alloc->job(), alloc->task_group());
     const bool same_tasks = group != nullptr && static_cast<size_t>(group->tasks_size()) == tasks_.size() &&

@@ -95,6 +95,8 @@ class Driver {
     // fails, destroy_task(Force) before anything is started anew.
     virtual void start_task(sdk::TaskConfig config, Done<sdk::StartedTask> done) = 0;
     virtual void recover_task(sdk::TaskHandle handle, Done<void> done) = 0;
+    // See sdk::Driver::prefetch_task(). Waits for an instance, as start_task does.
+    virtual void prefetch_task(sdk::TaskConfig config, Done<void> done) = 0;
 
     // The rest is about a task that this instance of the plugin holds, by start_task or recover_task; if it
     // does not (a relaunch since), they answer Unavailable at once, except destroy_task, which is always

@@ -7,6 +7,8 @@
 
 #include "agent/common/strand.h"
 #include "base/clock.h"
+#include "base/strings.h"
+#include "model/image_tasks.h"
 #include "plugin-sdk/process/crash_format.h"
 
 namespace drover::agent {
@@ -149,6 +151,10 @@ void DriverClient::set_fingerprint(const sdk::Fingerprint& fingerprint) {
             else
                 status.attributes[key] = text;
         }
+        // The agent sets this, so that servers send no prefetches to an older agent with a newer plugin.
+        if (status.detected && last_ && !last_->capabilities.prefetch_keys.empty())
+            status.attributes[model::prefetch_attribute(name_)] =
+                join(last_->capabilities.prefetch_keys, ",");
     });
 }
 
@@ -307,6 +313,16 @@ void DriverClient::start_task(sdk::TaskConfig config, Done<sdk::StartedTask> don
         // already now: the start may take long, and can be stopped
         self->remember(*instance, config.id, workload_of(config));
         (*instance)->rpc->start_task(config, done);
+    });
+}
+
+void DriverClient::prefetch_task(sdk::TaskConfig config, Done<void> done) {
+    with_instance(Need::Live, [self = shared_from_this(), config = std::move(config),
+                               done](Result<InstancePtr> instance) {
+        if (!instance) return done(std::move(instance).error());
+        if (Status admitted = self->admit("PrefetchTask", config.id); !admitted)
+            return done(std::move(admitted));
+        (*instance)->rpc->prefetch_task(config, done);
     });
 }
 

@@ -242,6 +242,15 @@ void PluginRpc::start_task(const sdk::TaskConfig& config, Done<sdk::StartedTask>
         converted<driverpb::StartTaskResponse>(done));
 }
 
+void PluginRpc::prefetch_task(const sdk::TaskConfig& config, Done<void> done) {
+    driverpb::PrefetchTaskRequest request;
+    wire::to_proto(config, request.mutable_task());
+    impl_->unary<driverpb::PrefetchTaskResponse>(
+        "PrefetchTask", 0, std::move(request),
+        [s = impl_->driver.get()](auto... a) { s->async()->PrefetchTask(a...); },
+        finished<driverpb::PrefetchTaskResponse>(std::move(done)));
+}
+
 void PluginRpc::recover_task(const sdk::TaskHandle& handle, Done<void> done) {
     driverpb::RecoverTaskRequest request;
     request.set_task_id(handle.config.id);

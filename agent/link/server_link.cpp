@@ -217,6 +217,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                 if (seen < self.index)
                     return self.watch_failed(make_error(Code::Unavailable, "the server lags behind"));
                 if (result->volumes_wait() && self.callbacks.volumes_wait) self.callbacks.volumes_wait();
+                if (self.callbacks.prefetches)
+                    self.callbacks.prefetches({result->prefetches().begin(), result->prefetches().end()});
                 auto ids = self.callbacks.wanted(list);
                 std::vector<model::Allocation> fetched;
                 for (const auto& bytes : result->changed())

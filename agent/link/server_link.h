@@ -25,6 +25,7 @@ namespace drover::model {
 class Allocation;
 class Node;
 class NodeReport;
+class Prefetch;
 }  // namespace drover::model
 
 namespace drover::agent {
@@ -54,6 +55,7 @@ class ServerLink {
         NodeCredentials* credentials = nullptr;
         std::function<void(model::NodeReport&)> report = {};  // fills in a heartbeat's report
         std::function<void()> released = {};  // after each heartbeat, unless the cluster is on hold
+        std::function<void(std::vector<model::Prefetch>)> prefetches = {};  // with each list of allocations
     };
     struct Timing {
         int64_t retry_min_ns = 250'000'000;

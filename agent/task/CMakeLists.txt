@@ -42,6 +42,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     hooks/tokens_hook.cpp
     hooks/validate_hook.cpp
     hooks/volumes_hook.cpp
+    prefetch.cpp
     reserved_devices.cpp
     shared_cores.cpp
     sign_identity.cpp

@@ -40,6 +40,10 @@ model::TaskEvent task_setup(int64_t now_ns, std::string_view message) {
     return with_message(now_ns, "Task Setup", message);
 }
 
+model::TaskEvent prefetch(int64_t now_ns, std::string_view message) {
+    return with_message(now_ns, "Prefetch", message);
+}
+
 model::TaskEvent setup_failure(int64_t now_ns, std::string_view error) {
     auto event = make(now_ns, "Setup Failure", or_default(error, "Task setup failed"));
     event.set_setup_error(std::string(error));

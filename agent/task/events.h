@@ -21,6 +21,7 @@ inline constexpr int kEventsPerTaskMax = 10;
 
 model::TaskEvent received(int64_t now_ns);
 model::TaskEvent task_setup(int64_t now_ns, std::string_view message);
+model::TaskEvent prefetch(int64_t now_ns, std::string_view message);
 model::TaskEvent setup_failure(int64_t now_ns, std::string_view error);
 model::TaskEvent failed_validation(int64_t now_ns, std::string_view error);
 model::TaskEvent downloading_artifacts(int64_t now_ns, std::string_view progress);

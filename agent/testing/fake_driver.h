@@ -237,6 +237,9 @@ class FakeDriver : public Driver {
         changed.notify_all();
         later([done] { done({}); });
     }
+    void prefetch_task(sdk::TaskConfig /*config*/, Done<void> done) override {
+        done(make_error(Code::Unimplemented, "driver does not prefetch"));
+    }
     void confine_task(const std::string&, const std::string&, Done<void> done) override {
         later([done] { done({}); });
     }

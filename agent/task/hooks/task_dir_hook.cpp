@@ -11,6 +11,7 @@
 #include "agent/task/hooks/hook.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "model/image_tasks.h"
 
 namespace drover::agent {
 namespace {
@@ -59,8 +60,8 @@ bool has_host_user_id(const TaskContext& context) {
     if (is_host_container(*context.task)) return true;
     const auto& user = context.config.user;
     const auto name = user.substr(0, user.find(':'));
-    return context.task->driver() == "docker" && (parse_uint(name) || name == "root" || name == "nobody") &&
-           lookup_owner(user);
+    return model::takes_docker_config(context.task->driver()) &&
+           (parse_uint(name) || name == "root" || name == "nobody") && lookup_owner(user);
 }
 
 Reach reach_of(const TaskContext& context) {

@@ -3,6 +3,7 @@
 // ignored.
 #include "agent/task/hooks/hook.h"
 #include "base/strings.h"
+#include "model/image_tasks.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -31,7 +32,10 @@ Status validate_hook(TaskContext& context) {
     const auto drivers = split(checked != options.end() ? checked->second : "exec,qemu,java", ',');
     const auto users = split(denied != options.end() ? denied->second : "root,Administrator", ',');
     const std::string& user = context.config.user;
-    const bool check = std::find(drivers.begin(), drivers.end(), task.driver()) != drivers.end() && !user.empty();
+    const bool check = !user.empty() && std::ranges::any_of(drivers, [&](const std::string& driver) {
+        return driver == task.driver() ||
+               (driver == model::kDockerDriver && task.driver() == model::kOciDriver);
+    });
     if (check && std::any_of(users.begin(), users.end(), [&](const auto& name) { return same_user(user, name); })) {
         return make_error(Code::PermissionDenied,
                           "running as user {:?} is disallowed (client option user.denylist)", user);

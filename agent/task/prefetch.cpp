@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/task/prefetch.h"
+
+#include "agent/integrations/common/tokens.h"
+#include "agent/templates/render.h"
+#include "model/equal.h"
+#include "model/image_tasks.h"
+#include "model/status.h"
+#include "proto/agent/config.pb.h"
+
+namespace drover::agent {
+namespace {
+
+// Returns the names and environment of a task that has an image, as the first hook would.
+Result<TaskContext> prefetch_context(const TaskRunner::Deps& deps,
+                                     const std::shared_ptr<const model::Allocation>& alloc,
+                                     const std::string& name) {
+    const auto* group = alloc ? model::find_group(alloc->job(), alloc->task_group()) : nullptr;
+    const auto* task = group ? model::find_task(*group, name) : nullptr;
+    if (!task) return make_error(Code::NotFound, "the allocation has no task {:?}", name);
+    sdk::Capabilities capabilities;
+    capabilities.fs_isolation = sdk::FsIsolation::Image;
+    capabilities.disable_log_collection = true;
+    TaskContext context{.alloc = alloc,
+                        .group = group,
+                        .task = task,
+                        .node = deps.node(),
+                        .capabilities = std::move(capabilities),
+                        .dir = AllocDir(deps.client.alloc_dir(), alloc->id(), deps.client.alloc_mounts_dir()),
+                        .region = deps.region,
+                        .cgroup_parent = deps.client.cgroup_parent(),
+                        .fifo_dir = {},
+                        .client = &deps.client,
+                        .network = {},
+                        .owner = {},
+                        .env = {},
+                        .config = {},
+                        .devices = {}};
+    DROVER_CHECK(env_hook(context));
+    return context;
+}
+
+// Copies the values of unchanged blocks only. A changed block may hold another registry's credentials.
+void inherit_runtime_variables(const SecretStore& store, const TaskContext& old, TaskContext& next) {
+    const auto has = [](const auto& blocks, const auto& block) {
+        return std::ranges::any_of(blocks,
+                                   [&](const auto& other) { return model::same_message(block, other); });
+    };
+    const auto stored = store.of({old.alloc->id(), old.task->name()});
+    std::map<std::string, std::string> secrets;
+    for (const auto& block : next.task->secrets())
+        if (has(old.task->secrets(), block))
+            for (const auto& entry : stored.environment().secrets())
+                if (entry.name().starts_with("secret." + block.name() + "."))
+                    secrets[entry.name()] = entry.value();
+    add_secrets(next.env, *next.task, std::move(secrets));
+
+    TemplateTask files;
+    files.alloc_dir = old.dir.path();
+    files.name = old.task->name();
+    files.host_path = [env = with_relative_dirs(old.env)](const std::string& text) {
+        return interpolate(text, env);
+    };
+    for (const auto& block : next.task->templates())
+        if (block.envvars() && has(old.task->templates(), block))
+            if (const auto variables = template_environment(block, files))
+                for (const auto& [name, value] : *variables) next.env.env[name] = value;
+}
+
+}  // namespace
+
+void prefetch_task(const TaskRunner::Deps& deps, const TaskPrefetch& prefetch, const Done<void>& done) {
+    auto made = prefetch_context(deps, prefetch.replacement, prefetch.task);
+    if (!made) return done(std::move(made).error());
+    const auto context = std::make_shared<TaskContext>(std::move(*made));
+    if (const auto old = prefetch_context(deps, prefetch.previous, prefetch.task))
+        inherit_runtime_variables(deps.tokens->secrets(), *old, *context);
+    // The driver's events go to the running task.
+    auto& config = context->config;
+    config.alloc_id = prefetch.replacement->previous_allocation();
+    config.id = fmt::format("{}/{}/prefetch-{}", config.alloc_id, prefetch.task, prefetch.replacement->id());
+    config.alloc_dir.clear();
+
+    const auto driver = deps.driver(context->task->driver());
+    auto keys =
+        std::make_shared<const model::MapValue>(model::prefetch_config(*context->task, *context->node));
+    if (!driver || keys->fields().empty())
+        return done(make_error(Code::Unavailable, "driver {:?} is not ready", context->task->driver()));
+    (*driver)->decode_config(
+        std::move(keys), [context] { return hcl_variables(context->env); },
+        [context, plugin = *driver, done](Result<std::string> decoded) {
+            const bool unresolved =
+                decoded ? decoded->find("${") != std::string::npos : !plugin_lost(decoded.error());
+            if (unresolved && model::has_runtime_variables(*context->task))
+                return done(make_error(Code::Unimplemented,
+                                       "its name or credentials use a variable that is not known earlier"));
+            if (!decoded) return done(std::move(decoded).error());
+            context->config.msgpack_driver_config = std::move(*decoded);
+            plugin->prefetch_task(std::move(context->config), done);
+        });
+}
+
+}  // namespace drover::agent
