@@ -125,6 +125,14 @@ drover_room(NAME cli_provision ROOM cli PCH FULL
   LIBS drover_cli drover_agent_consul drover_agent_vault)
 target_link_libraries(drover_cli PUBLIC drover_cli_provision)
 
+# Imports Nomad's snapshots.
+drover_room(NAME cli_import ROOM cli PCH SERVER
+  SRCS
+    migrate/migrate_snapshot.cpp
+  DEPS base proto jobspec
+  LIBS drover_cli drover_daemon_config drover_migrate_snapshot)
+target_link_libraries(drover_cli PUBLIC drover_cli_import)
+
 if(TARGET drover_agent AND TARGET drover_server-lite)
   add_executable(drover main.cpp)
   set(revision_header ${CMAKE_CURRENT_BINARY_DIR}/revision/revision.h)

@@ -42,6 +42,7 @@ std::vector<Command> job_version_commands();
 std::vector<Command> keyring_commands();
 std::vector<Command> login_commands();
 std::vector<Command> man_page_commands();
+std::vector<Command> migrate_snapshot_commands();
 std::vector<Command> misc_commands();
 std::vector<Command> monitor_commands();
 std::vector<Command> namespace_commands();
@@ -112,6 +113,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     keyring_commands,
     login_commands,
     man_page_commands,
+    migrate_snapshot_commands,
     misc_commands,
     monitor_commands,
     namespace_commands,

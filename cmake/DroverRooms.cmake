@@ -29,7 +29,8 @@ set(DROVER_COLD_TARGETS
   drover-device-amd drover-device-nvidia drover-device-pci drover-driver-qemu drover_agent_artifacts drover_agent_consul
   drover_agent_csi drover_agent_integrations drover_agent_network drover_agent_remote drover_agent_services
   drover_agent_templates drover_agent_vault drover_agent_volumes drover_cli drover_daemon drover_daemon_config
-  drover_doctor drover_fingerprint drover_sdk_testing drover_server_backup drover_server_keyring drover_server_membership)
+  drover_doctor drover_fingerprint drover_sdk_testing drover_server_backup drover_server_keyring drover_server_membership
+  drover_cli_import drover_migrate_snapshot)
 
 # The precompiled headers. STD for pure rooms; FULL adds Asio, protobuf and the model's messages; SERVER adds the
 # server's state. The generated code has its own: FULL contains what is made there.

@@ -28,7 +28,8 @@ Result<migrate::ApiData> query_nomad(api::Client& client) {
     DROVER_TRY(const auto namespaces, get_list<model::Namespace>(client, "/v1/namespaces"));
     std::set<std::string> seen;
     for (const auto& one : namespaces) {
-        auto claims = get_list<model::HostVolumeClaim>(client, "/v1/volumes/claims", {{"namespace", one.name()}});
+        auto claims =
+            get_list<model::HostVolumeClaim>(client, "/v1/volumes/claims", {{"namespace", one.name()}});
         if (!claims && claims.error().code() == Code::NotFound) break;  // Nomad 1.9 has no sticky volumes
         if (!claims) return claims.error();
         for (const auto& claim : *claims)
@@ -71,7 +72,8 @@ Result<migrate::NamedConfig> load_nomad_config(const std::string& path, migrate:
     check_plugin_blocks(config, files, findings);
     std::ranges::move(protection_problems(config, switches), std::back_inserter(findings.errors));
     if (const auto idle = jobspec::idle_keys(config, false); !idle.empty())
-        findings.warnings.push_back(fmt::format("these keys have no effect in drover: {}.", join(idle, ", ")));
+        findings.warnings.push_back(
+            fmt::format("these keys have no effect in drover: {}.", join(idle, ", ")));
     for (const auto& error : findings.errors) report.risks.insert(path + ": " + error);
     for (const auto& warning : findings.warnings) report.notes.insert(path + ": " + warning);
     return migrate::NamedConfig{path, std::move(config)};
@@ -103,19 +105,22 @@ int check_migration(Invocation& in) {
     std::vector<migrate::NamedConfig> configs;
     for (const auto& path : in.list("config")) {
         auto config = load_nomad_config(path, report);
-        if (!config) return fail(in, "Error loading configuration from {}: {}", path, config.error().message());
+        if (!config)
+            return fail(in, "Error loading configuration from {}: {}", path, config.error().message());
         configs.push_back(std::move(*config));
     }
     migrate::run_preflight(imported->state, configs, report);
     print_import(in, *imported);
-    in.io.line(report.safe() ? "The move is safe. Next, run: drover migrate state"
-                             : "The move is not safe. Resolve the findings, save a new snapshot and check again.");
+    in.io.line(report.safe()
+                   ? "The move is safe. Next, run: drover migrate state"
+                   : "The move is not safe. Resolve the findings, save a new snapshot and check again.");
     return report.safe() ? kExitOk : kExitUnsafe;
 }
 
 int import_server_state(Invocation& in) {
     const auto dir = in.text("data-dir");
-    if (in.text("snapshot").empty() || dir.empty()) return usage_error(in, "-snapshot and -data-dir are required");
+    if (in.text("snapshot").empty() || dir.empty())
+        return usage_error(in, "-snapshot and -data-dir are required");
     agentconfig::AgentConfig target;
     target.set_data_dir(dir);
     target.mutable_server()->set_enabled(true);
@@ -130,8 +135,9 @@ int import_server_state(Invocation& in) {
     if (!written) return fail(in, "Error writing the state: {}", written.error().message());
     in.io.line(*written ? fmt::format("Wrote the state to {}.", dir)
                         : fmt::format("{} already holds this snapshot, and was not changed.", dir));
-    in.io.line("Once Nomad's servers have stopped, start one drover server with this data_dir, and then the\n"
-               "others with empty ones. The cluster starts on hold; see: drover migrate status");
+    in.io.line(
+        "Once Nomad's servers have stopped, start one drover server with this data_dir, and then the\n"
+        "others with empty ones. The cluster starts on hold; see: drover migrate status");
     return kExitOk;
 }
 
@@ -147,14 +153,17 @@ std::vector<Command> migrate_snapshot_commands() {
                         "settings put the move at risk. Changes nothing, and contacts Nomad only if -address "
                         "is given. Exits with 0 if the move is safe, 2 if it is not, and 1 on an error.",
          .flags = {snapshot,
-                   {"config", kList, "The configuration file or directory of one Nomad agent. Give one for each kind of server and client."}},
+                   {"config", kList,
+                    "The configuration file or directory of one Nomad agent. Give one for each kind of "
+                    "server and client."}},
          .run = check_migration},
         {.name = "migrate state",
          .synopsis = "Imports a Nomad snapshot into a new data directory",
          .usage = "[options]",
-         .description = "Writes the data directory of the first drover server; the others start empty and "
-                        "join it. If -address is given, also reads sticky volume claims and autopilot settings "
-                        "from Nomad's API, with a management token. Safe to interrupt and repeat.",
+         .description =
+             "Writes the data directory of the first drover server; the others start empty and "
+             "join it. If -address is given, also reads sticky volume claims and autopilot settings "
+             "from Nomad's API, with a management token. Safe to interrupt and repeat.",
          .flags = {snapshot,
                    {"data-dir", kText, "The first server's data_dir, which must not be Nomad's. Required."},
                    {"force", kBool, "Import even if the report lists data that would be lost."}},

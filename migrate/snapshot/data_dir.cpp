@@ -61,9 +61,10 @@ Result<UniqueFd> lock_data_dir(const std::string& dir) {
     struct stat info {};
     if (!fd || ::fstat(fd.get(), &info) != 0) return Error::from_errno("open " + dir);
     if (info.st_uid != ::geteuid())
-        return make_error(Code::FailedPrecondition,
-                          "{} belongs to user {}, who could not read the state: run this command as that user",
-                          dir, info.st_uid);
+        return make_error(
+            Code::FailedPrecondition,
+            "{} belongs to user {}, who could not read the state: run this command as that user", dir,
+            info.st_uid);
     if (::flock(fd.get(), LOCK_EX | LOCK_NB) != 0)
         return make_error(Code::FailedPrecondition, "{} is in use by another process", dir);
     return fd;
@@ -80,8 +81,9 @@ Result<bool> write_data_dir(const Import& imported, const std::string& data_dir)
             return make_error(Code::FailedPrecondition,
                               "{} is in use: it holds a server's state. Choose an empty directory", target);
         if (*source != imported.snapshot.sha256)
-            return make_error(Code::FailedPrecondition,
-                              "{} holds the import of another snapshot. Remove it, or choose an empty directory", target);
+            return make_error(
+                Code::FailedPrecondition,
+                "{} holds the import of another snapshot. Remove it, or choose an empty directory", target);
         DROVER_CHECK(fsync_dir(data_dir));
         return false;
     }

@@ -4,7 +4,7 @@
 
 #include <fcntl.h>
 
-#include "acl/policy.h"
+#include "acl/policy_parser.h"
 #include "base/fd.h"
 #include "base/strings.h"
 #include "base/uuid.h"
@@ -176,39 +176,59 @@ Status Importer::add_scaling_events(const Record& record) {
 }
 
 Status Importer::add(int type, Record& record) {
-    using enum RecordType;
-    if (!record.is_object()) return make_error(Code::DataLoss, "expected a map, found {}", record.type_name());
+    if (!record.is_object())
+        return make_error(Code::DataLoss, "expected a map, found {}", record.type_name());
     switch (static_cast<RecordType>(type)) {
-        case Node: return add_row<server::Nodes>(record);
-        case Job: return add_job<server::Jobs>(record);
-        case JobVersion: return add_job<server::Versions>(record);
-        case JobSummary: return add_row<server::Summaries>(record);
-        case Submission: return add_row<server::Submissions>(record);
-        case Evaluation: return add_row<server::Evals>(record);
-        case Allocation: return add_alloc(record);
-        case Deployment: return add_row<server::Deployments>(record);
-        case PeriodicLaunch: return add_launch(record);
-        case ScalingEvents: return add_scaling_events(record);
-        case Policy: return add_policy(record);
-        case Token: return add_row<server::AccessTokens>(record);
-        case Role: return add_row<server::AccessRoles>(record);
-        case AuthMethod: return add_row<server::AuthMethods>(record);
-        case BindingRule: return add_row<server::BindingRules>(record);
-        case SchedulerConfig: return add_row<server::Config>(record);
-        case Service: return add_row<server::ServiceRegistrations>(record);
-        case NodePool: return add_row<server::NodePools>(record);
-        case Namespace: return add_row<server::Namespaces>(record);
-        case HostVolume: return add_row<server::Volumes>(record);
-        case CsiVolume:
+        case RecordType::Node:
+            return add_row<server::Nodes>(record);
+        case RecordType::Job:
+            return add_job<server::Jobs>(record);
+        case RecordType::JobVersion:
+            return add_job<server::Versions>(record);
+        case RecordType::JobSummary:
+            return add_row<server::Summaries>(record);
+        case RecordType::Submission:
+            return add_row<server::Submissions>(record);
+        case RecordType::Evaluation:
+            return add_row<server::Evals>(record);
+        case RecordType::Allocation:
+            return add_alloc(record);
+        case RecordType::Deployment:
+            return add_row<server::Deployments>(record);
+        case RecordType::PeriodicLaunch:
+            return add_launch(record);
+        case RecordType::ScalingEvents:
+            return add_scaling_events(record);
+        case RecordType::Policy:
+            return add_policy(record);
+        case RecordType::Token:
+            return add_row<server::AccessTokens>(record);
+        case RecordType::Role:
+            return add_row<server::AccessRoles>(record);
+        case RecordType::AuthMethod:
+            return add_row<server::AuthMethods>(record);
+        case RecordType::BindingRule:
+            return add_row<server::BindingRules>(record);
+        case RecordType::SchedulerConfig:
+            return add_row<server::Config>(record);
+        case RecordType::Service:
+            return add_row<server::ServiceRegistrations>(record);
+        case RecordType::NodePool:
+            return add_row<server::NodePools>(record);
+        case RecordType::Namespace:
+            return add_row<server::Namespaces>(record);
+        case RecordType::HostVolume:
+            return add_row<server::Volumes>(record);
+        case RecordType::CsiVolume:
             csi_volumes_.push_back(std::move(record));
             return {};
-        case Variable:
+        case RecordType::Variable:
             variables_.push_back(std::move(record));
             return {};
-        case RootKey:
+        case RecordType::RootKey:
             root_keys_.push_back(std::move(record));
             return {};
-        case TableIndex:
+        case RecordType::TableIndex:
             // Without this index, anyone could bootstrap ACLs again.
             if (string_member(record, "Key") == "acl_token_bootstrap") {
                 cmd::AccessBootstrap bootstrap;
@@ -216,24 +236,26 @@ Status Importer::add(int type, Record& record) {
                 import_.put<server::AccessBootstrap>(std::move(bootstrap));
             }
             return {};
-        case VaultAccessor:
-        case ConsulAccessor:
+        case RecordType::VaultAccessor:
+        case RecordType::ConsulAccessor:
             import_.report.losses.insert(
-                "The Vault or Consul tokens that Nomad's servers issued. Switch the jobs to workload identities first.");
+                "The Vault or Consul tokens that Nomad's servers issued. Switch the jobs to workload "
+                "identities first.");
             return {};
-        case RootKeyMetadata:
+        case RecordType::RootKeyMetadata:
             return Error(Code::FailedPrecondition,
                          "Nomad before 1.9 keeps root keys outside the snapshot: upgrade Nomad first");
-        case ScalingPolicy:  // part of its job
-        case CsiPlugin:      // derived from the nodes
-        case VariableUsage:  // derived from the variables
-        case ClusterId:      // see finish()
-        case TimeTable:      // obsolete
-        case EventSink:      // obsolete
+        case RecordType::ScalingPolicy:  // part of its job
+        case RecordType::CsiPlugin:      // derived from the nodes
+        case RecordType::VariableUsage:  // derived from the variables
+        case RecordType::ClusterId:      // see finish()
+        case RecordType::TimeTable:      // obsolete
+        case RecordType::EventSink:      // obsolete
             return {};
     }
     if (is_zero(record)) return {};
-    return Error(Code::Unimplemented, "unknown record type: the snapshot is from Nomad Enterprise, or needs a newer drover");
+    return Error(Code::Unimplemented,
+                 "unknown record type: the snapshot is from Nomad Enterprise, or needs a newer drover");
 }
 
 Result<Import> Importer::finish(SnapshotId snapshot, const std::optional<ApiData>& api, int64_t now) {
@@ -254,7 +276,8 @@ Result<Import> Importer::finish(SnapshotId snapshot, const std::optional<ApiData
         import_.put<server::Autopilot>(api->autopilot);
     else
         import_.report.notes.insert(
-            "Autopilot will use the configuration file's settings. To keep those set through the API, pass -address.");
+            "Autopilot will use the configuration file's settings. To keep those set through the API, pass "
+            "-address.");
 
     server::Changes changes;
     server::StateWriter writer(state, state.index, now, changes);

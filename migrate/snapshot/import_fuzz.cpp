@@ -7,8 +7,8 @@
 #include <sstream>
 
 #include "base/files.h"
-#include "migrate/snapshot/preflight.h"
 #include "migrate/snapshot/import.h"
+#include "migrate/snapshot/preflight.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using namespace drover;

@@ -61,8 +61,9 @@ class Preflight {
         state_.allocs.each([&](std::string_view, const server::AllocPtr& record) { check_alloc(*record); });
         state_.variables.each([&](std::string_view, const auto& variable) {
             const auto& meta = variable->meta();
-            time_limit(fmt::format("The lock on {:?} in namespace {:?} expires", meta.path(), meta.namespace_()),
-                       meta.lock().ttl(), "Release it, or raise its TTL.");
+            time_limit(
+                fmt::format("The lock on {:?} in namespace {:?} expires", meta.path(), meta.namespace_()),
+                meta.lock().ttl(), "Release it, or raise its TTL.");
         });
         bool has_server = false, has_client = false;
         for (const auto& [path, config] : configs) {
@@ -76,7 +77,8 @@ class Preflight {
             report_.notes.insert("No client configuration was checked. Pass one with -config.");
             check_templates(kDefaultTemplateRetryNs);
         }
-        report_.notes.insert("Stopping Nomad must end only its agent. With systemd, its unit needs KillMode=process.");
+        report_.notes.insert(
+            "Stopping Nomad must end only its agent. With systemd, its unit needs KillMode=process.");
     }
 
  private:
@@ -101,51 +103,62 @@ class Preflight {
         if (record.brief.client_terminal || !group) return;
         const auto job = job_label(*record.job);
         const auto reason = restart_reason(state_, record, *group);
-        for (const int64_t ns : {group->disconnect().stop_on_client_after(), group->stop_after_client_disconnect()})
-            time_limit(fmt::format("{}: group {:?} stops", job, group->name()), ns, "Raise or remove stop_on_client_after.");
+        for (const int64_t ns :
+             {group->disconnect().stop_on_client_after(), group->stop_after_client_disconnect()})
+            time_limit(fmt::format("{}: group {:?} stops", job, group->name()), ns,
+                       "Raise or remove stop_on_client_after.");
         const auto in_consul = [](const model::Service& service) { return service.provider() == "consul"; };
         uses_consul_ |= std::ranges::any_of(group->services(), in_consul);
         const auto& states = record.alloc->task_states();
         for (const auto& task : group->tasks()) {
-            if (states.contains(task.name()) && states.at(task.name()).state() == model::kTaskStateDead) continue;
+            if (states.contains(task.name()) && states.at(task.name()).state() == model::kTaskStateDead)
+                continue;
             if (!reason.empty())
                 report_.restarts.insert(fmt::format("{}: task {:?} of allocation {} on node {:?}: {}.", job,
-                                                    task.name(), short_id(record.brief.id), record.alloc->node_name(), reason));
+                                                    task.name(), short_id(record.brief.id),
+                                                    record.alloc->node_name(), reason));
             uses_consul_ |= std::ranges::any_of(task.services(), in_consul);
             if (std::ranges::any_of(task.templates(), reads_from_servers)) template_jobs_.insert(job);
             for (const auto& identity : task.identities())  // Nomad renews them at about half their TTL
                 if (identity.file() || identity.env())
-                    time_limit(fmt::format("{}: identity {:?} can expire", job, identity.name()), identity.ttl() / 2, "Raise its ttl.");
+                    time_limit(fmt::format("{}: identity {:?} can expire", job, identity.name()),
+                               identity.ttl() / 2, "Raise its ttl.");
         }
     }
 
     void check_templates(int64_t retry_ns) {
         for (const auto& job : template_jobs_)
-            time_limit(job + ": templates that read variables or services fail their task", retry_ns,
-                       "Set client.template.nomad_retry.attempts = 0 in Nomad, and pass that file with -config.");
+            time_limit(
+                job + ": templates that read variables or services fail their task", retry_ns,
+                "Set client.template.nomad_retry.attempts = 0 in Nomad, and pass that file with -config.");
     }
 
     void check_server(const std::string& path, const agentconfig::AgentConfig& config) {
         if (!state_.access_tokens.empty() && !config.acl().enabled())
             report_.risks.insert(path + ": the cluster has ACL tokens, but acl.enabled is not set.");
         if (!regions_.empty() && !regions_.contains(config.region()))
-            report_.risks.insert(fmt::format("{}: region is {:?}, but the jobs are in {:?}.", path, config.region(), *regions_.begin()));
+            report_.risks.insert(fmt::format("{}: region is {:?}, but the jobs are in {:?}.", path,
+                                             config.region(), *regions_.begin()));
         if (config.server().log().engine() == "etcd")
             report_.risks.insert(path + ": the import writes a Raft log. Switch to etcd after the move.");
         if (!config.server().authoritative_region().empty())
             report_.notes.insert(path + ": drover cannot federate with regions that still run Nomad.");
         if (config.leave_on_interrupt() || config.leave_on_terminate())
-            report_.risks.insert(path + ": a stopping server leaves Nomad's cluster, which hinders going back. "
-                                        "Remove leave_on_interrupt and leave_on_terminate, and restart Nomad.");
+            report_.risks.insert(path +
+                                 ": a stopping server leaves Nomad's cluster, which hinders going back. "
+                                 "Remove leave_on_interrupt and leave_on_terminate, and restart Nomad.");
     }
 
     void check_client(const std::string& path, const agentconfig::AgentConfig& config) {
-        if (config.client().has_drain_on_shutdown() && (config.leave_on_interrupt() || config.leave_on_terminate()))
-            report_.risks.insert(path + ": drain_on_shutdown stops the tasks when the agent stops. Remove it, "
-                                        "end Nomad's agent with SIGKILL, and start it again.");
+        if (config.client().has_drain_on_shutdown() &&
+            (config.leave_on_interrupt() || config.leave_on_terminate()))
+            report_.risks.insert(path +
+                                 ": drain_on_shutdown stops the tasks when the agent stops. Remove it, "
+                                 "end Nomad's agent with SIGKILL, and start it again.");
         if (uses_consul_ && config.consul().empty())
-            report_.risks.insert(path + ": jobs register services in Consul, which drover uses only if it is "
-                                        "configured. Add a consul block.");
+            report_.risks.insert(path +
+                                 ": jobs register services in Consul, which drover uses only if it is "
+                                 "configured. Add a consul block.");
         check_templates(retry_duration(config.client().template_().nomad_retry()));
     }
 

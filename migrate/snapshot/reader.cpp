@@ -43,8 +43,8 @@ Result<cmd::BackupMeta> read_nomad_meta(server::ArchiveReader& archive) {
     if (meta.drover_format() != 0)
         return archive.damaged("this is a snapshot of drover: use `drover operator snapshot restore`");
     if (meta.version() != 1)
-        return archive.damaged(
-            fmt::format("the snapshot has schema version {}, expected 1: use a newer drover", meta.version()));
+        return archive.damaged(fmt::format(
+            "the snapshot has schema version {}, expected 1: use a newer drover", meta.version()));
     if (meta.index() == 0 || meta.index() > INT64_MAX / 2)
         return archive.damaged(fmt::format("meta.json: {} is not a valid log index", meta.index()));
     return meta;
@@ -71,8 +71,9 @@ Result<SnapshotId> read_nomad_snapshot(int fd, const std::string& file, const Re
     std::map<std::string, std::string> sums = {{"meta.json", archive.sum()}};
     DROVER_CHECK(archive.next("state.bin"));
     if (archive.size() > kSnapshotBytesMax)
-        return archive.damaged(fmt::format("state.bin has {} bytes, and the limit is {}: run `nomad system gc`",
-                                           archive.size(), kSnapshotBytesMax));
+        return archive.damaged(
+            fmt::format("state.bin has {} bytes, and the limit is {}: run `nomad system gc`", archive.size(),
+                        kSnapshotBytesMax));
     RecordBuffer buffer(archive);
     std::istream stream(&buffer);
     auto status = read_nomad_records(stream, [&](int type, Record& record) {

@@ -97,7 +97,8 @@ Result<std::string> reencrypt_items(const std::string& data, const cmd::StoredVa
 Status import_root_keys(std::vector<Record>& records, const std::optional<ApiData>& api, Import& to) {
     const auto published = published_keys(api ? api->jwks : "{}");
     for (auto& record : records)
-        DROVER_CHECK(import_root_key(record, published, to).context("root key " + string_member(record, "KeyID")));
+        DROVER_CHECK(
+            import_root_key(record, published, to).context("root key " + string_member(record, "KeyID")));
     const auto active = to.state.active_root_key();
     if (!active || !to.state.signing_keys.get(active->key_id()))
         return Error(Code::FailedPrecondition,

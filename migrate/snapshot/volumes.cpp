@@ -38,7 +38,8 @@ void add_csi_attachment(const server::State& state, const Record& claim, model::
     attachment.set_node_id(node_id);
     attachment.set_external_node_id(valid_utf8(string_member(claim, "ExternalNodeID")));
     attachment.set_by_controller(volume.controller_required());
-    if (const auto node = state.node(node_id); node && node->csi_node_plugins().contains(volume.plugin_id())) {
+    if (const auto node = state.node(node_id);
+        node && node->csi_node_plugins().contains(volume.plugin_id())) {
         const auto& plugin = node->csi_node_plugins().at(volume.plugin_id());
         attachment.set_external_node_id(plugin.node_info().id());
         attachment.set_by_controller(plugin.requires_controller_plugin());
@@ -131,10 +132,12 @@ void import_group_claims(const model::HostVolumeClaim& group, const std::optiona
     auto claims = claims_of_allocs(to.state, group);
     if (api)
         merge_api_claims(to.state, group, *api, claims);
-    else if (to.state.volumes.count_in(server::Volumes::ByName, server::pair_key(group.namespace_(), group.volume_name())) > 0)
-        to.report.losses.insert(fmt::format(
-            "The sticky volume claims of job {:?} in namespace {:?}, which only Nomad's API has. Pass -address.",
-            group.job_id(), group.namespace_()));
+    else if (to.state.volumes.count_in(server::Volumes::ByName,
+                                       server::pair_key(group.namespace_(), group.volume_name())) > 0)
+        to.report.losses.insert(
+            fmt::format("The sticky volume claims of job {:?} in namespace {:?}, which only Nomad's API has. "
+                        "Pass -address.",
+                        group.job_id(), group.namespace_()));
     for (auto& [name, claim] : claims) {
         if (claim.id().empty()) claim.set_id(new_uuid());
         claim.set_alloc_name(name);
@@ -158,7 +161,8 @@ Status import_csi_volume(Record& record, Import& to) {
         record.erase(derived);
     model::CSIVolume volume;
     DROVER_CHECK(fill_message(record, volume, &to.lost_fields));
-    for (const auto& claim : claims) add_csi_claim(to.state.alloc(string_member(claim, "AllocationID")), volume);
+    for (const auto& claim : claims)
+        add_csi_claim(to.state.alloc(string_member(claim, "AllocationID")), volume);
     for (const auto& claim : claims) add_csi_attachment(to.state, claim, volume);
     volume.clear_controller_required();
     to.put<server::CsiVolumes>(std::move(volume));
@@ -173,7 +177,8 @@ void assign_volumes(Import& to) {
         for (const auto& [block, request] : volume_requests(*record))
             if (const auto used = volume_in_use(before, record->brief, request))
                 (*alloc.mutable_volumes())[block] = *used;
-        to.state.allocs.put(std::make_shared<server::AllocRecord>(server::packed_alloc(alloc), record->job, false));
+        to.state.allocs.put(
+            std::make_shared<server::AllocRecord>(server::packed_alloc(alloc), record->job, false));
     });
     before.nodes.each([&](std::string_view, const server::NodePtr& stored) {
         auto node = *stored;
