@@ -71,7 +71,7 @@ set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "containernetworking-plugins, iptables, passwd, runc, tzdata")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "ca-certificates, containernetworking-plugins, iptables, passwd, runc, skopeo, tzdata")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "docker.io, git, default-jre-headless, pci.ids, qemu-system-x86")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 file(GLOB CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/packaging/debian/*)
