@@ -20,6 +20,14 @@ drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS d
     oci/task_bundle.cpp
     oci/task_files.cpp
 )
+drover_room(NAME drivers_container ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_oci
+  SRCS
+    container/container_devices.cpp
+    container/container_mounts.cpp
+    container/container_network.cpp
+    container/container_spec.cpp
+    container/docker_config.cpp
+)
 add_subdirectory(images)
 add_subdirectory(mock)
 add_subdirectory(raw_exec)

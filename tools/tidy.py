@@ -36,7 +36,7 @@ AMBIENT = re.compile(r"(?<!runtime\.)(?<!runtime_\.)\b(unix_now|mono_now|new_uui
 CONFINED = ("agent/alloc/", "agent/allocdir/", "agent/artifacts/", "agent/logs/follow", "agent/node_service",
             "agent/remote/", "agent/task/", "agent/templates/", "agent/storage/volumes/disk",
             "agent/storage/volumes/volume_access",
-            "drivers/common/alloc_files", "drivers/common/command_path", "drivers/docker/container_",
+            "drivers/common/alloc_files", "drivers/common/command_path", "drivers/container/container_",
             "drivers/docker/log_collector", "drivers/exec/", "drivers/java/", "drivers/oci/bundle.",
             "drivers/oci/cdi_edits",
             "drivers/oci/container_driver", "drivers/oci/root_guards", "drivers/oci/task_bundle",

@@ -6,12 +6,8 @@ set_source_files_properties(pause_image.cpp PROPERTIES
   OBJECT_DEPENDS ${pause_file} COMPILE_DEFINITIONS DROVER_PAUSE_FILE="${pause_file}")
 
 drover_room(NAME drivers_docker ROOM drivers DEPS base cdi cgroup http plugin-sdk LIBS drover_drivers_common
-  drover_drivers_oci drover_drivers_registry
+  drover_drivers_container drover_drivers_registry
   SRCS
-    container_devices.cpp
-    container_mounts.cpp
-    container_spec.cpp
-    docker_config.cpp
     docker_driver.cpp
     docker_exec.cpp
     docker_network.cpp

@@ -13,7 +13,7 @@
 #include "cgroup/cgroup.h"
 #include "drover/signals.h"
 #include "drivers/common/limits.h"
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 #include "drover/process_task.h"
 
 namespace drover::drivers {

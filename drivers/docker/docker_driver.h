@@ -17,7 +17,7 @@
 #include <set>
 #include <string>
 
-#include "drivers/docker/docker_config.h"
+#include "drivers/container/docker_config.h"
 #include "drivers/docker/docker_task.h"
 #include "drivers/docker/docker_watch.h"
 #include "drivers/docker/image_store.h"

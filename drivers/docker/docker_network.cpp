@@ -12,7 +12,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 #include "drivers/docker/docker_driver.h"
 #include "drivers/docker/pause_image.h"
 
@@ -36,22 +36,6 @@ sdk::CreatedNetwork network_of(const ContainerInfo& info, const std::string& hos
 }
 
 }  // namespace
-
-std::string default_gateway(const std::string& routes) {
-    for (const std::string& line : split(routes, '\n')) {
-        char destination[9] = {}, mask[9] = {};
-        in_addr gateway{};
-        // Interface, destination, gateway, flags, references, use, metric, mask.
-        if (std::sscanf(line.c_str(), "%*s %8s %8x %*s %*s %*s %*s %8s", destination, &gateway.s_addr,
-                        mask) != 3)
-            continue;
-        char text[INET_ADDRSTRLEN];
-        const std::string_view all = "00000000";
-        if (destination == all && mask == all && gateway.s_addr != 0)
-            return ::inet_ntop(AF_INET, &gateway, text, sizeof text);
-    }
-    return "";
-}
 
 Result<std::string> DockerDriver::infra_image(Core& core, const DockerPluginConfig& plugin) {
     if (!plugin.infra_image.empty()) {

@@ -12,8 +12,8 @@
 #include "base/strings.h"
 #include "base/sys/proc.h"
 #include "cdi/registry.h"
-#include "drivers/docker/container_devices.h"
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_devices.h"
+#include "drivers/container/container_spec.h"
 #include "drivers/docker/docker_driver.h"
 #include "drover/resolv_conf.h"
 #include "plugin-sdk/process/memory_dir.h"
@@ -25,7 +25,6 @@ constexpr int32_t kHandleVersion = 1;
 constexpr char kRecordFile[] = "/record";
 constexpr char kPinnedMounts[] = "/mounts";
 constexpr char kNewVolumesFile[] = "/new-volumes";  // a name a line
-constexpr std::string_view kHostGateway = ":host-gateway";
 
 // For people who look at a stored handle; recovery needs the task's id only.
 struct HandleState {
@@ -54,8 +53,7 @@ bool may_pass(const std::string& message) {
 // use for it.
 Result<std::string> host_gateway(Engine& engine, const DockerTaskConfig& config,
                                  const std::string& network_container) {
-    const auto asks = [](const std::string& entry) { return ends_with(entry, kHostGateway); };
-    if (std::none_of(config.extra_hosts.begin(), config.extra_hosts.end(), asks)) return std::string();
+    if (!uses_host_gateway(config)) return std::string();
     DROVER_TRY(const ContainerInfo network, engine.inspect(network_container));
     DROVER_TRY(const std::string routes, read_file(fmt::format("/proc/{}/net/route", network.pid), 1 << 20));
     std::string gateway = default_gateway(routes);
@@ -68,11 +66,7 @@ Result<std::string> host_gateway(Engine& engine, const DockerTaskConfig& config,
 // A file that the namespace's owner would have written, were it not another container.
 Status write_network_files(const sdk::TaskConfig& task, const DockerTaskConfig& config,
                            const std::string& gateway, const std::string& dir, ContainerFacts& facts) {
-    sdk::DnsConfig dns = task.dns.value_or(sdk::DnsConfig());
-    if (!config.dns_servers.empty()) dns.servers = config.dns_servers;
-    if (!config.dns_search_domains.empty()) dns.searches = config.dns_search_domains;
-    if (!config.dns_options.empty()) dns.options = config.dns_options;
-    if (!(dns.servers.empty() && dns.searches.empty() && dns.options.empty())) {
+    if (const auto dns = container_dns(task, config)) {
         facts.resolv_conf = dir + "/resolv.conf";
         DROVER_CHECK(
             write_file(facts.resolv_conf, sdk::resolv_conf(dns, sdk::Loopback::Own).value_or(""), 0644));
@@ -81,14 +75,8 @@ Status write_network_files(const sdk::TaskConfig& task, const DockerTaskConfig& 
     if (task.network_isolation->hosts)
         hosts +=
             task.network_isolation->hosts->address + " " + task.network_isolation->hosts->hostname + "\n";
-    for (const std::string& entry : config.extra_hosts) {
-        size_t colon = entry.find(':');
-        if (colon == std::string::npos)
-            return make_error(Code::InvalidArgument, "extra_hosts: expected \"name:address\", found \"{}\"",
-                              entry);
-        const std::string address = entry.substr(colon) == kHostGateway ? gateway : entry.substr(colon + 1);
-        hosts += address + " " + entry.substr(0, colon) + "\n";
-    }
+    DROVER_TRY(const std::string extra, extra_hosts_lines(config, gateway));
+    hosts += extra;
     if (!hosts.empty()) {
         facts.hosts = dir + "/hosts";
         DROVER_CHECK(write_file(facts.hosts, "127.0.0.1 localhost\n::1 localhost\n" + hosts, 0644));

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "drivers/container/container_spec.h"
+
 namespace drover::drivers {
 
 const sdk::Schema<TaskRecord>& task_record_schema() {
@@ -32,14 +34,9 @@ std::optional<sdk::DriverNetwork> network_of(const sdk::TaskConfig& task, const 
                                              const ContainerInfo& info) {
     if (task.network_isolation || info.ip.empty()) return std::nullopt;
     const bool ipv6 = config.advertise_ipv6_address && !info.ipv6.empty();
-    sdk::DriverNetwork network{.port_map = {},
-                               .address = ipv6 ? info.ipv6 : info.ip,
-                               .auto_advertise = ipv6 || info.network != "bridge"};
-    for (const auto& [label, port] : config.port_map) network.port_map[label] = port;
-    for (const sdk::PortMapping& port : task.resources.ports)
-        if (std::find(config.ports.begin(), config.ports.end(), port.label) != config.ports.end())
-            network.port_map[port.label] = port.to > 0 ? port.to : port.host_port;
-    return network;
+    return sdk::DriverNetwork{.port_map = container_ports(task, config),
+                              .address = ipv6 ? info.ipv6 : info.ip,
+                              .auto_advertise = ipv6 || info.network != "bridge"};
 }
 
 void DockerTask::seen(const ContainerInfo& info) {

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "drivers/docker/docker_config.h"
+#include "drivers/container/docker_config.h"
 #include "drivers/docker/engine.h"
 #include "drover/config.h"
 #include "drover/driver.h"

@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/files.h"
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 #include "drivers/docker/docker_task.h"
 #include "drivers/docker/engine.h"
 #include "drivers/images/image_ref.h"

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 #include "drivers/docker/docker_driver.h"
 
 namespace drover::drivers {

@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 #include "drivers/common/json_read.h"
 
 namespace drover::drivers {

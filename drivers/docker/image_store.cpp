@@ -10,7 +10,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 #include "drivers/images/registry_auth.h"
 
 namespace drover::drivers {

@@ -14,7 +14,7 @@
 #include <set>
 #include <string>
 
-#include "drivers/docker/docker_config.h"
+#include "drivers/container/docker_config.h"
 #include "drivers/docker/engine.h"
 #include "drivers/images/image_ref.h"
 #include "drover/types.h"

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/result.h"
-#include "drivers/docker/docker_config.h"
+#include "drivers/container/docker_config.h"
 
 namespace drover::drivers {
 

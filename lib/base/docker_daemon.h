@@ -10,11 +10,13 @@ namespace drover {
 
 struct DaemonOption {
     std::string_view key;                           // a top-level key, or "block.key"
-    std::array<std::string_view, 4> portable = {};  // the values that work without a daemon
+    std::array<std::string_view, 8> portable = {};  // the values that work without a daemon
     std::string_view fallback = {};                 // the value in a block that omits the key
 };
 
 inline constexpr auto kDaemonOptions = std::to_array<DaemonOption>({
+    {"advertise_ipv6_address"},
+    {"interactive"},
     {"ipc_mode", {"host", "private"}},
     {"ipv4_address"},
     {"ipv6_address"},
@@ -26,7 +28,11 @@ inline constexpr auto kDaemonOptions = std::to_array<DaemonOption>({
     {"network_mode", {"bridge", "default", "host", "none"}},
     {"pid_mode", {"host", "private"}},
     {"runtime", {"nvidia", "runc"}},
+    {"security_opt",
+     {"apparmor=unconfined", "label=disable", "no-new-privileges", "no-new-privileges:true",
+      "no-new-privileges=true", "seccomp:unconfined", "seccomp=unconfined"}},
     {"storage_opt"},
+    {"tty"},
     {"volume_driver"},
 });
 

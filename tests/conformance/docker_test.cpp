@@ -7,7 +7,7 @@
 #include <sstream>
 
 #include "base/clock.h"
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 #include "drivers/docker/engine.h"
 #include "tests/conformance/driver_fixture.h"
 

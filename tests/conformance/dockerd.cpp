@@ -7,7 +7,7 @@
 
 #include "base/launch.h"
 #include "base/strings.h"
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 #include "drivers/docker/engine.h"
 
 namespace drover::conformance {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "drivers/docker/docker_config.h"
+#include "drivers/container/docker_config.h"
 
 namespace drover::drivers {
 namespace {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// From a task's config to the body of the API's "create a container". Looks at the machine (files), makes
-// nothing, asks no daemon. Errors name the field of the job that is wrong.
+// Checks a task's config against the plugin's permissions, and converts it to the body of Docker's "create a
+// container" request. The docker driver sends that to the daemon; the oci driver carries it out itself.
+// Errors name the field of the job that is wrong.
 #pragma once
 #include <string>
 #include <vector>
@@ -10,7 +11,7 @@
 #include "base/result.h"
 #include "cdi/spec.h"
 #include "drivers/common/alloc_files.h"
-#include "drivers/docker/docker_config.h"
+#include "drivers/container/docker_config.h"
 #include "drover/types.h"
 
 namespace drover::drivers {
@@ -51,6 +52,15 @@ Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
 
 // The volumes with a name that HostConfig asks for; the daemon makes those that do not exist.
 std::vector<std::string> named_volumes(const nlohmann::json& host);
+
+// Returns the group's DNS settings with the task's overrides, or nothing if neither has any.
+std::optional<sdk::DnsConfig> container_dns(const sdk::TaskConfig& task, const DockerTaskConfig& config);
+// Returns true if `extra_hosts` contains the address "host-gateway".
+bool uses_host_gateway(const DockerTaskConfig& config);
+// Formats `extra_hosts` as lines of /etc/hosts.
+Result<std::string> extra_hosts_lines(const DockerTaskConfig& config, const std::string& gateway);
+// Returns the container's port for each label in `ports` and `port_map`.
+std::map<std::string, int32_t> container_ports(const sdk::TaskConfig& task, const DockerTaskConfig& config);
 
 // The gateway of a network namespace, from the text of its /proc/PID/net/route; empty: it has none.
 std::string default_gateway(const std::string& routes);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The config blocks of docker: the agent's plugin block and a task's. Names and defaults are those of Nomad's
-// driver.
+// The plugin and task configuration of the docker and oci drivers. Names and defaults are those of Nomad's
+// docker driver.
 #pragma once
 #include <map>
 #include <optional>
@@ -160,6 +160,7 @@ struct DockerPluginConfig {
     std::string infra_image;  // empty: a pause program of our own, put into an image when first needed
     std::chrono::nanoseconds infra_image_pull_timeout{std::chrono::minutes(5)};
     std::string state_dir;  // under a host that does not set DROVER_TASK_STATE_DIR
+    std::string driver = "docker";  // for error messages; not a config key
 
     DockerGc collection() const { return gc.value_or(DockerGc()); }
     DockerDangling dangling() const { return collection().dangling_containers.value_or(DockerDangling()); }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a container needs for its allocated devices besides their nodes: CDI edits, shared and locked memory.
 #pragma once
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 
 namespace drover::drivers {
 

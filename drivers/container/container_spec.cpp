@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 
 #include <nlohmann/json.hpp>
 
@@ -7,7 +7,7 @@
 #include "base/strings.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
-#include "drivers/docker/container_devices.h"
+#include "drivers/container/container_devices.h"
 #include "drivers/oci/capabilities.h"
 
 namespace drover::drivers {
@@ -78,13 +78,14 @@ Result<std::string> read_seccomp_file(const std::string& path) {
 }
 
 // Checks the options that reach the host unless the operator restricts them.
-Status check_host_access(const DockerTaskConfig& config, const DockerAllowedModes& allowed) {
-    const auto check = [](std::string_view list, const auto& patterns, const std::string& value) -> Status {
+Status check_host_access(const DockerTaskConfig& config, const DockerPluginConfig& plugin) {
+    const DockerAllowedModes& allowed = *plugin.allowed_modes;
+    const auto check = [&](std::string_view list, const auto& patterns, const std::string& value) -> Status {
         // "/dev/dri/*" must not match "/dev/dri/../sda".
         if (!patterns || (matches_any(*patterns, value) && value.find("..") == std::string::npos)) return {};
         return make_error(Code::PermissionDenied,
-                          "the agent's docker plugin does not allow {:?}: {} in allowed_modes is [{}]", value,
-                          list, join(*patterns, ", "));
+                          "the agent's {} plugin does not allow {:?}: {} in allowed_modes is [{}]",
+                          plugin.driver, value, list, join(*patterns, ", "));
     };
     if (!matches_any({"", "default", "bridge", "none"}, config.network_mode))
         DROVER_CHECK(check("network", allowed.network, config.network_mode));
@@ -96,11 +97,12 @@ Status check_host_access(const DockerTaskConfig& config, const DockerAllowedMode
 }
 
 Status add_privileges(const DockerTaskConfig& config, const DockerPluginConfig& plugin, json& host) {
-    if (plugin.allowed_modes) DROVER_CHECK(check_host_access(config, *plugin.allowed_modes));
+    if (plugin.allowed_modes) DROVER_CHECK(check_host_access(config, plugin));
     if (config.privileged) {
         if (!plugin.allow_privileged)
-            return Error(Code::PermissionDenied,
-                         "privileged: the agent's docker plugin does not allow it (allow_privileged)");
+            return make_error(Code::PermissionDenied,
+                              "privileged: the agent's {} plugin does not allow it (allow_privileged)",
+                              plugin.driver);
         host["Privileged"] = true;
     }
     // Every job is checked, also a privileged one, which then has all of them anyway.
@@ -145,9 +147,9 @@ Status add_namespaces(const DockerTaskConfig& config, const DockerPluginConfig& 
         const bool own = mode == "none" || mode == "private" || mode == "shareable";
         if (!own && !plugin.allow_privileged && !matches_any(wanted.allowed, mode))
             return Error(Code::PermissionDenied,
-                         fmt::format("{0}_mode: the agent's docker plugin does not allow \"{1}\" (allow_privileged, or "
+                         fmt::format("{0}_mode: the agent's {2} plugin does not allow \"{1}\" (allow_privileged, or "
                                      "{0} in allowed_modes)",
-                                     wanted.name, mode));
+                                     wanted.name, mode, plugin.driver));
         host[wanted.field] = mode;
     }
     if (!config.cgroupns.empty()) host["CgroupnsMode"] = config.cgroupns;
@@ -238,13 +240,10 @@ Status add_network(const sdk::TaskConfig& task, const DockerTaskConfig& config, 
     if (!shared) DROVER_CHECK(add_ports(task, config, body, host));
     if (!config.hostname.empty()) body["Hostname"] = config.hostname;
     if (!config.extra_hosts.empty()) host["ExtraHosts"] = config.extra_hosts;
-    const sdk::DnsConfig dns = task.dns.value_or(sdk::DnsConfig());
-    const auto& servers = config.dns_servers.empty() ? dns.servers : config.dns_servers;
-    const auto& searches = config.dns_search_domains.empty() ? dns.searches : config.dns_search_domains;
-    const auto& options = config.dns_options.empty() ? dns.options : config.dns_options;
-    if (!servers.empty()) host["Dns"] = servers;
-    if (!searches.empty()) host["DnsSearch"] = searches;
-    if (!options.empty()) host["DnsOptions"] = options;
+    const sdk::DnsConfig dns = container_dns(task, config).value_or(sdk::DnsConfig());
+    if (!dns.servers.empty()) host["Dns"] = dns.servers;
+    if (!dns.searches.empty()) host["DnsSearch"] = dns.searches;
+    if (!dns.options.empty()) host["DnsOptions"] = dns.options;
     if (shared || mode == "none") {
         if (config.mac_address.empty()) return {};
         return invalid(

@@ -11,7 +11,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "drivers/common/command_path.h"
-#include "drivers/docker/container_spec.h"
+#include "drivers/container/container_spec.h"
 #include "drivers/common/json_read.h"
 
 namespace drover::drivers {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "drivers/docker/container_devices.h"
+#include "drivers/container/container_devices.h"
 
 #include <algorithm>
 #include <filesystem>
