@@ -16,6 +16,7 @@ drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS d
     oci/cdi_edits.cpp
     oci/container_driver.cpp
     oci/root_guards.cpp
+    oci/runtime.cpp
     oci/seccomp.cpp
     oci/task_bundle.cpp
     oci/task_files.cpp
@@ -33,6 +34,7 @@ add_subdirectory(mock)
 add_subdirectory(raw_exec)
 add_subdirectory(exec)
 add_subdirectory(docker)
+add_subdirectory(oci/plugin)
 add_subdirectory(java)
 add_subdirectory(qemu)
 

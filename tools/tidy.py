@@ -38,7 +38,7 @@ CONFINED = ("agent/alloc/", "agent/allocdir/", "agent/artifacts/", "agent/logs/f
             "agent/storage/volumes/volume_access",
             "drivers/common/alloc_files", "drivers/common/command_path", "drivers/container/container_",
             "drivers/docker/log_collector", "drivers/exec/", "drivers/java/", "drivers/oci/bundle.",
-            "drivers/oci/cdi_edits",
+            "drivers/oci/cdi_edits", "drivers/oci/plugin/image_", "drivers/oci/runtime",
             "drivers/oci/container_driver", "drivers/oci/root_guards", "drivers/oci/task_bundle",
             "drivers/qemu/qemu_command", "drivers/qemu/qemu_image", "drivers/raw_exec/",
             "plugin-sdk/process/process_driver")

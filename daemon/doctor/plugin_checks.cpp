@@ -34,6 +34,9 @@ std::string driver_fix(const agent::DriverStatus& driver) {
         return "Run `apt install runc`, or correct the plugin's runtime. Start a container with "
                "`--privileged`.";
     if (driver.name == "java") return "Run `apt install runc default-jre-headless`.";
+    if (driver.name == "oci" && mentions(driver.description, "overlayfs"))
+        return "Put the data directory on a volume with ext4, XFS or Btrfs.";
+    if (driver.name == "oci") return "Run `apt install runc skopeo`.";
     if (driver.name == "qemu") return "Run `apt install qemu-system-x86`.";
     if (driver.name == "docker")
         return "Install and start Docker (`apt install docker.io`), or correct the plugin's endpoint.";

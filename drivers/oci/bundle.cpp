@@ -71,7 +71,8 @@ json all_mounts(const Bundle& bundle) {
     if (bundle.id_map)  // a sysfs belongs to the network namespace's owner
         out.push_back(bind_mount("/sys", "/sys", {"nosuid", "noexec", "nodev", "ro"}));
     else
-        out.push_back(mount("/sys", "sysfs", "sysfs", {"nosuid", "noexec", "nodev", "ro"}));
+        out.push_back(
+            mount("/sys", "sysfs", "sysfs", {"nosuid", "noexec", "nodev", bundle.privileged ? "rw" : "ro"}));
     for (const Overlay& overlay : bundle.overlays)
         out.push_back(mount(overlay.destination, "overlay", "overlay",
                             {"nosuid", "nodev", "lowerdir=" + overlay_path(overlay.lower),
@@ -89,12 +90,25 @@ json namespaces(const Bundle& bundle) {
     if (bundle.private_ipc) out.push_back({{"type", "ipc"}});
     if (bundle.id_map) out.push_back({{"type", "user"}});
     if (!bundle.hostname.empty()) out.push_back({{"type", "uts"}});
+    if (bundle.private_cgroups) out.push_back({{"type", "cgroup"}});
+    if (bundle.network) out.push_back({{"type", "network"}});
+    if (bundle.network && !bundle.network->empty()) out.back()["path"] = *bundle.network;
+    return out;
+}
+
+json resources(const cgroup::Limits& limits, json device_rules) {
+    json out = {{"devices", std::move(device_rules)}};
+    if (limits.memory_limit_bytes) out["memory"]["limit"] = *limits.memory_limit_bytes;
+    if (limits.cpu_shares) out["cpu"]["shares"] = *limits.cpu_shares;
+    if (limits.cpu_quota_us) out["cpu"]["quota"] = *limits.cpu_quota_us;
+    if (limits.cpu_period_us) out["cpu"]["period"] = *limits.cpu_period_us;
+    if (limits.pids_max) out["pids"]["limit"] = *limits.pids_max;
     return out;
 }
 
 json linux_part(const Bundle& bundle) {
     json devices = json::array();
-    json rules = json::array({{{"allow", false}, {"access", "rwm"}}});
+    json rules = json::array({{{"allow", bundle.privileged}, {"access", "rwm"}}});
     for (const Device& device : bundle.devices) {
         devices.push_back({{"path", device.path},
                            {"type", std::string(1, device.type)},
@@ -103,7 +117,7 @@ json linux_part(const Bundle& bundle) {
                            {"fileMode", device.mode},
                            {"uid", device.uid},
                            {"gid", device.gid}});
-        if (device.type == 'p' || device.access.empty()) continue;
+        if (bundle.privileged || device.type == 'p' || device.access.empty()) continue;
         rules.push_back({{"allow", true},
                          {"type", std::string(1, device.type)},
                          {"major", device.major},
@@ -112,13 +126,14 @@ json linux_part(const Bundle& bundle) {
     }
     json out = {{"namespaces", namespaces(bundle)},
                 {"devices", std::move(devices)},
-                {"resources", {{"devices", std::move(rules)}}},
-                // For volumes that want what the machine mounts later (host-to-task); nothing goes the other way.
-                {"rootfsPropagation", "rslave"},
+                {"resources", resources(bundle.visible_limits, std::move(rules))},
+                {"rootfsPropagation", bundle.root_propagation},
                 {"maskedPaths",
                  {"/proc/acpi", "/proc/asound", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/timer_list",
                   "/proc/timer_stats", "/proc/sched_debug", "/proc/scsi", "/sys/firmware"}},
                 {"readonlyPaths", {"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"}}};
+    if (bundle.privileged) out["maskedPaths"] = out["readonlyPaths"] = json::array();
+    if (!bundle.sysctls.empty()) out["sysctl"] = bundle.sysctls;
     for (const std::string& path : bundle.masked_paths) out["maskedPaths"].push_back(path);
     for (const std::string& path : bundle.readonly_paths) out["readonlyPaths"].push_back(path);
     if (!bundle.cgroup.empty()) out["cgroupsPath"] = "/" + bundle.cgroup;
@@ -160,8 +175,9 @@ size_t path_depth(const std::string& path) {
 std::string config_json(const Bundle& bundle) {
     json capabilities;
     capabilities["bounding"] = bundle.capabilities;
-    for (const char* set : {"effective", "inheritable", "permitted", "ambient"})
-        capabilities[set] = bundle.held_capabilities;
+    capabilities["effective"] = capabilities["permitted"] = bundle.held_capabilities;
+    if (bundle.ambient_capabilities)
+        capabilities["inheritable"] = capabilities["ambient"] = bundle.held_capabilities;
     json rlimits = json::array();
     for (const Rlimit& limit : bundle.rlimits)
         rlimits.push_back({{"type", limit.type}, {"soft", limit.soft}, {"hard", limit.hard}});

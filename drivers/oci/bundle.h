@@ -15,6 +15,7 @@
 #include "base/directory.h"
 #include "base/result.h"
 #include "cdi/spec.h"
+#include "cgroup/cgroup.h"
 
 namespace drover::drivers::oci {
 
@@ -64,8 +65,6 @@ struct IdMap {
     friend bool operator==(const IdMap&, const IdMap&) = default;
 };
 
-// The network is the one that the runtime is started in, so a bundle says nothing of it: from a user namespace the
-// runtime could join no other when it executes a second program.
 struct Bundle {
     // The root directory's path. With an id_map the runtime walks there as nobody of this machine.
     std::string root;
@@ -77,6 +76,13 @@ struct Bundle {
     std::vector<gid_t> groups;
     std::vector<std::string> capabilities;       // "CAP_CHOWN", ...: the bounding set
     std::vector<std::string> held_capabilities;  // those that the process starts with
+    bool ambient_capabilities = true;            // the held ones are also inheritable and ambient
+    bool privileged = false;                     // any device may be opened, and /proc and /sys are writable
+    // The path of a network namespace, or "" for a new one. By default the container stays in the runtime's,
+    // as it must with an id_map: from a user namespace, `runc exec` could join no other.
+    std::optional<std::string> network;
+    std::map<std::string, std::string> sysctls;
+    bool private_cgroups = false;  // a cgroup namespace
     bool private_pid = true;
     bool private_ipc = true;
     int64_t shm_bytes = 64 << 20;  // the size of a private /dev/shm
@@ -93,6 +99,10 @@ struct Bundle {
     std::string seccomp;          // OCI's linux.seccomp as JSON text; empty: unconfined
     std::optional<IdMap> id_map;  // a user namespace; needs private_pid and private_ipc
     std::string cgroup;           // "drover/x/container"; empty: the runtime's default
+    // The parent cgroup's memory, CPU and process limits, repeated for programs that size themselves by them.
+    cgroup::Limits visible_limits;
+    // "rslave" lets volumes receive the host's later mounts; "rshared" also lets them send their own.
+    std::string root_propagation = "rslave";
 };
 
 // The text of config.json.

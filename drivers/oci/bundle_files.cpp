@@ -4,6 +4,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "base/files.h"
@@ -12,6 +13,8 @@
 namespace drover::drivers::oci {
 
 Status write_config(const std::string& dir, const std::string& secret, const Bundle& bundle) {
+    if (std::ranges::count(bundle.hooks, "poststop", &cdi::Hook::stage) > 0)
+        DROVER_CHECK(write_file(join_path(dir, kPoststopMarker), ""));
     // Write a new file and rename it over the old one. If the plugin crashed during an earlier start of this
     // task, the OCI runtime that it launched may still be reading the old file.
     const std::string linked = join_path(dir, "config.json");
@@ -34,13 +37,17 @@ Status add_etc_file(const std::string& dir, const std::string& name, const std::
     return {};
 }
 
+bool is_on_overlayfs(std::string path) {
+    constexpr long kOverlayFs = 0x794c7630;
+    struct statfs info {};
+    while (::statfs((path + "/").c_str(), &info) != 0 && path.starts_with('/')) path.erase(path.rfind('/'));
+    return info.f_type == kOverlayFs;
+}
+
 // Overlay layers cannot be stored on overlayfs. Check that here, because the mount would only report "invalid
 // argument".
 Status check_layers(const std::string& dir) {
-    constexpr long kOverlayFs = 0x794c7630;
-    struct statfs info {};
-    if (::statfs(dir.c_str(), &info) != 0) return Error::from_errno(dir);
-    if (info.f_type != kOverlayFs) return {};
+    if (!is_on_overlayfs(dir)) return {};
     return make_error(
         Code::FailedPrecondition,
         "readonly_rootfs = false: cannot store overlay layers in {}, which is itself on overlayfs", dir);

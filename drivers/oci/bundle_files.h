@@ -6,6 +6,9 @@
 
 namespace drover::drivers::oci {
 
+// This file exists in the bundle if the container has poststop hooks.
+inline constexpr char kPoststopMarker[] = "poststop";
+
 // Writes the bundle's config.json. If the path `secret` is not empty, the content is written there instead,
 // and config.json becomes a symlink to it.
 Status write_config(const std::string& dir, const std::string& secret, const Bundle& bundle);
@@ -13,6 +16,8 @@ Status write_config(const std::string& dir, const std::string& secret, const Bun
 // Writes `text` to a file in `dir`, and adds a read-only mount of it at /etc/<name> in the container.
 Status add_etc_file(const std::string& dir, const std::string& name, const std::string& text, Bundle& bundle);
 
+// Checks an absolute path, or its nearest parent that exists.
+bool is_on_overlayfs(std::string path);
 // Fails if the directory's file system cannot hold overlay layers.
 Status check_layers(const std::string& dir);
 

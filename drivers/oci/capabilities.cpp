@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/oci/capabilities.h"
 
+#include <sys/prctl.h>
+
 #include <algorithm>
 #include <set>
 
@@ -9,21 +11,17 @@
 namespace drover::drivers::oci {
 namespace {
 
+// Indexed by the kernel's number.
+constexpr const char* kCapabilityNames[] = {
+    "chown", "dac_override", "dac_read_search", "fowner", "fsetid", "kill", "setgid", "setuid", "setpcap",
+    "linux_immutable", "net_bind_service", "net_broadcast", "net_admin", "net_raw", "ipc_lock", "ipc_owner",
+    "sys_module", "sys_rawio", "sys_chroot", "sys_ptrace", "sys_pacct", "sys_admin", "sys_boot", "sys_nice",
+    "sys_resource", "sys_time", "sys_tty_config", "mknod", "lease", "audit_write", "audit_control",
+    "setfcap", "mac_override", "mac_admin", "syslog", "wake_alarm", "block_suspend", "audit_read",
+    "perfmon", "bpf", "checkpoint_restore"};
+
 const std::set<std::string>& known_capabilities() {
-    static const std::set<std::string> names = {"audit_control",   "audit_read",   "audit_write",
-                                                "block_suspend",   "bpf",          "checkpoint_restore",
-                                                "chown",           "dac_override", "dac_read_search",
-                                                "fowner",          "fsetid",       "ipc_lock",
-                                                "ipc_owner",       "kill",         "lease",
-                                                "linux_immutable", "mac_admin",    "mac_override",
-                                                "mknod",           "net_admin",    "net_bind_service",
-                                                "net_broadcast",   "net_raw",      "perfmon",
-                                                "setfcap",         "setgid",       "setpcap",
-                                                "setuid",          "sys_admin",    "sys_boot",
-                                                "sys_chroot",      "sys_module",   "sys_nice",
-                                                "sys_pacct",       "sys_ptrace",   "sys_rawio",
-                                                "sys_resource",    "sys_time",     "sys_tty_config",
-                                                "syslog",          "wake_alarm"};
+    static const std::set<std::string> names(std::begin(kCapabilityNames), std::end(kCapabilityNames));
     return names;
 }
 
@@ -73,6 +71,14 @@ Result<std::vector<std::string>> task_capabilities(const std::vector<std::string
     std::vector<std::string> out;
     for (const std::string& name : result) out.push_back("CAP_" + to_upper(name));
     return out;
+}
+
+std::vector<std::string> available_capabilities() {
+    std::vector<std::string> names;
+    for (size_t number = 0; number < std::size(kCapabilityNames); ++number)
+        if (::prctl(PR_CAPBSET_READ, number, 0, 0, 0) == 1)
+            names.push_back("CAP_" + to_upper(kCapabilityNames[number]));
+    return names;
 }
 
 Result<std::vector<std::string>> non_root_capabilities(std::vector<std::string> capabilities,

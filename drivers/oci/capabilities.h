@@ -18,6 +18,9 @@ Result<std::vector<std::string>> task_capabilities(const std::vector<std::string
                                                    const std::vector<std::string>& add,
                                                    const std::vector<std::string>& drop);
 
+// Returns the "CAP_X" names in this process's bounding set.
+std::vector<std::string> available_capabilities();
+
 // The part of task_capabilities() that a non-root process holds: net_bind_service, and those in `add`.
 Result<std::vector<std::string>> non_root_capabilities(std::vector<std::string> capabilities,
                                                        const std::vector<std::string>& add);

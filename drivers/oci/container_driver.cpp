@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <nlohmann/json.hpp>
 
 #include "base/clock.h"
 #include "base/files.h"
@@ -15,7 +14,6 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
-#include "base/uuid.h"
 #include "cdi/registry.h"
 #include "cgroup/controllers.h"
 #include "drivers/common/command_path.h"
@@ -25,6 +23,7 @@
 #include "drivers/oci/bundle_files.h"
 #include "drivers/oci/cdi_edits.h"
 #include "drivers/oci/root_guards.h"
+#include "drivers/oci/runtime.h"
 #include "drivers/oci/seccomp.h"
 #include "drivers/oci/task_files.h"
 #include "drover/resolv_conf.h"
@@ -33,20 +32,9 @@
 namespace drover::drivers::oci {
 namespace {
 
-constexpr int64_t kRuntimeNs = 30 * kSecond;
-constexpr int64_t kExecEndsNs = 5 * kSecond;
 constexpr int64_t kTrialNs = kMinute;       // it may be a JVM on a machine that just booted
 constexpr char kPinnedSources[] = "image";  // in the bundle
 constexpr char kSetupLayers[] = "setup";
-constexpr char kPoststopMarker[] = "poststop";  // exists if the container has poststop hooks
-
-// The task's id in the letters a runtime takes; unique because each task has a runtime root of its own.
-std::string container_id(const std::string& task_id) {
-    std::string id = task_id;
-    for (char& c : id)
-        if (!std::isalnum(static_cast<unsigned char>(c)) && c != '-' && c != '_' && c != '.') c = '_';
-    return id;
-}
 
 // With a user namespace the runtime is nobody on this machine when it walks to the root.
 std::string walkable_root(const std::string& bundle_dir) {
@@ -56,10 +44,6 @@ std::string walkable_root(const std::string& bundle_dir) {
 // What every root has a place for, beside what it is made of. (The logs' place is in what is mounted at /alloc.)
 const std::vector<std::string> kMountPoints = {"/proc",       "/dev",   "/sys",     "/run", "/alloc",
                                                "/alloc/logs", "/local", "/secrets", "/tmp"};
-
-// runc waits for the kernel and for its child, but for a few milliseconds: threads that wait with it cost more than
-// they do. Tasks do not see it, their environment is their own.
-constexpr char kRuntimeThreads[] = "GOMAXPROCS=1";
 
 // The runtime would make a missing one, in the root that all tasks share.
 Status check_work_dir(const std::string& work_dir, const std::vector<ViewEntry>& view) {
@@ -114,11 +98,6 @@ std::string shared_root(const std::string& roots, const HostView& view) {
         text += fmt::format("\n{}\t{}", link.destination, link.target);
     return fmt::format("{}/{:016x}", roots, fnv64(text.data(), text.size()));
 }
-
-// What the runtime's processes take, which start in the task's group: it may not have less until they are gone. With
-// cgroup v2 the copy in memory that runc runs itself from counts as well: 14.5 MB for one of its processes, and 16 MB
-// were not enough.
-int64_t runtime_memory_bytes() { return (cgroup::mounted().version == cgroup::Version::V2 ? 24 : 16) << 20; }
 
 std::string hosts_file(const sdk::HostsConfig& hosts) {
     return fmt::format("127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n{} {}\n", hosts.address,
@@ -184,10 +163,7 @@ IsolationPluginConfig ContainerDriver::config() const {
 }
 
 Result<std::string> ContainerDriver::runtime() const {
-    std::string name = config().runtime;
-    if (!name.empty() && name[0] == '/') return name;
-    if (auto found = find_program(name, kDefaultPath)) return *found;
-    return make_error(Code::NotFound, "{} is not installed (looked in {})", name, kDefaultPath);
+    return find_runtime(config().runtime);
 }
 
 sdk::Fingerprint ContainerDriver::fingerprint() {
@@ -335,23 +311,14 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_TRY(bundle.args, command_line(view, bundle));
     bundle.masked_paths = paths_to_mask(bundle, host, hidden);
 
-    sdk::ProcessSpec spec;
-    spec.task_id = task.id;
-    spec.cgroup = group_path;
-    if (spec.cgroup.empty()) return make_error(Code::FailedPrecondition, "{} requires cgroups", name());
-    DROVER_TRY(spec.limits, task_limits(task, isolation, plugin, cores_));
-    bundle.cgroup = spec.cgroup + "/container";
-    spec.oom_cgroups = {bundle.cgroup};
-    if (auto& limit = spec.limits.memory_limit_bytes; limit && *limit < runtime_memory_bytes()) {
-        spec.memory_limit_cgroup = bundle.cgroup;
-        spec.memory_limit_bytes = *limit;
-        limit = runtime_memory_bytes();
-    }
+    if (group_path.empty()) return make_error(Code::FailedPrecondition, "{} requires cgroups", name());
+    DROVER_TRY(const auto limits, task_limits(task, isolation, plugin, cores_));
+    sdk::ProcessSpec spec = launch_spec(runtime_path, dir, task, group_path, limits);
+    if (plugin.no_pivot_root) spec.args.insert(spec.args.end() - 1, "--no-pivot");
+    bundle.cgroup = container_cgroup(group_path);
 
     DROVER_CHECK(make_dirs(dir, 0700));  // trusted path: driver state
     if (edits_root) DROVER_CHECK(add_setup_layers(host, join_path(dir, kSetupLayers), bundle));
-    if (std::ranges::count(bundle.hooks, "poststop", &cdi::Hook::stage) > 0)
-        DROVER_CHECK(write_file(join_path(dir, kPoststopMarker), ""));  // trusted path: driver state
     DROVER_CHECK(pin_task_writable(host, join_path(dir, kPinnedSources), bundle)
                      .context(isolation.image_dir.empty() ? "task directory" : "image_dir"));
     if (bundle.id_map) {
@@ -386,94 +353,28 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_TRY(bundle.root, real_path(bundle.root));  // runc takes no symlinks in it
     DROVER_TRY(const std::string secret, memory_file(task, "config.json"));
     DROVER_CHECK(write_config(dir, secret, bundle));
-
-    // The runtime's own working directory: "/", where nothing can be in the way.
-    spec.command = runtime_path;
-    spec.pid_file = join_path(dir, "pid");
-    spec.args = {"--root",       join_path(dir, "state"),
-                 "--log",        join_path(dir, "log"),
-                 "--log-format", "json",
-                 "run",          "--detach",
-                 "--bundle",     dir,
-                 "--pid-file",   spec.pid_file};
-    if (plugin.no_pivot_root) spec.args.push_back("--no-pivot");
-    spec.args.push_back(container_id(task.id));
-    spec.env = {std::string("PATH=") + kDefaultPath, kRuntimeThreads};
-    spec.stdout_path = task.stdout_path;
-    spec.stderr_path = task.stderr_path;
     return spec;
 }
 
 Error ContainerDriver::explain(Error error, const std::string& task_id) {
-    std::string told = last_error(join_path(bundle_dir(task_id), "log"));
-    if (told.empty() && ends_with(error.message(), "exited with code 137"))
-        return Error(error.code(), "start container: the runtime was killed; is the memory too little to start one?",
-                     error.retry());
-    if (told.empty()) return error;
-    if (told.find("mkdir ") != std::string::npos && ends_with(told, "read-only file system"))
-        told += " (below the machine's directories a mount needs one that exists, or readonly_rootfs = false)";
-    return Error(error.code(), fmt::format("start container: {}", told), error.retry());
+    error = explain_launch(std::move(error), bundle_dir(task_id));
+    std::string told = error.message();
+    if (told.find("mkdir ") == std::string::npos || !ends_with(told, "read-only file system")) return error;
+    told += " (below the machine's directories a mount needs one that exists, or readonly_rootfs = false)";
+    return Error(error.code(), told, error.retry());
 }
 
-// The runtime's own exec: with the user, environment and directory of the task, as its config.json has them.
 Result<sdk::ExecProgram> ContainerDriver::exec_program(const sdk::ProcessTask& task, const sdk::ExecRequest& request) {
-    if (task.status().phase != sdk::ProcessPhase::Running)
-        return make_error(Code::FailedPrecondition, "task {} is not running", task.id());
-    if (request.command.empty()) return make_error(Code::InvalidArgument, "command: must not be empty");
-    const std::string dir = bundle_dir(task.id());
-    // trusted path: driver state
-    DROVER_TRY(const std::string config, read_file(join_path(dir, "config.json"), 8 << 20));
-    const auto bundle = nlohmann::json::parse(config, nullptr, false);
-    if (!bundle.is_object() || !bundle.contains("process") || !bundle["process"].is_object())
-        return make_error(Code::DataLoss, "{}/config.json: has no process", dir);
-    const nlohmann::json& process = bundle["process"];
-    std::string path = kDefaultPath, cwd = "/";
-    if (process.contains("cwd") && process["cwd"].is_string()) cwd = process["cwd"];
-    for (const auto& entry : process.contains("env") ? process["env"] : nlohmann::json::array()) {
-        const std::string text = entry.is_string() ? entry.get<std::string>() : "";
-        if (starts_with(text, "PATH=")) path = text.substr(5);
-    }
-    // Looked for in the task's root, so that a wrong name is a clear error and no exit code.
-    DROVER_TRY(auto command, find_command(request.command.front(), "/local", cwd, path,
-                                          {{"/", fmt::format("/proc/{}/root", task.pid())}}));
-    DROVER_TRY(std::string runtime_path, runtime());
-    sdk::ExecProgram program;
-    program.command = runtime_path;
-    program.network_namespace = fmt::format("/proc/{}/ns/net", task.pid());
-    program.pid_file = join_path(dir, "exec-" + short_id(new_uuid()));
-    program.args = {"--root", join_path(dir, "state"), "exec", "--pid-file", program.pid_file};
-    if (request.tty) program.args.push_back("--tty");
-    program.args.push_back(container_id(task.id()));
-    program.args.push_back(command);
-    program.args.insert(program.args.end(), request.command.begin() + 1, request.command.end());
-    program.env = {std::string("PATH=") + kDefaultPath, kRuntimeThreads};
-    return program;
+    return runtime_exec(config().runtime, bundle_dir(task.id()), task, request);
 }
 
 Status ContainerDriver::cleanup(const std::string& task_id) {
     const std::string dir = bundle_dir(task_id);
-    // Where the task's group is gone, so are its processes and the container's group, and with them its mounts: all
-    // that the runtime's own delete would see to, which costs as much as half a start.
-    auto group = cgroup::Cgroup::open(task_cgroup(task_id));
-    // trusted path: driver state
-    const bool needs_delete = !group || group->exists() || path_exists(join_path(dir, kPoststopMarker));
-    if (needs_delete && path_exists(join_path(dir, "state"))) {  // trusted path: driver state
-        DROVER_TRY(std::string runtime_path, runtime());
-        // Takes the container's process, its cgroups in every hierarchy and its state. "Does not exist" is fine too.
-        DROVER_TRY(auto deleted, run_command({runtime_path, "--root", join_path(dir, "state"), "delete", "--force",
-                                              container_id(task_id)},
-                                             {.timeout_ns = kRuntimeNs}));
-        if (deleted.exit_code != 0)
-            log::warn(name(), "the runtime's delete failed", {{"task", task_id}, {"output", trim(deleted.both())}});
-    }
+    DROVER_CHECK(delete_container(config().runtime, dir, task_id, task_cgroup(task_id)));
     for (const char* mount : {kPinnedSources, kSetupLayers})
         DROVER_CHECK(sdk::unmount_memory_dir(join_path(dir, mount)));
     DROVER_CHECK(remove_run_dir(walkable_root(dir)));
-    // The runtime of an exec that was cut off ends with the container, and may write its pid file until then.
-    Status removed = remove_tree(dir);  // trusted path: driver state
-    for (const int64_t deadline = mono_now() + kExecEndsNs; !removed && mono_now() < deadline; ::usleep(10'000))
-        removed = remove_tree(dir);  // trusted path: driver state
-    return removed;
+    return remove_bundle(dir);
 }
 
 }  // namespace drover::drivers::oci

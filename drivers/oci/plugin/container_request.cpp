@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/oci/plugin/container_request.h"
+
+#include "base/strings.h"
+#include "drivers/common/json_read.h"
+#include "drivers/container/container_devices.h"
+#include "drivers/oci/plugin/oci_config.h"
+#include "drover/process_driver.h"
+
+namespace drover::drivers::oci {
+namespace {
+
+// Nomad's device plugins name GPUs only in a variable, which is meant for NVIDIA's runtime.
+Status request_gpus_through_cdi(const ContainerFacts& facts, ContainerRequest& request) {
+    sdk::TaskConfig& task = request.task;
+    const auto gpus = task.device_env.find("NVIDIA_VISIBLE_DEVICES");
+    if (gpus == task.device_env.end() || gpus->second.empty() || gpus->second == "void") {
+        if (request.config.runtime != "nvidia") return {};
+        return invalid(
+            "runtime: \"nvidia\" provides no GPUs without a Docker daemon; request them with a device block");
+    }
+    if (gets_gpus_through_cdi(task, facts)) return {};
+    for (const auto& id : split(gpus->second, ',')) task.cdi_devices.push_back("nvidia.com/gpu=" + id);
+    return {};
+}
+
+}  // namespace
+
+Result<ContainerRequest> container_request(const sdk::TaskConfig& task, const DockerPluginConfig& plugin,
+                                           int64_t cores, PinnedFiles* pins) {
+    ContainerRequest request;
+    request.task = task;
+    DROVER_TRY(request.config, decode_task_config(task.msgpack_driver_config));
+    ContainerFacts facts;
+    facts.cores = cores;
+    facts.runtimes = {"nvidia", "runc"};
+    facts.pins = pins;
+    facts.daemon_supports_cdi = true;
+    DROVER_CHECK(request_gpus_through_cdi(facts, request));
+    DROVER_TRY(request.body, container_spec(request.task, request.config, plugin, facts));
+    return request;
+}
+
+cgroup::Limits container_limits(const ContainerRequest& request) {
+    cgroup::Limits limits = sdk::resource_limits(request.task.resources);
+    const auto take = [&](const char* key, auto& limit) {
+        if (const int64_t value = int_at(request.host(), key); value > 0) limit = value;
+    };
+    take("Memory", limits.memory_limit_bytes);
+    take("MemoryReservation", limits.memory_soft_bytes);
+    take("CpuPeriod", limits.cpu_period_us);
+    take("CpuQuota", limits.cpu_quota_us);
+    take("PidsLimit", limits.pids_max);
+    limits.cpuset_cpus = text_at(request.host(), "CpusetCpus");
+    return limits;
+}
+
+}  // namespace drover::drivers::oci

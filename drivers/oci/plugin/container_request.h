@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// The steps from a task to an OCI bundle. container_spec() checks the task's permissions and produces the
+// request that the docker driver would send to its daemon; the functions here do the daemon's part.
+#pragma once
+#include <nlohmann/json.hpp>
+
+#include "drivers/container/container_spec.h"
+#include "drivers/images/image.h"
+#include "drivers/oci/bundle.h"
+#include "net/endpoint.h"
+
+namespace drover::drivers::oci {
+
+struct ContainerRequest {
+    sdk::TaskConfig task;
+    DockerTaskConfig config;
+    nlohmann::json body;  // from container_spec()
+
+    const nlohmann::json& host() const { return body.at("HostConfig"); }
+    bool joins_group_network() const {
+        return config.network_mode.empty() && task.network_isolation && !task.network_isolation->path.empty();
+    }
+};
+
+// Creates no files unless `pins` is set; see ContainerFacts.
+Result<ContainerRequest> container_request(const sdk::TaskConfig& task, const DockerPluginConfig& plugin,
+                                           int64_t cores, PinnedFiles* pins = nullptr);
+cgroup::Limits container_limits(const ContainerRequest& request);
+std::string node_hostname();
+
+// Call the following in this order. `dir` is the bundle's directory.
+
+// Sets the capabilities, seccomp profile, namespaces, host name, rlimits and devices.
+Status set_isolation(const ContainerRequest& request, Bundle& bundle);
+// Sets the user, command line, environment and working directory. The image must be mounted at bundle.root.
+Status set_process(const ContainerRequest& request, const images::ImageConfig& image, Bundle& bundle);
+// Creates or joins a network, and writes the hosts, hostname and resolv.conf files. Returns the task's
+// address if it has a network of its own.
+Result<std::string> set_network(const ContainerRequest& request, const net::Bridge& bridge,
+                                const std::string& dir, Bundle& bundle);
+// Adds the task's mounts and the image's volumes.
+Status set_mounts(const ContainerRequest& request, const images::ImageConfig& image, const std::string& dir,
+                  PinnedFiles& pins, Bundle& bundle);
+
+}  // namespace drover::drivers::oci

@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+// Converts a request's mounts and the image's volumes to mounts of the bundle.
+#include <algorithm>
+#include <filesystem>
+
+#include "base/files.h"
+#include "base/strings.h"
+#include "drivers/common/command_path.h"
+#include "drivers/common/json_read.h"
+#include "drivers/common/limits.h"
+#include "drivers/oci/plugin/container_request.h"
+
+namespace drover::drivers::oci {
+namespace {
+
+constexpr size_t kImageVolumesMax = 256;
+
+std::string mount_target(const std::string& path) {
+    // trusted path: no file access
+    std::string normal = std::filesystem::path("/./" + path + "/").lexically_normal();
+    if (normal.size() > 1) normal.pop_back();
+    return normal;
+}
+
+// The runtime takes any option of mount(8), so only Docker's are passed on.
+Result<BindMount> checked_bind(const std::string& source, const std::string& target,
+                               const std::vector<std::string>& options) {
+    BindMount mount{source, mount_target(target), {"rprivate"}};
+    for (const std::string& option : options) {
+        if (matches_any({"private", "rprivate", "shared", "rshared", "slave", "rslave"}, option))
+            mount.options[0] = option;
+        else if (option == "ro")
+            mount.options.push_back(option);
+        else if (!matches_any({"", "rw", "z", "Z", "cached", "consistent", "delegated"}, option))
+            return invalid(fmt::format("mount {}: expected ro, rw, z, Z or a propagation mode, found {:?}",
+                                       target, option));
+    }
+    return mount;
+}
+
+Result<BindMount> requested_mount(const nlohmann::json& mount) {
+    const std::string target = text_at(mount, "Target"), access = bool_at(mount, "ReadOnly") ? "ro" : "rw";
+    if (text_at(mount, "Type") == "bind")
+        return checked_bind(text_at(mount, "Source"), target,
+                            {access, text_at(mount, "BindOptions", "Propagation")});
+    BindMount tmpfs{"tmpfs", mount_target(target), {access, "noexec", "nosuid", "nodev"}, "tmpfs"};
+    const auto options = mount.value("TmpfsOptions", nlohmann::json::object());
+    if (const int64_t size = int_at(options, "SizeBytes"))
+        tmpfs.options.push_back(fmt::format("size={}", size));
+    if (const int64_t mode = int_at(options, "Mode")) tmpfs.options.push_back(fmt::format("mode={:o}", mode));
+    return tmpfs;
+}
+
+Result<std::vector<BindMount>> requested_mounts(const nlohmann::json& host) {
+    std::vector<BindMount> mounts;
+    for (const std::string& bind : host.value("Binds", std::vector<std::string>())) {
+        auto parts = split(bind, ':');
+        parts.resize(3);
+        DROVER_TRY(auto mount, checked_bind(parts[0], parts[1], split(parts[2], ',')));
+        mounts.push_back(std::move(mount));
+    }
+    for (const auto& entry : host.value("Mounts", nlohmann::json::array())) {
+        DROVER_TRY(auto mount, requested_mount(entry));
+        mounts.push_back(std::move(mount));
+    }
+    return mounts;
+}
+
+// Returns the source of an image's volume. Like Docker's anonymous volumes, it is writable even in a
+// read-only root, and is removed with the task. If the image has files there, the volume stays in the
+// overlay, which saves copying them. Otherwise it is the plain directory `name` in the bundle.
+Result<std::string> volume_source(const std::string& root, const std::string& target, const std::string& dir,
+                                  const std::string& name, PinnedFiles& pins) {
+    Permissions permissions{.mode = 0755};
+    if (auto found = find_in_view(target, {{"/", root}})) {
+        permissions = {found->mode & 07777, found->owner};
+        DROVER_TRY(const auto content, Directory::from(std::move(*found)));
+        DROVER_TRY(const auto names, content.list());
+        DROVER_TRY(auto self, content.find(""));
+        // Pinned, because an earlier mount may cover this path with a directory that tasks control.
+        if (!names.empty()) return pins.add(std::move(self));
+    }
+    DROVER_TRY(const auto bundle_dir, Directory::open(dir));
+    DROVER_CHECK(bundle_dir.ensure_dir(name, permissions));
+    return join_path(dir, name);
+}
+
+}  // namespace
+
+Status set_mounts(const ContainerRequest& request, const images::ImageConfig& image, const std::string& dir,
+                  PinnedFiles& pins, Bundle& bundle) {
+    DROVER_TRY(auto mounts, requested_mounts(request.host()));
+    const auto mounts_at = [&](const std::string& target) {
+        return std::ranges::count(mounts, target, &BindMount::destination);
+    };
+    for (const BindMount& mount : mounts) {
+        if (mount.destination == "/") return invalid("mount: the target cannot be \"/\"");
+        if (mounts_at(mount.destination) > 1)
+            return invalid(fmt::format("mount {}: two mounts have this target", mount.destination));
+        if (mount.options[0].ends_with("shared")) bundle.root_propagation = "rshared";
+        if (!mount.type.empty() || mount.source.starts_with(dir + "/")) continue;
+        // trusted path: a source that is not pinned is the agent's, or jobs may mount any host path
+        if (!path_exists(mount.source)) DROVER_CHECK(make_dirs(mount.source, 0755));
+    }
+    bundle.mounts.push_back({"cgroup",
+                             "/sys/fs/cgroup",
+                             {"nosuid", "noexec", "nodev", bundle.privileged ? "rw" : "ro"},
+                             "cgroup"});
+    // The task's mounts replace the driver's and the image's.
+    for (const BindMount& mount : bundle.mounts)
+        if (mounts_at(mount.destination) == 0) mounts.push_back(mount);
+    if (image.volumes.size() > kImageVolumesMax)
+        return invalid(fmt::format("image: expected at most {} volumes, found {}", kImageVolumesMax,
+                                   image.volumes.size()));
+    for (const std::string& path : image.volumes) {
+        const std::string target = mount_target(path), name = fmt::format("volume-{}", mounts.size());
+        if (target == "/" || mounts_at(target) > 0) continue;
+        DROVER_TRY(
+            auto source,
+            volume_source(bundle.root, target, dir, name, pins).context("the image's volume " + target));
+        mounts.push_back({std::move(source), target, {"rprivate"}});
+    }
+    std::ranges::stable_sort(mounts, {},
+                             [](const BindMount& mount) { return path_depth(mount.destination); });
+    bundle.mounts = std::move(mounts);
+    return {};
+}
+
+}  // namespace drover::drivers::oci
