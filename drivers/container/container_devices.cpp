@@ -6,8 +6,8 @@
 #include <nlohmann/json.hpp>
 
 #include "base/strings.h"
-#include "drivers/common/limits.h"
 #include "drivers/common/json_read.h"
+#include "drivers/common/limits.h"
 
 namespace drover::drivers {
 namespace {

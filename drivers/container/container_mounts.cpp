@@ -11,8 +11,8 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "drivers/common/command_path.h"
-#include "drivers/container/container_spec.h"
 #include "drivers/common/json_read.h"
+#include "drivers/container/container_spec.h"
 
 namespace drover::drivers {
 namespace {

@@ -146,10 +146,11 @@ Status add_namespaces(const DockerTaskConfig& config, const DockerPluginConfig& 
         if (mode.empty()) continue;
         const bool own = mode == "none" || mode == "private" || mode == "shareable";
         if (!own && !plugin.allow_privileged && !matches_any(wanted.allowed, mode))
-            return Error(Code::PermissionDenied,
-                         fmt::format("{0}_mode: the agent's {2} plugin does not allow \"{1}\" (allow_privileged, or "
-                                     "{0} in allowed_modes)",
-                                     wanted.name, mode, plugin.driver));
+            return Error(
+                Code::PermissionDenied,
+                fmt::format("{0}_mode: the agent's {2} plugin does not allow \"{1}\" (allow_privileged, or "
+                            "{0} in allowed_modes)",
+                            wanted.name, mode, plugin.driver));
         host[wanted.field] = mode;
     }
     if (!config.cgroupns.empty()) host["CgroupnsMode"] = config.cgroupns;

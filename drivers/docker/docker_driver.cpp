@@ -11,10 +11,10 @@
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "cgroup/cgroup.h"
-#include "drover/signals.h"
 #include "drivers/common/limits.h"
 #include "drivers/container/container_spec.h"
 #include "drover/process_task.h"
+#include "drover/signals.h"
 
 namespace drover::drivers {
 namespace {

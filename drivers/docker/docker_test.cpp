@@ -6,11 +6,11 @@
 #include <nlohmann/json.hpp>
 
 #include "base/files.h"
+#include "drivers/common/json_read.h"
 #include "drivers/container/container_spec.h"
 #include "drivers/docker/docker_task.h"
 #include "drivers/docker/engine.h"
 #include "drivers/images/image_ref.h"
-#include "drivers/common/json_read.h"
 #include "drivers/images/registry_auth.h"
 #include "plugin-sdk/wire/msgpack.h"
 

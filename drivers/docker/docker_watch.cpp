@@ -3,8 +3,8 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "drivers/container/container_spec.h"
 #include "drivers/common/json_read.h"
+#include "drivers/container/container_spec.h"
 
 namespace drover::drivers {
 namespace {
