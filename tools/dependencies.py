@@ -79,7 +79,8 @@ def check(root: Path) -> Iterator[str]:
     except graphlib.CycleError as error:
         yield f"{TABLE}: dependency cycle: {' -> '.join(reversed(error.args[1]))}"
     paths = sources(root, rows)
-    for module in sorted(rows.keys() - {module_of(path, rows) for path in paths}):
+    parents = {os.path.dirname(module) for module in rows}
+    for module in sorted(rows.keys() - parents - {module_of(path, rows) for path in paths}):
         yield f"{TABLE}: the module {module} has no files"
     for path in paths:
         if not path.endswith(TEST_SUFFIXES):

@@ -14,7 +14,7 @@ PROGRAMS = [DROVER, Path(BUILD, "libexec/drover/drover-confined"), *PLUGINS]
 SECURITY_UPDATED = {"libcares", "libcrypto", "libssl", "libz"}
 SAME_SONAME_ON_DEBIAN_12_AND_13 = SECURITY_UPDATED | {
     "libarchive", "libatomic", "libcjose", "libcrypt", "libgcc_s", "libhwloc", "libjemalloc", "libsqlite3", "libstdc++",
-    "libmnl", "libxml2", "libyaml-0"}
+    "libmnl", "libsnappy", "libxml2", "libyaml-0"}
 
 
 class Linkage(unittest.TestCase):

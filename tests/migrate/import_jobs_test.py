@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Jobs that a real Nomad stored are unchanged when they are submitted again to drover. No client runs them."""
+import json
+import sys
+import unittest
+from pathlib import Path
+from typing import Any, Iterator
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "tests/support"))
+from api_samples import omit, sample  # noqa: E402
+from job_samples import FIELDS  # noqa: E402
+from nomad_cluster import NomadCluster  # noqa: E402
+
+CONFIG = """
+vault {
+  enabled = true
+  address = "http://127.0.0.1:1"
+  default_identity {
+    aud = ["vault.io"]
+    ttl = "1h"
+  }
+}
+"""
+IDENTITIES = 'consul {\nservice_identity { aud = ["consul.io"] }\ntask_identity { aud = ["consul.io"] }\n'
+NOMAD_REFUSES = {"durations", "empty-blocks", "everything", "services"}  # they only test the parser
+# Leaves out the fields that Nomad 1.11's community edition lacks.
+NOMAD_FIELDS = FIELDS | {name: FIELDS.get(name, {}) | omit(*fields) for name, fields in {
+    "Job": ["VaultNamespace"], "Vault": ["Namespace"]}.items()}
+FILES = sorted(path for folder in ("examples", "tests/golden/nomad/job_output", "tests/migrate/jobs")
+               for path in (ROOT / folder).glob("*.nomad.hcl"))
+
+
+def changes(diff: dict[str, Any], path: str = "") -> Iterator[str]:
+    path += f"/{diff.get('Name', '')}"
+    if "Old" in diff and diff["Type"] != "None":
+        yield f"{path}: {diff['Old']!r} => {diff['New']!r}"
+    for kind in ("Fields", "Objects", "TaskGroups", "Tasks"):
+        for part in diff.get(kind) or ():
+            yield from changes(part, path)
+
+
+class ImportedJobs(unittest.TestCase):
+    maxDiff = None
+
+    def test_unchanged_files_plan_no_change_and_create_no_version(self) -> None:
+        cluster = NomadCluster(clients=0, config=CONFIG)
+        api = cluster.api
+        api.replace_config("consul {", IDENTITIES)
+        self.enterContext(cluster)
+        jobs = {"every-field": sample("Job", NOMAD_FIELDS)}
+        for path in FILES:
+            if (name := path.name.split(".")[0]) not in NOMAD_REFUSES:
+                jobs[name] = json.loads(api.drover("job", "run", "-output", str(path)).stdout)["Job"]
+        for name, job in list(jobs.items()):
+            job.update(ID=name, Namespace="default", Region="global", NodePool="default")
+            try: api.run_job(job)
+            except Exception as e: print(name, str(e)[:500]); del jobs[name]
+        api.drover("migrate", "state", "-snapshot", cluster.snapshot(), "-data-dir", api.drover_dir)
+        cluster.stop_servers()
+        api.start_drover()
+        cluster.wait_for_servers()
+        api.cli("migrate", "release")
+
+        for name, job in jobs.items():
+            with self.subTest(name):
+                diff = api.put(f"/v1/job/{name}/plan", {"Job": job, "Diff": True})["Diff"]
+                self.assertEqual(diff["Type"], "None", "\n".join(changes(diff)))
+                before = api.get(f"/v1/job/{name}")
+                api.run_job(job)
+                after = api.get(f"/v1/job/{name}")
+                self.assertEqual(after["TaskGroups"], before["TaskGroups"])
+                self.assertEqual(after["Version"], 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
