@@ -43,6 +43,7 @@ drover_test(NAME server_leader PCH SERVER DEPS server-lite simulation jobspec
     core_test.cpp
     endpoints/node/node_claim_test.cpp
     leader/bootstrapper_test.cpp
+    leader/prefetch_watcher_test.cpp
     leader/rolling_restart_test.cpp
     leader/term_test.cpp
     leader/upgrade_watcher_test.cpp

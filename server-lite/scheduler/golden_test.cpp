@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/csi.h"
+#include "model/feature_level.h"
 #include "model/status.h"
 #include "server-lite/broker/plan_check.h"
 #include "server-lite/broker/rejection_tracker.h"
@@ -64,6 +65,8 @@ class Story {
         if (verb == "why") return why(name);
         if (verb == "csi") return csi_volume(name, args);
         if (verb == "claim" || verb == "release") return claim(name, verb == "claim");
+        if (verb == "upgrade") return upgrade();
+        if (verb == "pulled") return pulled(name, args);
         if (verb == "nodes") return nodes();
         if (verb == "track")
             return rejections_.emplace(number(args, "threshold", 1), *parse_duration(name)), "";
@@ -161,6 +164,27 @@ class Story {
                 out += status.error().message() + "\n";
         }
         return out;
+    }
+
+    std::string upgrade() {
+        cmd::Command command;
+        command.mutable_feature_level()->set_level(model::kFeatureLevel);
+        apply(std::move(command));
+        return "";
+    }
+
+    // `pulled NODE [failed]` reports the result of the node's prefetches.
+    std::string pulled(const std::string& node, const Args& args) {
+        const auto requests = state_.prefetches.in(Prefetches::ByNode, node);
+        for (const auto& request : requests) {
+            cmd::Command command;
+            auto& result = *command.mutable_prefetch_update()->mutable_result();
+            result.set_alloc_id(Prefetches::key(*request));
+            result.set_replacement_id(request->replacement().id());
+            result.set_status(args.contains("failed") ? model::Prefetch::FAILED : model::Prefetch::READY);
+            apply(std::move(command));
+        }
+        return requests.empty() ? "no prefetch\n" : "";
     }
 
     std::string nodes() {

@@ -103,7 +103,10 @@ inline void fill_node(model::Node& n, const std::string& name, Args& args) {
         (*plugin.mutable_node_info()->mutable_accessible_topology()->mutable_segments())["zone"] =
             args["zone"];
     }
-    auto& driver = (*n.mutable_drivers())["mock"];
+    for (const auto& [key, value] : args)
+        if (key.starts_with("attr.")) (*n.mutable_attributes())[key.substr(5)] = value;
+    if (args.contains("prefetch")) (*n.mutable_attributes())["driver.mock.prefetch"] = "image";
+    auto& driver = (*n.mutable_drivers())[args.contains("driver") ? args["driver"] : "mock"];
     driver.set_detected(true);
     driver.set_healthy(!args.contains("sick"));
     n.set_computed_class(computed_class(n));
@@ -138,6 +141,9 @@ inline void fill_task(model::Task& t, Args& args) {
         }
     }
     if (args.contains("env")) (*t.mutable_env())["V"] = args["env"];
+    if (args.contains("env_template")) t.add_templates()->set_envvars(true);
+    for (const char* key : {"image", "network_mode"})
+        if (args.contains(key)) (*t.mutable_config()->mutable_fields())[key].set_string_value(args[key]);
 }
 
 inline void fill_ports(model::TaskGroup& g, model::Task& t, Args& args) {

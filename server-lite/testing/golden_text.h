@@ -77,6 +77,11 @@ inline std::string describe(const State& state, const Decision& decision, int64_
             line += ", preempts " + state.alloc(id)->alloc->name();
         lines.push_back(line);
     }
+    for (const auto& p : decision.plan.prefetches())
+        lines.push_back(
+            fmt::format("prefetch for {} on {}", p.replacement().name(), p.replacement().node_id()));
+    for (const auto& id : decision.plan.prefetches_removed())
+        lines.push_back("drop the prefetch of " + where(id));
     for (const auto& id : decision.plan.disconnected()) lines.push_back("unknown " + where(id));
     for (const auto& id : decision.plan.reconnected()) lines.push_back("keep " + where(id));
     for (const auto& s : decision.plan.stops())

@@ -179,6 +179,11 @@ class RandomCommands {
             (*deployment.mutable_task_groups())["g"].set_desired_total(2);
         }
         for (const auto& old : state_.job_allocs(ns, id)) {
+            if (state_.features) {
+                auto& replacement = *plan.add_prefetches()->mutable_replacement();
+                replacement.set_previous_allocation(old->alloc->id());
+                replacement.set_node_id(old->alloc->node_id());
+            }
             if (pick(3) != 0) continue;
             auto& stop = *plan.add_stops();
             stop.set_alloc_id(old->alloc->id());
