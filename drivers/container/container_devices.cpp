@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "drivers/docker/container_devices.h"
+#include "drivers/container/container_devices.h"
 
 #include <algorithm>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
 #include "base/strings.h"
-#include "drivers/common/limits.h"
 #include "drivers/common/json_read.h"
+#include "drivers/common/limits.h"
 
 namespace drover::drivers {
 namespace {
