@@ -15,8 +15,8 @@ struct DaemonOption {
 };
 
 inline constexpr auto kDaemonOptions = std::to_array<DaemonOption>({
-    {"advertise_ipv6_address"},
-    {"interactive"},
+    {"advertise_ipv6_address", {"false"}},
+    {"interactive", {"false"}},
     {"ipc_mode", {"host", "private"}},
     {"ipv4_address"},
     {"ipv6_address"},
@@ -32,7 +32,7 @@ inline constexpr auto kDaemonOptions = std::to_array<DaemonOption>({
      {"apparmor=unconfined", "label=disable", "no-new-privileges", "no-new-privileges:true",
       "no-new-privileges=true", "seccomp:unconfined", "seccomp=unconfined"}},
     {"storage_opt"},
-    {"tty"},
+    {"tty", {"false"}},
     {"volume_driver"},
 });
 

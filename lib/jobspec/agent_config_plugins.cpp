@@ -13,11 +13,14 @@ namespace {
 using agentconfig::AgentConfig;
 using Fields = google::protobuf::Map<std::string, model::Value>;
 
+bool configures(const std::string& label, const std::string& driver) {
+    return label == driver || label == "drover-driver-" + driver;
+}
+
 Fields& config_of(const std::string& driver, AgentConfig& config) {
     auto& blocks = *config.mutable_plugin();
-    auto block = std::find_if(blocks.begin(), blocks.end(), [&](const auto& b) {
-        return b.name() == driver || b.name() == "drover-driver-" + driver;
-    });
+    auto block = std::find_if(blocks.begin(), blocks.end(),
+                              [&](const auto& b) { return configures(b.name(), driver); });
     auto& found = block != blocks.end() ? *block : *config.add_plugin();
     if (found.name().empty()) found.set_name(driver);
     return *found.mutable_config()->mutable_fields();
@@ -61,6 +64,19 @@ void complete_plugin_blocks(AgentConfig& config) {
         if (option.block) fields = block_in(*fields, option.block);
         if (fields) fields->insert({option.key, driver_option_value(option.type, found->second)});
     }
+    if (client.docker_driver() == "oci") inherit_docker_config(config);
+}
+
+void inherit_docker_config(AgentConfig& config) {
+    if (std::ranges::none_of(config.plugin(),
+                             [](const auto& block) { return configures(block.name(), "docker"); }))
+        return;
+    const Fields docker = config_of("docker", config);
+    for (const char* key : {"allow_caps", "allow_privileged", "allow_runtimes", "allowed_modes", "auth",
+                            "disable_log_collection", "gc", "image_pull_timeout", "oom_score_adj",
+                            "pids_limit", "pull_activity_timeout", "volumes"})
+        if (const auto found = docker.find(key); found != docker.end())
+            config_of("oci", config).insert({key, found->second});
 }
 
 }  // namespace drover::jobspec

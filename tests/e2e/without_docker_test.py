@@ -45,7 +45,7 @@ class WithoutDocker(unittest.TestCase):
         registry = stack.enter_context(ImageRegistry(password=False))
         registry.mirror()
         registry.push("library/redis:3.2", redis_image())
-        config = f'plugin "docker" {{\n config {{ endpoint = "unix://{registry.dir}/absent.sock" }}\n}}'
+        config = f'plugin "docker" {{\n config {{\n endpoint = "unix://{registry.dir}/absent.sock"\n allow_caps = []\n}}\n}}'
         cls.agent = stack.enter_context(Agent(config, dev=True, env=registry.env))
         wait_for("the driver", lambda: Agent.driver_healthy(cls.agent.get("/v1/nodes")[0], "docker"))
 
@@ -66,6 +66,11 @@ class WithoutDocker(unittest.TestCase):
                 return connection.recv(16) == b"+PONG\r\n"
         wait_for("Redis", ping)
         self.assertNotIn("+/-", self.agent.cli("job", "plan", path).stdout)
+
+    def test_the_docker_plugins_restrictions_apply(self) -> None:
+        greedy = task(driver="docker", Config={"image": "redis:3.2", "cap_add": ["chown"]})
+        self.agent.run_job(job("greedy", [greedy], "batch", ReschedulePolicy={"Attempts": 0}))
+        self.assertIn("chown", str(self.agent.wait_status("greedy", "failed")[0]["TaskStates"]).lower())
 
     def test_daemon_options_are_rejected_by_name(self) -> None:
         for option, name in [('network_mode = "backend"', 'network_mode = "backend"'),
