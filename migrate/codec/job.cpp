@@ -5,6 +5,7 @@
 #include <snappy.h>
 
 #include "model/canonicalize.h"
+#include "model/connect.h"
 #include "model/validate.h"
 #include "proto/model/job.pb.h"
 
@@ -24,7 +25,54 @@ Status decompress_payload(model::Job& job) {
                       job.id(), kPayloadBytesMax);
 }
 
+template <class List, class Predicate>
+void erase_items(List& list, Predicate predicate) {
+    list.erase(std::remove_if(list.begin(), list.end(), predicate), list.end());
+}
+
+// Removes the constraints that Nomad adds and drover adds differently or does not need.
+void remove_implied_constraints(model::TaskGroup& group) {
+    bool identity_signals = false;  // only drover counts them among the required signals
+    for (auto& task : *group.mutable_tasks()) {
+        if (task.kind().starts_with("connect-") && !task.kind().starts_with("connect-native"))
+            erase_items(*task.mutable_constraints(), [](const model::Constraint& one) {
+                return one.l_target().starts_with("${attr.consul.");
+            });
+        for (const auto& identity : task.identities()) identity_signals |= identity.change_mode() == "signal";
+    }
+    const bool transparent = model::transparent_service_of(group) != nullptr;
+    erase_items(*group.mutable_constraints(), [&](const model::Constraint& one) {
+        const auto& name = one.l_target();
+        return name == "${attr.plugins.secrets.nomad.version}" ||
+               name == "${attr.plugins.secrets.vault.version}" ||
+               (identity_signals && name == "${attr.os.signals}") ||
+               (transparent && (name == "${attr.plugins.cni.version.consul-cni}" ||
+                                (name == "${attr.nomad.version}" && one.r_target() == ">= 1.8.0-dev")));
+    });
+}
+
+void normalize_connect(model::Service& service) {
+    auto& connect = *service.mutable_connect();
+    if (connect.gateway().has_proxy())
+        for (auto& [name, bind] :
+             *connect.mutable_gateway()->mutable_proxy()->mutable_envoy_gateway_bind_addresses())
+            bind.set_name(name);
+    if (!connect.sidecar_service().has_proxy()) return;
+    auto& proxy = *connect.mutable_sidecar_service()->mutable_proxy();
+    for (auto& upstream : *proxy.mutable_upstreams())
+        if (upstream.mesh_gateway().mode().empty()) upstream.clear_mesh_gateway();
+    // canonicalize() adds the paths of exposed checks again.
+    for (const auto& check : service.checks())
+        if (check.expose())
+            erase_items(*proxy.mutable_expose()->mutable_paths(), [&](const auto& path) {
+                return path.listener_port() == check.port_label() && path.path() == check.path();
+            });
+}
+
 void normalize_group(model::TaskGroup& group) {
+    remove_implied_constraints(group);
+    for (auto& service : *group.mutable_services())
+        if (service.has_connect()) normalize_connect(service);
     if (group.has_disconnect() && group.disconnect().lost_after() == 0)
         group.mutable_disconnect()->clear_lost_after();
     if (group.has_scaling()) {

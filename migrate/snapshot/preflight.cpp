@@ -94,6 +94,13 @@ class Preflight {
     void check_job(const model::Job& job) {
         if (job.status() == model::kJobStatusDead) return;
         regions_.insert(job.region());
+        for (const auto& group : job.task_groups())  // only Nomad 1.9 stores and applies these
+            if (group.max_client_disconnect() > 0 || group.stop_after_client_disconnect() > 0 ||
+                group.prevent_reschedule_on_lost())
+                report_.risks.insert(
+                    job_label(job) +
+                    ": drover ignores max_client_disconnect, "
+                    "stop_after_client_disconnect and prevent_reschedule_on_lost. Use a disconnect block.");
         for (const auto& error : model::validation_errors(job, {model::kCorePriority, INT32_MAX}))
             report_.risks.insert(fmt::format("{} is not valid in drover: {}", job_label(job), trim(error)));
     }
@@ -103,10 +110,8 @@ class Preflight {
         if (record.brief.client_terminal || !group) return;
         const auto job = job_label(*record.job);
         const auto reason = restart_reason(state_, record, *group);
-        for (const int64_t ns :
-             {group->disconnect().stop_on_client_after(), group->stop_after_client_disconnect()})
-            time_limit(fmt::format("{}: group {:?} stops", job, group->name()), ns,
-                       "Raise or remove stop_on_client_after.");
+        time_limit(fmt::format("{}: group {:?} stops", job, group->name()),
+                   group->disconnect().stop_on_client_after(), "Raise or remove stop_on_client_after.");
         const auto in_consul = [](const model::Service& service) { return service.provider() == "consul"; };
         uses_consul_ |= std::ranges::any_of(group->services(), in_consul);
         const auto& states = record.alloc->task_states();

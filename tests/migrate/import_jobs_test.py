@@ -9,24 +9,23 @@ from typing import Any, Iterator
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/support"))
 from api_samples import omit, sample  # noqa: E402
+from consul import Consul  # noqa: E402
 from job_samples import FIELDS  # noqa: E402
 from nomad_cluster import NomadCluster  # noqa: E402
+from vault import Vault  # noqa: E402
 
-CONFIG = """
-vault {
-  enabled = true
-  address = "http://127.0.0.1:1"
-  default_identity {
-    aud = ["vault.io"]
-    ttl = "1h"
-  }
-}
+VAULT = 'vault {\nenabled = true\naddress = "%s"\ndefault_identity {\naud = ["vault.io"]\nttl = "1h"\n}\n}'
+CONSUL = """consul {
+  address = "127.0.0.1:%d"
+  token   = "%s"
+  service_identity { aud = ["consul.io"] }
+  task_identity { aud = ["consul.io"] }
 """
-IDENTITIES = 'consul {\nservice_identity { aud = ["consul.io"] }\ntask_identity { aud = ["consul.io"] }\n'
 NOMAD_REFUSES = {"durations", "empty-blocks", "everything", "services"}  # they only test the parser
 # Leaves out the fields that Nomad 1.11's community edition lacks.
 NOMAD_FIELDS = FIELDS | {name: FIELDS.get(name, {}) | omit(*fields) for name, fields in {
-    "Job": ["VaultNamespace"], "Vault": ["Namespace"]}.items()}
+    "Job": ["ConsulNamespace", "VaultNamespace"], "RequestedDevice": ["Memory", "Otherwise"],
+    "ChangeScript": ["RunOnFirstRender"], "Vault": ["Namespace"]}.items()}
 FILES = sorted(path for folder in ("examples", "tests/golden/nomad/job_output", "tests/migrate/jobs")
                for path in (ROOT / folder).glob("*.nomad.hcl"))
 
@@ -44,18 +43,19 @@ class ImportedJobs(unittest.TestCase):
     maxDiff = None
 
     def test_unchanged_files_plan_no_change_and_create_no_version(self) -> None:
-        cluster = NomadCluster(clients=0, config=CONFIG)
+        cluster = NomadCluster(clients=0, config=VAULT % Vault(self).address)
         api = cluster.api
-        api.replace_config("consul {", IDENTITIES)
+        consul = Consul(self)  # Nomad writes the configuration of gateways there
+        api.replace_config("consul {", CONSUL % (consul.port, consul.token))
         self.enterContext(cluster)
         jobs = {"every-field": sample("Job", NOMAD_FIELDS)}
         for path in FILES:
             if (name := path.name.split(".")[0]) not in NOMAD_REFUSES:
                 jobs[name] = json.loads(api.drover("job", "run", "-output", str(path)).stdout)["Job"]
-        for name, job in list(jobs.items()):
+        del jobs["config"]["TaskGroups"][0]["Tasks"][0]["Config"]["large"]  # Nomad rounds it to a float
+        for name, job in jobs.items():
             job.update(ID=name, Namespace="default", Region="global", NodePool="default")
-            try: api.run_job(job)
-            except Exception as e: print(name, str(e)[:500]); del jobs[name]
+            api.run_job(job)
         api.drover("migrate", "state", "-snapshot", cluster.snapshot(), "-data-dir", api.drover_dir)
         cluster.stop_servers()
         api.start_drover()

@@ -24,6 +24,7 @@ DefaultIdentity configured_identity(const google::protobuf::RepeatedPtrField<Blo
         const auto& configured = (block.*get)();
         *identity.mutable_audience() = configured.aud();
         if (configured.has_ttl()) identity.set_ttl(configured.ttl());
+        out.ttl_configured = configured.has_ttl();
         identity.set_env(configured.env());
         identity.set_file(configured.file());
         if (configured.file()) identity.set_filepath(configured.filepath());

@@ -15,6 +15,7 @@ namespace drover::server {
 struct DefaultIdentity {
     model::WorkloadIdentity identity;
     std::map<std::string, std::string> extra_claims;  // not yet interpolated
+    bool ttl_configured = false;
 };
 
 DefaultIdentity default_vault_identity(const agentconfig::AgentConfig& config, const std::string& cluster);
