@@ -4,6 +4,7 @@
 #pragma once
 #include <map>
 #include <string>
+#include <vector>
 
 #include <nlohmann/json.hpp>
 
@@ -23,6 +24,14 @@ std::string text_at(const nlohmann::json& in, Keys... keys) {
     const nlohmann::json* value = find(in, keys...);
     return value && value->is_string() ? value->template get<std::string>() : std::string();
 }
+template <class... Keys>
+std::vector<std::string> strings_at(const nlohmann::json& in, Keys... keys) {
+    std::vector<std::string> out;
+    if (const nlohmann::json* value = find(in, keys...))
+        for (const nlohmann::json& item : *value)  // a single string counts as a list of one
+            if (item.is_string()) out.push_back(item.get<std::string>());
+    return out;
+}
 inline int64_t int_at(const nlohmann::json& in, const char* key) {
     const nlohmann::json* value = find(in, key);
     return value && value->is_number() ? value->get<int64_t>() : 0;
@@ -38,6 +47,11 @@ inline std::map<std::string, std::string> map_at(const nlohmann::json& in, const
     for (const auto& [name, item] : value->items())
         if (item.is_string()) out.emplace(name, item.get<std::string>());
     return out;
+}
+
+// Serializes without throwing on invalid UTF-8.
+inline std::string json_text(const nlohmann::json& value) {
+    return value.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
 }  // namespace drover::drivers

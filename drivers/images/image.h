@@ -29,6 +29,8 @@ struct Image {
 // `dir`/overlay, and replaces whatever an earlier call left in either. `dir` must be closed to other users,
 // because images contain setuid programs.
 Result<std::string> mount_root(const Image& image, const std::string& dir);
+// Returns the directory that receives the changes to that root.
+std::string writable_layer(const std::string& dir);
 // Unmounts the root and deletes the writable layer. Succeeds if there is neither.
 Status unmount_root(const std::string& dir);
 

@@ -43,4 +43,13 @@ Result<ImageRef> parse_image(const std::string& text) {
     return image;
 }
 
+ImageRef fully_qualified(ImageRef image) {
+    std::string path = image.repository;
+    if (path.starts_with(image.registry + "/")) path.erase(0, image.registry.size() + 1);
+    if (image.registry == "index.docker.io") image.registry = "docker.io";
+    if (image.registry == "docker.io" && path.find('/') == path.npos) path.insert(0, "library/");
+    image.repository = image.registry + "/" + path;
+    return image;
+}
+
 }  // namespace drover::drivers

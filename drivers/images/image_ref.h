@@ -22,4 +22,7 @@ struct ImageRef {
 // InvalidArgument naming what is wrong. "https://" in front is taken off, as older jobs have it.
 Result<ImageRef> parse_image(const std::string& text);
 
+// Spells out Docker Hub's defaults: "redis" becomes "docker.io/library/redis".
+ImageRef fully_qualified(ImageRef image);
+
 }  // namespace drover::drivers

@@ -7,6 +7,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using drover::drivers::parse_image;
     const std::string text(reinterpret_cast<const char*>(data), size);
     if (const auto image = parse_image(text))
-        DROVER_ASSERT(parse_image(image->text()).value().registry == image->registry);
+        for (const auto& name : {*image, fully_qualified(*image)})
+            DROVER_ASSERT(parse_image(name.text()).value().registry == name.registry);
     return 0;
 }

@@ -123,8 +123,27 @@ std::string auth_header(const Credentials& credentials) {
         value["password"] = credentials.password;
         if (!credentials.email.empty()) value["email"] = credentials.email;
     }
-    std::string text = base64_encode(value.dump(-1, ' ', false, json::error_handler_t::replace));
+    std::string text = base64_encode(json_text(value));
     return replace_all(replace_all(text, "+", "-"), "/", "_");  // the URL's alphabet
+}
+
+std::string auth_file(const ImageRef& image, const Credentials& credentials,
+                      const DockerPluginConfig& plugin) {
+    json file;
+    if (plugin.auth && !plugin.auth->config.empty()) {
+        const json config = json::parse(read_file(plugin.auth->config, 1 << 20).value_or(""), nullptr, false);
+        for (const char* section : {"auths", "credHelpers"}) {
+            const json* entries = find(config, section);
+            if (!entries || !entries->is_object()) continue;
+            file[section] = *entries;
+            for (const std::string& key : keys_of(image.registry)) file[section].erase(key);
+        }
+    }
+    if (!credentials.empty())
+        file["auths"][image.repository] = {
+            {"auth", base64_encode(credentials.username + ":" + credentials.password)},
+            {"identitytoken", credentials.identity_token}};
+    return file.is_null() ? "" : json_text(file);
 }
 
 }  // namespace drover::drivers

@@ -7,6 +7,7 @@
 
 #include "base/result.h"
 #include "drivers/container/docker_config.h"
+#include "drivers/images/image_ref.h"
 
 namespace drover::drivers {
 
@@ -22,5 +23,10 @@ Result<Credentials> find_credentials(const std::string& registry, const DockerTa
 
 // For X-Registry-Auth; empty for empty credentials.
 std::string auth_header(const Credentials& credentials);
+
+// Returns a containers-auth.json(5) file with the credentials for a fully qualified image, or "" if it would
+// be empty. It includes the entries of the plugin's config.json for other registries, which may be mirrors.
+std::string auth_file(const ImageRef& image, const Credentials& credentials,
+                      const DockerPluginConfig& plugin);
 
 }  // namespace drover::drivers

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "drivers/images/image.h"
 #include "drivers/images/registry_auth.h"
+#include "drivers/images/skopeo.h"
 
 namespace drover::drivers::images {
 
@@ -44,8 +45,5 @@ class Store {
  private:
     const std::string dir_;
 };
-
-// Returns skopeo's path, or an error that says how to install it.
-Result<std::string> find_skopeo();
 
 }  // namespace drover::drivers::images

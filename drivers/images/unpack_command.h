@@ -1,13 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sandboxed process that unpacks a layer. It is a mode of the plugin's own executable, so that the plugin
-// remains a single file.
+// remains a single file. It decompresses descriptor 3 and prints the SHA-256 of the result.
+//
+//   PLUGIN unpack digest DIR           does nothing else
+//   PLUGIN unpack file DIR             saves the result as DIR/file
+//   PLUGIN unpack layer DIR LOWER...   applies it on top of these layers, which fills writable_layer(DIR)
+//
+// DIR is an empty directory.
 #pragma once
 #include <optional>
 
 namespace drover::drivers::images {
 
-// Unpacks a layer and returns the exit code, if the arguments ask for that. Every program that has a Store
-// calls this first in main().
+// Runs the command if the arguments name it, and otherwise returns nullopt. The result is an exit code. Every
+// program that has a Store calls this first in main().
 std::optional<int> run_unpack_command(int argc, char** argv);
 
 }  // namespace drover::drivers::images

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/images/catalog.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include "base/files.h"
+#include "base/uuid.h"
+#include "drivers/common/json_read.h"
+
+namespace drover::drivers::images {
+
+Status Catalog::create() const {
+    for (const auto& path :
+         {record_path(), layer_path(), hold_path(), pull_path(), lock_path(), trash_path()})
+        DROVER_CHECK(make_dirs(path));
+    return {};
+}
+
+Result<UniqueFd> Catalog::lock(int mode) const {
+    UniqueFd dir(::open(dir_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (!dir) return Error::from_errno("open " + dir_);
+    while (::flock(dir.get(), mode) != 0)
+        if (errno != EINTR) return Error::from_errno("lock " + dir_);
+    return dir;
+}
+
+Result<Record> Catalog::read_record(const std::string& key) const {
+    DROVER_TRY(const std::string text, read_file(record_path(key)));
+    const auto file = nlohmann::json::parse(text, nullptr, false);
+    Record record{.repository = text_at(file, "repository"),
+                  .identity = text_at(file, "identity"),
+                  .configuration = text_at(file, "configuration"),
+                  .blobs = strings_at(file, "blobs")};
+    auto parsed = parse_configuration(record.configuration);
+    if (!parsed || parsed->diff_ids.size() != record.blobs.size())
+        return make_error(Code::DataLoss, "{} is damaged", record_path(key));
+    record.parsed = std::move(*parsed);
+    return record;
+}
+
+Status Catalog::write_record(const std::string& key, const Record& record) const {
+    return write_file_durable(record_path(key), json_text({{"repository", record.repository},
+                                                           {"identity", record.identity},
+                                                           {"configuration", record.configuration},
+                                                           {"blobs", record.blobs}}));
+}
+
+Result<Hold> Catalog::read_hold(const std::string& name) const {
+    DROVER_TRY(const std::string text, read_file(hold_path(name)));
+    const auto file = nlohmann::json::parse(text, nullptr, false);
+    if (!file.is_object()) return make_error(Code::DataLoss, "{} is damaged", hold_path(name));
+    return Hold{text_at(file, "dir"), text_at(file, "key"), strings_at(file, "chain_ids")};
+}
+
+// Does not sync, because no task survives a power failure.
+Status Catalog::write_hold(const std::string& name, const Hold& hold) const {
+    const std::string temporary = hold_path(new_uuid());
+    DROVER_CHECK(write_file(
+        temporary, json_text({{"dir", hold.dir}, {"key", hold.key}, {"chain_ids", hold.chain_ids}})));
+    if (::rename(temporary.c_str(), hold_path(name).c_str()) != 0)
+        return Error::from_errno("rename " + temporary);
+    return {};
+}
+
+void Catalog::end_hold(const std::string& name) const {
+    if (const auto hold = read_hold(name)) ::utimensat(AT_FDCWD, record_path(hold->key).c_str(), nullptr, 0);
+    ::unlink(hold_path(name).c_str());
+}
+
+bool Catalog::has_less_than(FreeSpace wanted) const {
+    struct statvfs disk {};
+    if (::statvfs(dir_.c_str(), &disk) != 0) return false;
+    const uint64_t bytes = std::min(disk.f_blocks * disk.f_frsize / 100 * wanted.percent, wanted.bytes_max);
+    return disk.f_bavail * disk.f_frsize < bytes || disk.f_favail < disk.f_files / 100 * wanted.percent;
+}
+
+}  // namespace drover::drivers::images

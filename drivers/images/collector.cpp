@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/images/collector.h"
+
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#include <set>
+
+#include "base/files.h"
+#include "base/log.h"
+#include "base/uuid.h"
+#include "drivers/images/work_lock.h"
+
+namespace drover::drivers::images {
+namespace {
+
+int64_t age_ns(const std::string& path) {
+    struct stat info {};
+    if (::stat(path.c_str(), &info) != 0) return 0;
+    return std::max<int64_t>(0, unix_now() - info.st_mtim.tv_sec * kSecond - info.st_mtim.tv_nsec);
+}
+
+// One pass of mark and sweep. It only moves directories to the trash, so that it holds the lock briefly.
+class Sweep {
+ public:
+    Sweep(const Catalog& catalog, std::optional<int64_t> delay_ns, Collected& result)
+        : catalog_(catalog), delay_ns_(delay_ns), result_(result) {}
+
+    // Returns whether it deleted an image because space is low.
+    Result<bool> run() {
+        DROVER_TRY(const auto lock, catalog_.lock(LOCK_EX));
+        DROVER_CHECK(sweep_pulls());
+        DROVER_CHECK(sweep_holds());
+        DROVER_CHECK(sweep_records());
+        DROVER_TRY(const auto layers, list_dir(catalog_.layer_path()));
+        for (const std::string& layer : layers)
+            if (!live_layers_.contains(layer)) DROVER_CHECK(discard(catalog_.layer_path(layer)));
+        return evicted_;
+    }
+
+ private:
+    Status sweep_pulls() {
+        DROVER_TRY(const auto locks, list_dir(catalog_.lock_path()));
+        // Taking and releasing a dead owner's lock deletes its file.
+        for (const std::string& name : locks)
+            static_cast<void>(WorkLock(catalog_.lock_path(name)).try_lock());
+        DROVER_TRY(const auto keys, list_dir(catalog_.pull_path()));
+        for (const std::string& key : keys) {
+            WorkLock lock(catalog_.lock_path(key));
+            const bool expired = low_space_ || delay_ns_ == 0 || age_ns(catalog_.pull_path(key)) >= kResumeNs;
+            if (expired && lock.try_lock().value_or(WorkLock::State::Busy) == WorkLock::State::Owned)
+                DROVER_CHECK(discard(catalog_.pull_path(key)));
+            else
+                revisit();
+        }
+        return {};
+    }
+
+    Status sweep_holds() {
+        DROVER_TRY(const auto names, list_dir(catalog_.hold_path()));
+        for (const std::string& name : names) {
+            const auto hold = catalog_.read_hold(name);
+            if (!hold && hold.error().code() != Code::DataLoss) return hold.error();
+            if (!hold || has_ended(name, *hold)) {
+                catalog_.end_hold(name);
+                continue;
+            }
+            if (hold->dir.empty()) revisit();
+            held_records_.insert(hold->key);
+            live_layers_.insert(hold->chain_ids.begin(), hold->chain_ids.end());
+        }
+        return {};
+    }
+
+    bool has_ended(const std::string& name, const Hold& hold) const {
+        if (hold.dir.empty()) return age_ns(catalog_.hold_path(name)) >= kPrefetchHoldNs;
+        return ::access(hold.dir.c_str(), F_OK) != 0 && errno == ENOENT;
+    }
+
+    Status sweep_records() {
+        DROVER_TRY(const auto keys, list_dir(catalog_.record_path()));
+        std::multimap<int64_t, std::string, std::greater<>> oldest_first;
+        for (const std::string& key : keys) oldest_first.emplace(age_ns(catalog_.record_path(key)), key);
+        for (const auto& [unused_ns, key] : oldest_first) {
+            const auto record = catalog_.read_record(key);
+            if (!record && record.error().code() != Code::DataLoss) return record.error();
+            const bool unused = delay_ns_ && !held_records_.contains(key);
+            const bool evict = unused && low_space_ && !evicted_ && unused_ns >= kRestartGraceNs;
+            if (!record || evict || (unused && unused_ns >= *delay_ns_)) {
+                DROVER_CHECK(remove_tree(catalog_.record_path(key)));
+                evicted_ |= evict;
+                if (record) log::info("images", "unused image removed", {{"repository", record->repository}});
+                continue;
+            }
+            if (unused) revisit(*delay_ns_ - unused_ns);
+            live_layers_.insert(record->parsed.chain_ids.begin(), record->parsed.chain_ids.end());
+        }
+        return {};
+    }
+
+    Status discard(const std::string& path) {
+        if (::rename(path.c_str(), catalog_.trash_path(new_uuid()).c_str()) != 0 && errno != ENOENT)
+            return Error::from_errno("discard " + path);
+        result_.freed_space = true;
+        return {};
+    }
+
+    void revisit(int64_t after_ns = kCollectIntervalNs) {
+        result_.next_ns = std::min(result_.next_ns.value_or(kCollectIntervalNs), after_ns);
+    }
+
+    const Catalog& catalog_;
+    const std::optional<int64_t> delay_ns_;
+    Collected& result_;
+    const bool low_space_ = catalog_.has_less_than(kLowSpace);
+    bool evicted_ = false;
+    std::set<std::string> held_records_, live_layers_;
+};
+
+Status empty_trash(const Catalog& catalog) {
+    DROVER_TRY(const auto names, list_dir(catalog.trash_path()));
+    if (names.empty()) return {};
+    // A half-deleted layer must not reappear under its old name after a power failure.
+    DROVER_CHECK(fsync_dir(catalog.layer_path()));
+    for (const std::string& name : names) {
+        Status removed = remove_tree(catalog.trash_path(name));
+        // Another collector may be deleting it too.
+        if (!removed && removed.error().code() != Code::NotFound) return removed;
+    }
+    return {};
+}
+
+}  // namespace
+
+Result<Collected> collect_garbage(const Catalog& catalog, std::optional<int64_t> delay_ns) {
+    Collected result;
+    for (;;) {
+        const Result<bool> evicted = Sweep(catalog, delay_ns, result).run();
+        DROVER_CHECK(empty_trash(catalog));  // also after a failure, which a full disk may have caused
+        if (!evicted) return evicted.error();
+        if (!*evicted) return result;
+    }
+}
+
+}  // namespace drover::drivers::images

@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/images/layer.h"
+
+#include <archive.h>
+#include <archive_entry.h>
+#include <sys/stat.h>
+
+#include <climits>
+#include <map>
+#include <memory>
+#include <unordered_set>
+
+#include "base/escape.h"
+#include "base/files.h"
+#include "base/strings.h"
+#include "drivers/images/limits.h"
+
+namespace drover::drivers::images {
+namespace {
+
+bool is_directory(const std::string& path) {
+    struct stat info {};
+    return ::lstat(path.c_str(), &info) == 0 && S_ISDIR(info.st_mode);
+}
+
+// Keeps file capabilities and user attributes. Others could steer overlayfs or a security module.
+void filter_attributes(archive_entry* entry) {
+    std::map<std::string, std::string> kept;
+    const char* name = nullptr;
+    const void* value = nullptr;
+    size_t size = 0;
+    archive_entry_xattr_reset(entry);
+    while (archive_entry_xattr_next(entry, &name, &value, &size) == ARCHIVE_OK) {
+        const std::string_view key = name;
+        if (key == "security.capability" || (key.starts_with("user.") && !key.starts_with("user.overlay.")))
+            kept[name].assign(static_cast<const char*>(value), size);
+    }
+    archive_entry_xattr_clear(entry);
+    if (archive_entry_filetype(entry) != AE_IFREG && archive_entry_filetype(entry) != AE_IFDIR) return;
+    for (const auto& [key, bytes] : kept)
+        archive_entry_xattr_add_entry(entry, key.c_str(), bytes.data(), bytes.size());
+}
+
+class LayerWriter {
+ public:
+    Status run(int tar_fd) {
+        archive_read_support_format_tar(in_.get());
+        archive_read_support_format_empty(in_.get());
+        archive_write_disk_set_options(out_.get(), ARCHIVE_EXTRACT_OWNER | ARCHIVE_EXTRACT_PERM |
+                                                       ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_XATTR);
+        if (archive_read_open_fd(in_.get(), tar_fd, 128u << 10) != ARCHIVE_OK)
+            return archive_error(in_.get()).context("not a tar archive");
+        for (size_t count = 0;; ++count) {
+            archive_entry* entry = nullptr;
+            const int got = archive_read_next_header(in_.get(), &entry);
+            if (got == ARCHIVE_EOF) break;
+            // In the C locale, libarchive warns about a non-ASCII name and keeps its bytes, which is what we
+            // want. In a UTF-8 locale it would normalize the name.
+            if ((got != ARCHIVE_OK && got != ARCHIVE_WARN) || !archive_entry_pathname(entry))
+                return archive_error(in_.get());
+            if (std::max(count, written_.size()) >= kLayerEntriesMax)
+                return make_error(Code::ResourceExhausted, "the layer has more than {} files",
+                                  kLayerEntriesMax);
+            const std::string name = archive_entry_pathname(entry);
+            if (Status applied = apply(name, entry); !applied)
+                return std::move(applied).context(fmt::format("entry \"{}\"", visible(name.substr(0, 200))));
+        }
+        return check(archive_write_close(out_.get()));
+    }
+
+ private:
+    Status apply(const std::string& name, archive_entry* entry) {
+        DROVER_TRY(const LayerPath target, parse_layer_path(name));
+        switch (target.kind) {
+            case LayerPath::Kind::Write:
+                return write(target.path, entry);
+            case LayerPath::Kind::Whiteout:
+                return remove_inherited(target.path);
+            case LayerPath::Kind::Opaque:
+                return remove_inherited_children(target.path);
+            case LayerPath::Kind::Ignore:
+                break;
+        }
+        return {};
+    }
+
+    // A whiteout deletes only what came from lower layers, wherever it is in the archive.
+    Status remove_inherited(const std::string& path) {
+        if (written_.contains(hash_(path))) return remove_inherited_children(path);
+        return path_exists(path) ? remove_tree(path) : Status();
+    }
+
+    Status remove_inherited_children(const std::string& path) {
+        if (!is_directory(path)) return {};
+        DROVER_TRY(const auto names, list_dir(path));
+        for (const std::string& name : names) DROVER_CHECK(remove_inherited(join_path(path, name)));
+        return {};
+    }
+
+    Status write(const std::string& path, archive_entry* entry) {
+        const auto size = static_cast<uint64_t>(archive_entry_size(entry));  // includes a sparse file's holes
+        if (size > kLayerBytesMax - bytes_)
+            return make_error(Code::ResourceExhausted, "the layer is larger than {} GiB",
+                              kLayerBytesMax >> 30);
+        bytes_ += size;
+        if (const char* link = archive_entry_hardlink(entry)) {
+            DROVER_TRY(const LayerPath linked, parse_layer_path(link).context("hard link"));
+            if (linked.path == path) return {};
+            archive_entry_set_hardlink(entry, linked.path.c_str());
+        }
+        const auto type = archive_entry_filetype(entry);
+        if (path_exists(path) && !(type == AE_IFDIR && is_directory(path))) DROVER_CHECK(remove_tree(path));
+        if (type == AE_IFCHR || type == AE_IFBLK) return {};  // devices come from the runtime
+        for (std::string_view rest = path; written_.insert(hash_(rest)).second;)
+            rest = rest.substr(0, rest.rfind('/'));
+
+        archive_entry_set_pathname(entry, path.c_str());
+        filter_attributes(entry);
+        DROVER_CHECK(check(archive_write_header(out_.get(), entry)));
+        DROVER_CHECK(copy_data());
+        return check(archive_write_finish_entry(out_.get()));
+    }
+
+    Status copy_data() {
+        const void* block = nullptr;
+        size_t size = 0;
+        for (int64_t offset = 0;;) {
+            const int got = archive_read_data_block(in_.get(), &block, &size, &offset);
+            if (got == ARCHIVE_EOF) return {};
+            if (got != ARCHIVE_OK) return archive_error(in_.get());
+            DROVER_CHECK(check(archive_write_data_block(out_.get(), block, size, offset)));
+        }
+    }
+
+    // Fails on warnings too, because that is how libarchive reports a failed write.
+    Status check(ssize_t result) const {
+        if (result < ARCHIVE_OK) return archive_error(out_.get());
+        return {};
+    }
+
+    const std::unique_ptr<archive, int (*)(archive*)> in_{archive_read_new(), archive_read_free};
+    const std::unique_ptr<archive, int (*)(archive*)> out_{archive_write_disk_new(), archive_write_free};
+    std::hash<std::string_view> hash_;
+    std::unordered_set<size_t> written_;  // this layer's paths and their parents, hashed to bound memory
+    uint64_t bytes_ = 0;
+};
+
+}  // namespace
+
+Error archive_error(archive* source) {
+    const char* text = archive_error_string(source);
+    const std::string message = text ? visible(text) : "the archive is damaged";
+    // libarchive uses -1 and EILSEQ for errors in the format.
+    const int number = archive_errno(source);
+    return number > 0 && number != EILSEQ ? Error::from_errno(message, number)
+                                          : Error(Code::DataLoss, message);
+}
+
+Result<LayerPath> parse_layer_path(std::string_view name) {
+    using Kind = LayerPath::Kind;
+    if (name.size() >= PATH_MAX)
+        return make_error(Code::ResourceExhausted, "the path is longer than {} bytes", PATH_MAX - 1);
+    auto parts = split(name, '/');
+    std::erase_if(parts, [](const std::string& part) { return part.empty() || part == "."; });
+    if (parts.size() > kPathDepthMax)
+        return make_error(Code::ResourceExhausted, "the path is more than {} levels deep", kPathDepthMax);
+    LayerPath out{parts.empty() ? Kind::Ignore : Kind::Write, "."};
+    for (const std::string& part : parts) {
+        const bool last = &part == &parts.back();
+        // Other names with this prefix are AUFS metadata.
+        if (part.starts_with(".wh..wh."))
+            return LayerPath{last && part == ".wh..wh..opq" ? Kind::Opaque : Kind::Ignore, out.path};
+        if (last && part.starts_with(".wh.")) out.kind = Kind::Whiteout;
+        const std::string file = out.kind == Kind::Whiteout ? part.substr(4) : part;
+        if (file == "..") return make_error(Code::PermissionDenied, "the path leads outside the layer");
+        if (file.empty() || file == ".")
+            return make_error(Code::InvalidArgument, "the whiteout names no file");
+        out.path += "/" + file;
+    }
+    return out;
+}
+
+Status apply_layer(int tar_fd) {
+    return LayerWriter().run(tar_fd);
+}
+
+}  // namespace drover::drivers::images

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// Limits and intervals of the image store. docs/operating/images.md states most of them.
+#pragma once
+#include <cstddef>
+
+#include "base/clock.h"
+
+namespace drover::drivers::images {
+
+constexpr size_t kLayersMax = 128;                    // Docker builds at most 125
+constexpr uint64_t kDocumentBytesMax = 4u << 20;      // a manifest or an image configuration
+constexpr uint64_t kDownloadBytesMax = 256ull << 30;  // per image
+constexpr uint64_t kLayerBytesMax = 256ull << 30;     // unpacked
+constexpr size_t kLayerEntriesMax = 4'000'000;
+constexpr size_t kPathDepthMax = 256;
+constexpr uint64_t kUnpackMemoryBytes = 1u << 30;
+
+constexpr int64_t kPrefetchHoldNs = 15 * kMinute;
+constexpr int64_t kResumeNs = 10 * kMinute;  // how long an interrupted pull's complete layers are kept
+constexpr int64_t kCollectIntervalNs = kMinute;
+// Low disk space spares an image for this long after its last use, so that a restarting task finds it.
+constexpr int64_t kRestartGraceNs = kMinute;
+
+// An amount of free space: a share of the file system, capped for large ones.
+struct FreeSpace {
+    uint64_t percent, bytes_max;
+};
+constexpr FreeSpace kLowSpace{15, 20ull << 30};   // below this, unused images are deleted early
+constexpr FreeSpace kReservedSpace{2, 1u << 30};  // below this, pulls fail
+
+}  // namespace drover::drivers::images

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+// One attempt to download an image and unpack its layers into the catalog.
+#pragma once
+#include <functional>
+#include <string>
+
+#include "drivers/images/catalog.h"
+#include "drivers/images/skopeo.h"
+
+namespace drover::drivers::images {
+
+struct Pull {
+    std::string key;  // of the record to write
+    Copy source;      // without `dir`
+    std::string repository;
+    // The identities whose images the task may use. The first is its own.
+    std::vector<std::string> identities;
+    int64_t activity_timeout_ns = 0;
+    // Called ten times a second with a description of the progress. An error ends the pull.
+    std::function<Status(const std::string& progress)> tick;
+};
+
+// Writes the image's record and returns its manifest digest. The caller owns the key's WorkLock, and deletes
+// Catalog::pull_path(); until then the layers are held, and another attempt resumes from it.
+Result<std::string> pull_image(const Catalog& catalog, const Pull& pull);
+
+}  // namespace drover::drivers::images

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/images/skopeo.h"
+
+#include <sys/mman.h>
+
+#include "base/escape.h"
+#include "base/files.h"
+#include "base/search_path.h"
+#include "base/strings.h"
+#include "drivers/images/manifest.h"
+
+namespace drover::drivers::images {
+namespace {
+
+constexpr char kPlainHttp[] = "server gave http response to https client";
+
+struct Cause {
+    std::string_view phrases;  // lowercase, separated by '|'
+    Code code;                 // Unavailable is transient
+    std::string_view summary;
+};
+
+// skopeo's exit code does not identify the cause. The first match applies.
+constexpr Cause kCauses[] = {
+    {"toomanyrequests|too many requests", Code::Unavailable,
+     "the registry is limiting requests; log in to it or use a mirror"},
+    {"source image rejected", Code::PermissionDenied, "the node's signature policy rejects the image"},
+    {"loading trust policy|loading registries", Code::FailedPrecondition,
+     "the node's configuration in /etc/containers is invalid"},
+    {"unauthorized|authentication required|invalid username/password|denied:|resource is denied|403 "
+     "(forbidden)|403 forbidden",
+     Code::Unauthenticated, "access denied; check the image name and the credentials in `auth`"},
+    {"no image found in|image operating system", Code::FailedPrecondition,
+     "the image is not available for this node's platform"},
+    {"manifest unknown|name unknown|blob unknown|not found|statuscode: 404", Code::NotFound,
+     "image not found; check its name and tag"},
+    {"digest did not match|does not match", Code::DataLoss, "the content does not match its digest"},
+    {"x509:", Code::FailedPrecondition,
+     "the registry's certificate is not trusted; add its CA to /etc/containers/certs.d"},
+    {kPlainHttp, Code::FailedPrecondition,
+     "the registry has no TLS; to allow that, mark it insecure in /etc/containers/registries.conf"},
+    {"invalid reference format", Code::InvalidArgument, "invalid image name"},
+    {"docker-archive:", Code::InvalidArgument, "expected an archive written by `docker save`"},
+    {"exceeded maximum allowed size|unsupported", Code::InvalidArgument, "unsupported image"},
+    {"dial tcp|connection reset|unexpected eof|timeout|http status: 5|from registry 5", Code::Unavailable,
+     "the registry is unavailable"},
+};
+
+// Extracts the message from a log line such as: time="..." level=fatal msg="text".
+std::string fatal_message(std::string_view output) {
+    constexpr std::string_view kStart = "level=fatal msg=\"";
+    output = trim(output);
+    if (const size_t at = output.find(kStart); at != output.npos) {
+        output.remove_prefix(at + kStart.size());
+        if (output.ends_with('"')) output.remove_suffix(1);
+    }
+    return replace_all(output, "\\\"", "\"");
+}
+
+bool is_loopback(std::string_view registry) {
+    for (const std::string host : {"localhost", "127.0.0.1"})
+        if (registry == host || registry.starts_with(host + ":")) return true;
+    return false;
+}
+
+}  // namespace
+
+Result<std::string> find_skopeo() {
+    if (auto path = find_program("skopeo")) return std::move(*path);
+    return make_error(Code::NotFound, "skopeo is not in PATH; install it (`apt install skopeo`)");
+}
+
+Error explain_skopeo_error(std::string_view output, std::string_view name) {
+    constexpr size_t kShownBytes = 600;
+    std::string message = fatal_message(output);
+    const std::string lower = to_lower(message);
+    if (message.size() > kShownBytes) message.replace(0, message.size() - kShownBytes, "...");
+    for (const Cause& cause : kCauses)
+        for (const std::string& phrase : split(cause.phrases, '|'))
+            if (lower.find(phrase) != lower.npos && name.find(phrase) == name.npos)
+                return Error(cause.code, fmt::format("{} (skopeo: {})", cause.summary, visible(message)),
+                             Retry{cause.code == Code::Unavailable});
+    return Error(Code::Unavailable, "skopeo: " + visible(message), Retry::Yes);
+}
+
+Result<std::string> copy_image(const Copy& copy, const RunCommand& run) {
+    DROVER_TRY(const std::string skopeo, find_skopeo());
+    const std::string digest_file = copy.dir + "/digest", inherited = "/proc/self/fd/3";
+    // --remove-signatures applies to the copy. The source's signatures are still verified.
+    std::vector<std::string> argv{skopeo,
+                                  "--tmpdir=" + copy.dir,
+                                  "copy",
+                                  "--quiet",
+                                  "--preserve-digests",
+                                  "--remove-signatures",
+                                  "--dest-oci-accept-uncompressed-layers",
+                                  "--digestfile=" + digest_file};
+    const bool archive = copy.archive_fd >= 0;
+    argv.push_back((archive ? "docker-archive:" + inherited + ":" : "docker://") + copy.name);
+    argv.push_back("oci:" + copy.dir);
+
+    UniqueFd auth;  // in memory, so that no crash leaves a password on disk
+    if (!archive && !copy.auth_json.empty()) {
+        auth.reset(::memfd_create("auth", MFD_CLOEXEC));
+        if (!auth) return Error::from_errno("memfd_create");
+        DROVER_CHECK(write_all(auth.get(), copy.auth_json));
+    }
+    // This option and DOCKER_CONFIG keep skopeo from lending root's own `docker login` to a job.
+    argv.push_back(auth ? "--src-authfile=" + inherited : "--src-no-creds");
+    std::vector<std::string> environment{"DOCKER_CONFIG=" + copy.dir};
+    for (char** entry = environ; *entry; ++entry)
+        if (!starts_with(*entry, "DOCKER_CONFIG=")) environment.emplace_back(*entry);
+    const CommandOptions options{.environment = &environment,
+                                 .inherited_fd = archive ? copy.archive_fd : auth.get()};
+
+    DROVER_TRY(CommandOutput result, run(argv, options));
+    // Docker also accepts plain HTTP on loopback.
+    if (result.exit_code != 0 && is_loopback(copy.registry) &&
+        to_lower(result.error_output).find(kPlainHttp) != std::string::npos) {
+        argv.emplace_back("--src-tls-verify=false");
+        DROVER_TRY(result, run(argv, options));
+    }
+    if (result.exit_code != 0) return explain_skopeo_error(result.error_output, copy.name);
+    DROVER_TRY(const std::string digest, read_file(digest_file));
+    return parse_digest(trim(digest));
+}
+
+}  // namespace drover::drivers::images
