@@ -109,6 +109,8 @@ struct AllocNetworks::Record {
     std::optional<cni::Config> config;
     cni::Attachment attachment;
     Json result;
+    bool adopted = false;
+    std::string result_file;  // see AdoptedNetwork
 
     Json to_json() const {
         Json ports = Json::array();
@@ -127,6 +129,8 @@ struct AllocNetworks::Record {
                     {"container_id", attachment.container_id},
                     {"args", attachment.args},
                     {"ports", ports},
+                    {"adopted", adopted},
+                    {"result_file", result_file},
                     {"result", result}};
     }
     static Result<Record> from_json(const std::string& path, const std::string& text) {
@@ -154,6 +158,8 @@ struct AllocNetworks::Record {
                 record.attachment.ports.push_back(
                     {port.at(0).get<std::string>(), port.at(1).get<int>(), port.at(2).get<int>()});
             record.result = json.at("result");
+            record.adopted = json.value("adopted", false);
+            record.result_file = json.value("result_file", "");
             return record;
         } catch (const Json::exception& error) {
             return make_error(Code::DataLoss, "{}: {}", path, error.what());
@@ -166,6 +172,7 @@ struct AllocNetworks::Record {
         out.isolation.labels = labels;
         out.address = cni::address_of(result);
         out.driver = driver;
+        out.adopted = adopted;
         const auto& ip = out.address.ipv4.empty() ? out.address.ipv6 : out.address.ipv4;
         if (!ip.empty()) out.isolation.hosts = sdk::HostsConfig{name_inside(), ip};
         return out;
@@ -304,6 +311,26 @@ Status AllocNetworks::check_ports_free(const model::Allocation& alloc) const {
     return {};
 }
 
+Status AllocNetworks::adopt(const model::Allocation& alloc, const AdoptedNetwork& network) const {
+    const auto& group = *group_of(alloc);
+    Record record;
+    record.boot_id = boot_id_;
+    record.mode = isolated_mode(group);
+    record.driver = network.driver;
+    record.ready = record.adopted = true;
+    record.netns = network.isolation.path;
+    record.labels = network.isolation.labels;
+    record.hostname = short_id(alloc.id());
+    record.config = network.config;
+    record.attachment =
+        attachment_of(alloc, group, record.netns, client_.bind_wildcard_default_host_network());
+    record.attachment.args = network.args;
+    record.result = network.result;
+    record.result_file = network.result_file;
+    DROVER_CHECK(make_dirs(state_dir_, 0700));
+    return write(alloc.id(), record);
+}
+
 Status AllocNetworks::intend(const model::Allocation& alloc, const std::string& driver) const {
     const auto* group = group_of(alloc);
     DROVER_ASSERT(group != nullptr);
@@ -430,6 +457,10 @@ Status AllocNetworks::detach(const std::string& alloc_id) const {
 Status AllocNetworks::remove(const std::string& alloc_id) const {
     if (!known(alloc_id)) return {};
     DROVER_CHECK(detach(alloc_id));
+    if (const auto record = read(alloc_id); record && record->adopted) {
+        if (record->driver.empty()) DROVER_CHECK(net::remove_netns(record->netns));
+        if (!record->result_file.empty()) DROVER_CHECK(remove_tree(record->result_file));
+    }
     DROVER_CHECK(net::remove_netns(netns_path(alloc_id)));
     for (const auto& path : {lock_path(alloc_id), record_path(alloc_id)})
         if (::unlink(path.c_str()) != 0 && errno != ENOENT) return Error::from_errno(path);

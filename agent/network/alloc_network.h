@@ -42,8 +42,19 @@ struct AllocNetwork {
     cni::Address address;
     // For the driver that made the namespace, and only then.
     std::string driver;
+    bool adopted = false;  // Nomad created it
 
     void to_status(model::AllocNetworkStatus& out) const;
+};
+
+// A network that Nomad created for a running allocation.
+struct AdoptedNetwork {
+    sdk::NetworkIsolation isolation;
+    std::string driver;                 // the driver that owns the namespace, if any
+    std::optional<cni::Config> config;  // none in mode "none"
+    std::map<std::string, std::string> args;
+    cni::Json result;
+    std::string result_file;  // Nomad's copy of the result, which is removed with the network
 };
 
 // The mode that needs a namespace; empty: the host's network, or the driver's own affair.
@@ -67,6 +78,8 @@ class AllocNetworks {
     // Of a record of a driver's making: which one, and what it said. For DestroyNetwork.
     std::optional<AllocNetwork> made_by_driver(const std::string& alloc_id) const;
 
+    // Records an existing network as ready, without touching it.
+    Status adopt(const model::Allocation& alloc, const AdoptedNetwork& network) const;
     // The durable intent; before anything is made, also by a driver.
     Status intend(const model::Allocation& alloc, const std::string& driver) const;
     // After intend(). `made`: what the driver's CreateNetwork answered; none: the namespace is made here.

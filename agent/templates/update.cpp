@@ -124,13 +124,14 @@ class FileUpdater {
         return {};
     }
 
-    // Takes over a file written by an older agent that stored no digests. Different output does not prove
-    // that the data changed, so the task is restarted only if the template reads a variable that is newer
-    // than the file.
+    // Takes over a file written by Nomad, or by an older agent that stored no digests. Different output does
+    // not prove that the data changed, so the task is restarted only if the template reads a variable that is
+    // newer than the file, or a secret whose previous lease nobody renews.
     Status adopt(const client::TemplateDigests& digests) {
         bool changed = false;
         const bool outdated =
-            reads_variable_newer_than(template_written_at(block_, task_).value_or(INT64_MAX));
+            reads_variable_newer_than(template_written_at(block_, task_).value_or(INT64_MAX)) ||
+            (update_.adopted && reads_expiring_secret());
         if (outdated || (!output_.read.empty() && !output_.lacks_secret)) {
             DROVER_TRY(changed, write_template(block_, task_, output_.text));
             const bool restarts = block_.change_mode().empty() || block_.change_mode() == "restart";
@@ -143,6 +144,15 @@ class FileUpdater {
         }
         save(digests, changed);
         return {};
+    }
+
+    // Nomad stores no leases, so a task that it started would outlive the secret that it has.
+    bool reads_expiring_secret() const {
+        const auto record = store_.read();
+        for (const auto& [key, held] : record.held())
+            for (const auto& [question, answer] : output_.read)
+                if (!held.polled() && held.lease().length() > 0 && held.text() == answer.text) return true;
+        return false;
     }
 
     bool reads_variable_newer_than(int64_t unix_ns) const {

@@ -23,6 +23,7 @@ struct TemplateUpdate {
     size_t which = 0;
     bool force = false;      // write the file even if its data is unchanged
     bool inherited = false;  // the file dates from before an agent restart and was not rendered since
+    bool adopted = false;    // Nomad started the task
 };
 struct TemplateUpdated {
     watch_event::Rendered event;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/storage/csi/mounts.h"
 
+#include <filesystem>
+
 #include "agent/common/failpoint.h"
 #include "base/directory.h"
 #include "base/files.h"
@@ -13,12 +15,26 @@ namespace {
 
 using client::CSIMount;
 
+std::string record_path(const std::string& state_dir, const CSIMount& mount) {
+    return fmt::format("{}/csi/mounts/{}.{}.record", state_dir, mount.alloc_id(), mount.volume_id());
+}
+
+std::optional<CSIMount> recorded(const std::string& state_dir, const CSIMount& mount) {
+    const auto bytes = read_file(record_path(state_dir, mount));
+    if (CSIMount found; bytes && found.ParseFromString(*bytes) && !found.alloc_id().empty()) return found;
+    return std::nullopt;
+}
+
+std::string volume_dir_of(const CSIMount& mount) {
+    return mount.subdir().empty() ? mount.volume_id() : join_path(mount.volume_id(), mount.subdir());
+}
+
 // The staging and target paths are relative to the plugin's directory.
 std::string stage_of(const CSIMount& mount) {
-    return fmt::format("/staging/{}/{}", mount.namespace_(), mount.volume_id());
+    return fmt::format("/staging/{}/{}", mount.namespace_(), volume_dir_of(mount));
 }
 std::string target_of(const CSIMount& mount) {
-    return fmt::format("/per-alloc/{}/{}", mount.alloc_id(), mount.volume_id());
+    return fmt::format("/per-alloc/{}/{}", mount.alloc_id(), volume_dir_of(mount));
 }
 
 std::string parent_of(const std::string& path) {
@@ -81,11 +97,22 @@ Status expand_mount(const CsiPlugin& plugin, const CSIMount& mount, csi::NodeExp
 }  // namespace
 
 std::string csi_plugin_dir(const std::string& state_dir, const std::string& plugin_id) {
-    return fmt::format("{}/csi/node/{}", state_dir, plugin_id);
+    const auto path = fmt::format("{}/csi/node/{}", state_dir, plugin_id);
+    // For a plugin that was adopted from Nomad, this is a link to the directory that has its mounts.
+    std::error_code not_a_link;
+    const auto adopted = std::filesystem::read_symlink(path, not_a_link);
+    return not_a_link ? path : adopted.string();
+}
+
+// Kept short: a plugin without file system isolation binds a socket here, whose path is limited to 107 bytes.
+std::string csi_socket_dir(const std::string& state_dir, const std::string& alloc_id,
+                           const std::string& task) {
+    return fmt::format("{}/csi/sockets/{}.{}", state_dir, alloc_id.substr(0, 13), task);
 }
 
 std::string csi_mount_point(const std::string& state_dir, const CSIMount& mount) {
-    return csi_plugin_dir(state_dir, mount.plugin_id()) + target_of(mount);
+    return csi_plugin_dir(state_dir, mount.plugin_id()) +
+           target_of(recorded(state_dir, mount).value_or(mount));
 }
 
 CSIMount csi_mount_of(const model::Allocation& alloc, const model::AllocVolume& given) {
@@ -110,19 +137,10 @@ std::shared_ptr<void> CsiMounts::lock(const CSIMount& of) {
             }};
 }
 
-std::string CsiMounts::record_path(const CSIMount& mount) const {
-    return fmt::format("{}/csi/mounts/{}.{}.record", state_dir_, mount.alloc_id(), mount.volume_id());
-}
-
-std::optional<CSIMount> CsiMounts::recorded(const CSIMount& mount) const {
-    const auto bytes = read_file(record_path(mount));
-    if (CSIMount found; bytes && found.ParseFromString(*bytes) && !found.alloc_id().empty()) return found;
-    return std::nullopt;
-}
-
-Status CsiMounts::write(const CSIMount& mount) const {
-    DROVER_CHECK(make_dirs(state_dir_ + "/csi/mounts"));
-    DROVER_CHECK(write_file_durable(record_path(mount), mount.SerializeAsString()));
+Status write_csi_record(const std::string& state_dir, const CSIMount& mount) {
+    DROVER_CHECK(check_mount_names(mount));
+    DROVER_CHECK(make_dirs(state_dir + "/csi/mounts"));
+    DROVER_CHECK(write_file_durable(record_path(state_dir, mount), mount.SerializeAsString()));
     failpoint("csi_record");
     return {};
 }
@@ -148,7 +166,7 @@ std::vector<CSIMount> CsiMounts::mounts_sharing_stage(const CSIMount& mount) con
 }
 
 bool CsiMounts::is_mounted(const CSIMount& wanted) const {
-    const auto found = recorded(wanted);
+    const auto found = recorded(state_dir_, wanted);
     return found && found->mounted() && found->boot_id() == boot_id_;
 }
 
@@ -160,7 +178,7 @@ Result<std::string> CsiMounts::mount(CSIMount wanted, const IsCancelled& cancell
     if (is_mounted(wanted)) return "";
     const auto plugin = plugins_.find(wanted.plugin_id(), CsiRole::Node);
     if (!plugin) return classify_retry(plugin.error());
-    if (!recorded(wanted)) DROVER_CHECK(write(wanted));
+    if (!recorded(state_dir_, wanted)) DROVER_CHECK(write(wanted));
     auto claim = servers_.call<cluster::CSIClaimResponse>("CSI.Claim", claim_request(wanted), cancelled);
     if (!claim && claim.error().code() == Code::FailedPrecondition) return std::move(claim).error();
     if (!claim) return "cannot reach the servers: " + claim.error().message();
@@ -176,6 +194,10 @@ Result<std::string> CsiMounts::mount(CSIMount wanted, const IsCancelled& cancell
 
 Status CsiMounts::publish(CSIMount& mount, const CsiPlugin& plugin, const model::CSIVolume& volume,
                           const IsCancelled& cancelled) {
+    for (const auto& other : all())  // a volume is staged only once
+        if (other.namespace_() == mount.namespace_() && other.volume_id() == mount.volume_id() &&
+            !other.subdir().empty())
+            mount.set_subdir(other.subdir());
     mount.set_external_id(volume.external_id());
     mount.set_boot_id(boot_id_);
     DROVER_CHECK(write(mount));
@@ -231,7 +253,7 @@ Status CsiMounts::expand(const std::string& plugin_id, csi::NodeExpandVolumeRequ
 Status CsiMounts::unmount(const CSIMount& wanted, const IsCancelled& cancelled) {
     if (!check_mount_names(wanted)) return {};  // a volume with invalid names was never mounted
     const auto held = lock(wanted);
-    auto mount = recorded(wanted);
+    auto mount = recorded(state_dir_, wanted);
     if (!mount) return {};
     if (!mount->external_id().empty()) {
         mount->set_mounted(false);
@@ -243,7 +265,7 @@ Status CsiMounts::unmount(const CSIMount& wanted, const IsCancelled& cancelled) 
     DROVER_CHECK(servers_.call<cluster::WriteMeta>("CSI.Release", claim_request(*mount), cancelled)
                      .context("release the claim"));
     failpoint("csi_called");
-    return remove_tree(record_path(*mount));
+    return remove_tree(record_path(state_dir_, *mount));
 }
 
 Status CsiMounts::unpublish(const CSIMount& mount, const IsCancelled& cancelled) {
@@ -261,12 +283,14 @@ Status CsiMounts::unpublish(const CSIMount& mount, const IsCancelled& cancelled)
                 return std::move(done).error();
             failpoint("csi_called");
         }
-        return remove_mount_point(here, path);
+        DROVER_CHECK(remove_mount_point(here, path));
+        if (!mount.subdir().empty()) static_cast<void>(remove_mount_point(here, parent_of(path)));
+        return {};
     };
     DROVER_CHECK(undo("Node/NodeUnpublishVolume", target_of(mount), plugin.has_value()));
     // Try to remove the allocation's mount directory, which succeeds once its last volume is unmounted. This
     // cannot race with a mount, because an allocation's volumes are handled one at a time.
-    static_cast<void>(remove_mount_point(here, parent_of(target_of(mount))));
+    static_cast<void>(remove_mount_point(here, "/per-alloc/" + mount.alloc_id()));
     if (!mounts_sharing_stage(mount).empty()) return {};
     return undo("Node/NodeUnstageVolume", stage_of(mount),
                 plugin && plugin->info.node_info().requires_node_stage_volume());

@@ -11,10 +11,13 @@
 
 namespace drover::agent {
 
+std::string csi_socket_dir(const std::string& state_dir, const std::string& alloc_id,
+                           const std::string& task);
 // These return the host paths of a plugin's mount directory and of one allocation's mount point.
 std::string csi_plugin_dir(const std::string& state_dir, const std::string& plugin_id);
 std::string csi_mount_point(const std::string& state_dir, const client::CSIMount& mount);
 client::CSIMount csi_mount_of(const model::Allocation& alloc, const model::AllocVolume& given);
+Status write_csi_record(const std::string& state_dir, const client::CSIMount& mount);
 
 class CsiMounts {
  public:
@@ -38,9 +41,7 @@ class CsiMounts {
  private:
     // Locks the volume, since plugins allow only one call per volume at a time.
     std::shared_ptr<void> lock(const client::CSIMount& of);
-    std::string record_path(const client::CSIMount& mount) const;
-    std::optional<client::CSIMount> recorded(const client::CSIMount& mount) const;
-    Status write(const client::CSIMount& mount) const;
+    Status write(const client::CSIMount& mount) const { return write_csi_record(state_dir_, mount); }
     // Returns the other mounts that share this one's staging path.
     std::vector<client::CSIMount> mounts_sharing_stage(const client::CSIMount& mount) const;
     Status publish(client::CSIMount& mount, const CsiPlugin& plugin, const model::CSIVolume& volume,

@@ -122,6 +122,11 @@ std::vector<model::HostVolume> VolumePlugins::recorded() const {
     return out;
 }
 
+Status write_volume_record(const std::string& state_dir, const model::HostVolume& volume) {
+    DROVER_CHECK(make_dirs(volume_records(state_dir), 0700));
+    return write_file_durable(join_path(volume_records(state_dir), volume.id()), volume.SerializeAsString());
+}
+
 bool is_made_by_external_plugin(const std::string& state_dir, const std::string& volume_id) {
     return path_exists(join_path(volume_records(state_dir), volume_id));
 }

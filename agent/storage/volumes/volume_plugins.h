@@ -25,6 +25,7 @@ struct VolumePlugins {
     std::vector<model::HostVolume> recorded() const;
 };
 
+Status write_volume_record(const std::string& state_dir, const model::HostVolume& volume);
 bool is_made_by_external_plugin(const std::string& state_dir, const std::string& volume_id);
 
 // Fails if the volume's plugin could not recreate it when the agent started. A task must not use such a

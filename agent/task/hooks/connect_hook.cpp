@@ -14,6 +14,7 @@
 #include "agent/integrations/consul/relay.h"
 #include "agent/services/mesh_service.h"
 #include "agent/services/service_set.h"
+#include "agent/task/adopted.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
@@ -125,6 +126,9 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
                        listen_in(context->dir.task(context->task->name()) + "/secrets", socket_name()));
             relay_ = relay_to_consul(control_.strand(), std::move(listening), [this] { return target(); });
         }
+        if (context->network && !shared_relay_ && control_.record().phase() == client::RUNNING &&
+            is_adopted(control_.record()))
+            DROVER_CHECK(listen_on_nomad_socket());
         if (std::exchange(registered_, true)) {
             services_->change({resolved});
             return resolved;
@@ -137,6 +141,17 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
         replaced_ =
             deps_.tokens->on_replaced(token_owner_, ConsulLogins::kUse, control_.strand(), on_replaced);
         return resolved;
+    }
+
+    // Serves the socket that Nomad gave the task. All tasks of the allocation share it, so it stays open
+    // when this one exits.
+    Status listen_on_nomad_socket() {
+        const auto& cluster = consul_->cluster();
+        const auto name = fmt::format("consul_{}{}.sock", cluster == "default" ? "" : cluster + "_",
+                                      is_native() ? "http" : "grpc");
+        DROVER_TRY(auto listening, listen_in(control_.context()->dir.path() + "/alloc/tmp", name.c_str()));
+        shared_relay_ = relay_to_consul(control_.strand(), std::move(listening), [this] { return target(); });
+        return {};
     }
 
     TaskStore service_store() const { return {deps_.tokens, token_owner_}; }
@@ -261,7 +276,7 @@ class ConnectHook final : public LifecycleHook, public std::enable_shared_from_t
     const std::string role_;
     const std::shared_ptr<const ConsulClient> consul_;
     const std::shared_ptr<ServiceSet> services_;
-    std::shared_ptr<void> relay_, replaced_;
+    std::shared_ptr<void> relay_, shared_relay_, replaced_;
     Tokens::Owner token_owner_;  // identifies the service's token
     bool registered_ = false;
     Done done_;         // completes the prestart in progress

@@ -24,10 +24,7 @@ class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from
           csi_(csi),
           block_(context.task->csi_plugin_config()),
           alloc_id_(context.alloc->id()),
-          // Kept short: a plugin without file system isolation binds this path, which is limited to 107
-          // bytes.
-          socket_dir_(fmt::format("{}/csi/sockets/{}.{}", context.client->state_dir(),
-                                  alloc_id_.substr(0, 13), context.task->name())),
+          socket_dir_(csi_socket_dir(context.client->state_dir(), alloc_id_, context.task->name())),
           socket_(socket_dir_ + "/csi.sock"),
           mounts_dir_(csi_plugin_dir(context.client->state_dir(), block_.id())),
           timer_(control.strand()) {}

@@ -7,6 +7,7 @@
 
 #include "agent/host/driver.h"
 #include "agent/services/script.h"
+#include "agent/task/adopted.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/factories.h"
 #include "agent/task/hooks/notify.h"
@@ -249,8 +250,10 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     }
 
     void perform(const watch_action::Render& action) {
-        const TemplateUpdate update{
-            .which = action.which, .force = force_, .inherited = inherited_.contains(action.which)};
+        const TemplateUpdate update{.which = action.which,
+                                    .force = force_,
+                                    .inherited = inherited_.contains(action.which),
+                                    .adopted = is_adopted(control_.record())};
         on_pool([block = blocks_[static_cast<int>(action.which)], update, task = task_, data = data_,
                  store = store_] { return update_template(block, update, *task, data, store); },
                 [](TemplatesHook& self, const TemplateUpdated& updated) {

@@ -87,9 +87,15 @@ void node_register(Replica& replica, TokenResolver& resolver, const DutyRef<Hear
     const auto state = replica.store.snapshot();
     sanitize_registration(*state, node);
     node.set_computed_class(computed_class(node));
+    // A node that has just moved from Nomad knows no cluster ID, and sends its own ID instead.
+    const bool from_nomad = r.cluster_id() == node.id();
+    if (from_nomad && !state->node(node.id()))
+        return done(Error(Code::FailedPrecondition,
+                          "this node runs allocations of a Nomad cluster that these servers have not "
+                          "imported: see `drover migrate state`, or run `drover migrate back -offline`"));
     // Its allocations would not be in this cluster's list, so the client would end them and remove their
     // data.
-    if (!r.cluster_id().empty() && r.cluster_id() != state->cluster_id)
+    if (!from_nomad && !r.cluster_id().empty() && r.cluster_id() != state->cluster_id)
         return done(make_error(
             Code::FailedPrecondition,
             "this node runs allocations of cluster {}, the server is of cluster {}: is its state "
