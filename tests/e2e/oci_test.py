@@ -1,0 +1,217 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the same jobs under the oci driver and a real Docker daemon, with images from a private registry."""
+import os
+import re
+import socket
+import sys
+import unittest
+import urllib.error
+import urllib.request
+import uuid
+from pathlib import Path
+from typing import Any
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
+import dockerd  # noqa: E402
+from drover import Agent, job, stat_fields, task, wait_for  # noqa: E402
+from image_builder import busybox_image, directory, file, nginx_image, redis_image, symlink  # noqa: E402
+from image_registry import ImageRegistry  # noqa: E402
+from network_test import ONCE, config, setUpModule, tearDownModule  # noqa: E402, F401
+from require import require  # noqa: E402
+
+DRIVERS = ("oci", "docker")
+SERVICE = """
+job "{name}" {{
+  group "g" {{
+    network {{
+      mode = "{mode}"
+      port "main" {{ to = {port} }}
+    }}
+    task "t" {{
+      driver = "{driver}"
+      config {{
+        image = "{image}"
+        ports = ["main"]
+      }}
+    }}
+  }}
+}}
+"""
+# Prints what a program can observe of its container.
+REPORT = """
+id -u; id -g; id -G | tr ' ' '\\n' | sort -nu; pwd; umask; echo $HOME $PATH $KEPT $REPLACED
+env | cut -d= -f1 | sort | xargs
+grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/self/status
+for path in /new /etc/hosts /tmp/new /local/new /alloc/logs/new /empty/new /filled/new; do
+  touch $path 2>/dev/null && echo writable $path
+done
+stat -c '%n %u %g %a' / /empty /filled /filled/seed /tmp
+awk '$2 == "/sys" || $2 == "/proc/sys" { print $2, substr($4, 1, 2) }' /proc/mounts
+df /dev/shm; ls /sys/class/net; cat /proc/sys/net/ipv4/ip_unprivileged_port_start /proc/self/oom_score_adj
+[ $HOSTNAME = $(hostname) ] && [ $HOSTNAME = $(cat /etc/hostname) ] && echo named
+cd /sys/fs/cgroup
+cat memory.max pids.max cpu.max memory/memory.limit_in_bytes pids/pids.max cpu/cpu.cfs_quota_us 2>/dev/null
+"""
+
+
+class Images(unittest.TestCase):
+    agent: Any
+    registry: Any
+    image: str
+    maxDiff = None
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        require(not dockerd.missing(), str(dockerd.missing()))
+        cls.registry = cls.enterClassContext(ImageRegistry())
+        daemon = cls.enterClassContext(dockerd.Dockerd(bridge="172.29.0.1/16"))
+        shared = (f'auth {{ config = "{cls.registry.auth_file}" }}\nallow_privileged = true\nallow_caps = ["all"]\n'
+                  "volumes { enabled = true }\n")
+        cls.agent = cls.enterClassContext(Agent(
+            f'{config()}\nplugin "oci" {{\nconfig {{\n{shared}}}\n}}\n'
+            f'plugin "docker" {{\nconfig {{\n{shared}endpoint = "unix://{daemon.socket}"\n}}\n}}\n',
+            env=cls.registry.env))
+        cls.image = cls.registry.push("report:1", busybox_image().extend(
+            directory("empty", 0o750, uid=999, gid=7), directory("filled", uid=999), file("filled/seed", "x"),
+            file("groups", "root:x:0:\nredis:x:999:\nstaff:x:50:nginx,redis\nvideo:x:44:\n"),
+            symlink("etc/group", "/groups"),
+            User="redis", WorkingDir="/missing", Env=["KEPT=image", "REPLACED=image"],
+            Volumes={"/empty": {}, "/filled/": {}}, Entrypoint=["echo", "entrypoint"], Cmd=["cmd"]))
+
+    def submit(self, driver: str, user: str = "", **options: Any) -> str:
+        name = uuid.uuid4().hex
+        spec = task(driver=driver, Config={"image": self.image, "network_mode": "none"} | options, User=user,
+                    Env={"REPLACED": "job"}, Resources={"CPU": 1000, "MemoryMB": 64})
+        self.agent.run_job(job(name, [spec], kind="batch", **ONCE))
+        return name
+
+    def logs(self, alloc: Any, kind: str = "stdout") -> str:
+        return "".join(Path(path).read_text() for path in self.agent.log_files(alloc["ID"], "t", kind))
+
+    def result(self, name: str) -> str:
+        """Returns the output of a job that completes, or the events of one that fails."""
+        alloc, = wait_for("the job to end", lambda: [
+            alloc for alloc in self.agent.allocs(name) if alloc["ClientStatus"] in ("complete", "failed")], every=0.1)
+        if alloc["ClientStatus"] == "failed":
+            return "\n".join([name, *(event["DisplayMessage"] for event in alloc["TaskStates"]["t"]["Events"])])
+        return str(wait_for("its output", lambda: self.logs(alloc)))
+
+    def alike(self, **options: Any) -> str:
+        oci, docker = map(self.result, [self.submit(driver, **options) for driver in DRIVERS])
+        self.assertEqual(oci, docker)
+        return oci
+
+    def report(self, script: str = "", **options: Any) -> str:
+        script = f'({REPORT}{script}) >/local/report 2>&1; cat /local/report >/dev/stdout'
+        return self.alike(entrypoint=["sh", "-c"], args=[script], **options)
+
+    def test_the_images_defaults(self) -> None:
+        self.assertRegex(self.report("ls /dev"), r"^999\n999\n50\n999\n/missing\n0022\n/data \S+ image job\n")
+
+    def test_command_and_entrypoint(self) -> None:
+        self.assertEqual(self.alike(args=["a"]), "entrypoint a\n")
+        self.assertEqual(self.alike(entrypoint=["echo", "own"]), "own\n")
+        self.assertEqual(self.alike(entrypoint=[""], command="echo", args=["b"]), "b\n")
+
+    def test_restrictions(self) -> None:
+        self.assertIn("writable /filled/new", self.report(
+            "ulimit -n; ulimit -Hn; echo $PPID; grep Cpus_allowed_list /proc/self/status; ls /dev/mine",
+            user="0:staff", group_add=["video", "77"], readonly_rootfs=True, work_dir="/tmp", init=True,
+            cap_add=["net_raw"], cap_drop=["chown"], security_opt=["no-new-privileges", "seccomp=unconfined"],
+            pids_limit=99, memory_hard_limit=100, cpu_hard_limit=True, cpuset_cpus=str(min(os.sched_getaffinity(0))),
+            shm_size=1 << 20, oom_score_adj=500, ulimit=[{"nofile": "100:200"}], cgroupns="private",
+            devices=[{"host_path": "/dev/full", "container_path": "/dev/mine"}]))
+
+    def test_host_namespaces(self) -> None:
+        script = "for kind in ipc net pid uts; do readlink /proc/self/ns/$kind; done | xargs"
+        self.assertIn(os.readlink("/proc/self/ns/net"), self.alike(
+            entrypoint=["sh", "-c", script], network_mode="host", pid_mode="host", ipc_mode="host", uts_mode="host"))
+
+    def test_privileged(self) -> None:
+        script = "mount -t tmpfs none /tmp && grep -q '/sys sysfs rw' /proc/mounts && ls /dev/kmsg"
+        name = self.submit("oci", "root", privileged=True, entrypoint=["sh", "-c", script])
+        self.assertEqual(self.result(name), "/dev/kmsg\n")
+
+    def test_own_network(self) -> None:
+        self.assertIn("gateway is listed", self.report(
+            "hostname; sort /etc/resolv.conf; cat /sys/class/net/eth0/address /proc/sys/net/core/somaxconn;"
+            "grep db /etc/hosts | xargs; ip address | grep -c $(hostname -i)/;"
+            "grep -q $(ip route | awk '/default/ { print $3 }').outer /etc/hosts && echo gateway is listed",
+            user="1234", network_mode="", hostname="mine", mac_address="02:00:00:00:00:07",
+            extra_hosts=["db:192.0.2.7", "outer:host-gateway"], sysctl=[{"net.core.somaxconn": "77"}],
+            dns_servers=["127.0.0.9"], dns_search_domains=["example.test"], dns_options=["ndots:2"]))
+
+    def test_mounts(self) -> None:
+        host = Path(self.agent.dir, "shared")
+        (host / "inner").mkdir(parents=True)
+        (host / "file").write_text("from the host\n")
+        self.assertIn("from the host", self.report(
+            "cat /host/file /etc/resolv.conf; touch /host/new /host/inner/new; ls /local/made;"
+            "grep ' /scratch ' /proc/mounts",
+            user="root", volumes=["local/made:/host/inner", f"{host}:/host:ro", "local:/empty"], mount=[
+                {"type": "bind", "source": f"{host}/file", "target": "/etc/resolv.conf"},
+                {"type": "tmpfs", "target": "/scratch", "tmpfs_options": [{"size": 1 << 20, "mode": 0o750}]}]))
+
+    def test_mistakes_are_named(self) -> None:
+        bare = self.registry.push("bare:1", busybox_image().extend(Cmd=[]))
+        mistakes: list[tuple[dict[str, Any], str]] = [
+            ({"user": "daemon"}, '"daemon" is not in the image\'s /etc/passwd'),
+            ({"user": "4294967296"}, "is not in the image"),
+            ({"image": bare}, "the image has no command"),
+            ({"entrypoint": ["nosuch"]}, '"nosuch": executable file not found'),
+            ({"volumes": ["local:/x:suid"]}, 'found "suid"'),
+            ({"volumes": ["local:/x", "secrets:/x/"]}, "two mounts"),
+            ({"runtime": "nvidia"}, "device block"),
+            ({"cgroupns": "mine"}, "cgroupns: expected"),
+            ({"network_mode": "host", "sysctl": [{"net.core.somaxconn": "77"}]}, "not allowed in host network"),
+        ]
+        for name, message in [(self.submit("oci", **options), message) for options, message in mistakes]:
+            self.assertIn(message, self.result(name))
+
+    def serve(self, driver: str, image: str, port: int, mode: str) -> tuple[Any, tuple[str, int]]:
+        name = f"{driver}-{port}"
+        self.agent.cli("job", "run", "-detach", "-",
+                       stdin=SERVICE.format(name=name, driver=driver, image=image, port=port, mode=mode))
+        self.addCleanup(self.agent.delete, f"/v1/job/{name}")
+        alloc = self.agent.get(f"/v1/allocation/{self.agent.wait_running(name, 1)[0]['ID']}")
+        published, = alloc["AllocatedResources"]["Shared"]["Ports"]
+        return alloc, (published["HostIP"], published["Value"])
+
+    def test_redis_with_a_published_port(self) -> None:
+        image = self.registry.push("redis:7", redis_image())
+        for driver in DRIVERS:
+            with self.subTest(driver):
+                alloc, address = self.serve(driver, image, 6379, "host")
+                wait_for("Redis", lambda: "Ready to accept" in self.logs(alloc))
+                with socket.create_connection(address, 60) as client:
+                    client.sendall(b"SET greeting hello\r\n")
+                    self.assertEqual(client.recv(99), b"+OK\r\n")
+                script = "redis-cli get greeting; redis-cli save; stat -c %U dump.rdb"
+                self.assertEqual(self.agent.cli("alloc", "exec", "-i=false", alloc["ID"], "sh", "-c", script).stdout,
+                                 "hello\nOK\nredis\n")
+                stats = f"/v1/client/allocation/{alloc['ID']}/stats"
+                wait_for("statistics", lambda: self.agent.get(stats)["ResourceUsage"]["MemoryStats"]["Usage"] > 1 << 20)
+                if driver == "oci":
+                    shim = stat_fields(self.agent.wait_processes("^redis-server", 1)[0])[1]
+                    status = dict(re.findall(r"(\w+):\s+(\d+)", Path(f"/proc/{shim}/status").read_text()))
+                    self.assertEqual(status["Threads"], "1")
+                    self.assertLess(int(status["RssAnon"]), 1024)
+                self.agent.delete(f"/v1/job/{alloc['JobID']}")
+                wait_for("the default stop signal", lambda: "Received SIGTERM" in self.logs(alloc))
+
+    def test_nginx_in_a_group_network(self) -> None:
+        image = self.registry.push("nginx:1", nginx_image())
+        for driver in DRIVERS:
+            with self.subTest(driver):
+                alloc, (host, port) = self.serve(driver, image, 80, "bridge")
+                url = f"http://{host}:{port}/"
+                self.assertEqual(wait_for("nginx", lambda: urllib.request.urlopen(url).read()), b"hello from nginx\n")
+                with self.assertRaisesRegex(urllib.error.HTTPError, "404"):
+                    urllib.request.urlopen(url + "deleted.html")
+                wait_for("the access log", lambda: "GET /deleted.html" in self.logs(alloc))
+                self.agent.delete(f"/v1/job/{alloc['JobID']}")
+                wait_for("the image's stop signal", lambda: "(SIGQUIT) received" in self.logs(alloc, "stderr"))
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
