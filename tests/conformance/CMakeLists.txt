@@ -11,11 +11,12 @@ drover_test(NAME driver_conformance LABEL e2e DEPS sdk_testing LIBS drover_drive
     exec_test.cpp
     limits_test.cpp
     mock_test.cpp
+    oci_test.cpp
     process_test.cpp
     shim_crash_test.cpp
 )
 add_dependencies(driver_conformance_test drover-driver-mock drover-driver-raw_exec drover-driver-exec drover-device-mock
-  drover-driver-docker drover-driver-java drover-driver-qemu)
+  drover-driver-docker drover-driver-java drover-driver-oci drover-driver-qemu)
 
 # Run by tests/e2e/sdk_test.py, which builds the examples first.
 add_executable(example_plugins_test example_plugins_test.cpp)

@@ -53,7 +53,7 @@ TEST_P(CoresTest, ATaskThatBeginsOnTheSharedCoresGetsAllAgain) {
     EXPECT_TRUE(runs_on(online("cpu"))) << out();
 }
 
-INSTANTIATE_TEST_SUITE_P(Drivers, CoresTest, ::testing::Values(kRawExec, kExec, kDocker),
+INSTANTIATE_TEST_SUITE_P(Drivers, CoresTest, ::testing::Values(kRawExec, kExec, kDocker, kOci),
                          [](const auto& info) { return info.param.name; });
 
 }  // namespace

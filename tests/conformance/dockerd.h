@@ -6,9 +6,14 @@
 
 #include <string>
 
+#include "base/result.h"
+
 namespace drover::conformance {
 
 constexpr char kTestImage[] = "drover-test:busybox";
+
+// Writes an image of that name as an archive for `load`.
+Status write_test_image(const std::string& path);
 
 class Dockerd {
  public:

@@ -68,6 +68,11 @@ inline const DriverCase kMock{"mock_driver", "test-plugins/drover-driver-mock", 
 inline const DriverCase kRawExec{"raw_exec", "plugins/drover-driver-raw_exec", {{"enabled", true}}, false};
 inline const DriverCase kExec{"exec", "plugins/drover-driver-exec", {}, true};
 inline const DriverCase kDocker{"docker", "plugins/drover-driver-docker", {}, true, {{"image", kTestImage}}, true};
+inline const DriverCase kOci{"oci",
+                             "plugins/drover-driver-oci",
+                             {},
+                             true,
+                             {{"image", kTestImage}, {"load", "image.tar"}, {"network_mode", "none"}}};
 inline const DriverCase kJava{"java", "plugins/drover-driver-java", {}, true};
 inline const DriverCase kQemu{"qemu", "plugins/drover-driver-qemu", {}, false};
 
@@ -90,6 +95,8 @@ class DriverTest : public ::testing::TestWithParam<DriverCase> {
             ASSERT_OK(make_dirs(alloc_ + sub, 0755));
             ASSERT_EQ(::chmod((alloc_ + sub).c_str(), 0777), 0);
         }
+        if (GetParam().task.contains("load"))
+            ASSERT_OK(write_test_image(alloc_ + "/web/local/image.tar"));
         // As the agent has it: what is mounted for the task is closed to all others.
         if (GetParam().isolated) ASSERT_EQ(::chmod(alloc_.c_str(), 0700), 0);
         launch();

@@ -58,7 +58,8 @@ TEST_P(ProtocolTest, RefusesABadConfigNamingThePlace) {
     static const std::map<std::string, std::pair<const char*, const char*>> kKeys = {
         {"mock_driver", {"healthy", "a boolean"}}, {"raw_exec", {"enabled", "a boolean"}},
         {"exec", {"no_pivot_root", "a boolean"}},  {"java", {"no_pivot_root", "a boolean"}},
-        {"qemu", {"image_paths", "a list"}},    {"docker", {"allow_privileged", "a boolean"}}};
+        {"qemu", {"image_paths", "a list"}},    {"docker", {"allow_privileged", "a boolean"}},
+        {"oci", {"allow_privileged", "a boolean"}}};
     auto [key, expected] = kKeys.at(GetParam().name);
     Status set = plugin_->set_config(sdk::msgpack_encode(Value::Map{{key, 7}}), std::nullopt);
     ASSERT_FALSE(set);
@@ -317,11 +318,12 @@ TEST_P(DriverTest, WaitingCostsNoThreads) {
     EXPECT_LT(threads, 40u);
 }
 
-INSTANTIATE_TEST_SUITE_P(Drivers, ProtocolTest, ::testing::Values(kMock, kRawExec, kExec, kDocker, kJava, kQemu),
+INSTANTIATE_TEST_SUITE_P(Drivers, ProtocolTest,
+                         ::testing::Values(kMock, kRawExec, kExec, kDocker, kOci, kJava, kQemu),
                          [](const auto& info) { return info.param.name; });
 INSTANTIATE_TEST_SUITE_P(Drivers, ProcessTest, ::testing::Values(kRawExec, kExec),
                          [](const auto& info) { return info.param.name; });
-INSTANTIATE_TEST_SUITE_P(Drivers, DriverTest, ::testing::Values(kRawExec, kExec, kDocker),
+INSTANTIATE_TEST_SUITE_P(Drivers, DriverTest, ::testing::Values(kRawExec, kExec, kDocker, kOci),
                          [](const auto& info) { return info.param.name; });
 
 }  // namespace

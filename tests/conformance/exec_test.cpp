@@ -159,7 +159,7 @@ TEST_P(DriverExecTest, EndsWithItsTask) {
     EXPECT_FALSE(exit->successful());
 }
 
-INSTANTIATE_TEST_SUITE_P(Drivers, DriverExecTest, ::testing::Values(kRawExec, kExec, kDocker),
+INSTANTIATE_TEST_SUITE_P(Drivers, DriverExecTest, ::testing::Values(kRawExec, kExec, kDocker, kOci),
                          [](const auto& info) { return info.param.name; });
 
 }  // namespace

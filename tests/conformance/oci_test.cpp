@@ -41,7 +41,7 @@ TEST_P(OciTest, RemovesAnUnclaimedTaskOnlyIfItsDirectoryIsGone) {
     kept.name = "api";
     kept.id = ids_.emplace_back("alloc-1/api/1");  // sorts first, so the sweep has passed it below
     ASSERT_OK(make_dirs(kept.task_dir() + "/local"));
-    ASSERT_OK(write_file(kept.task_dir() + "/local/image.tar", test_image_archive()));
+    ASSERT_OK(write_test_image(kept.task_dir() + "/local/image.tar"));
     ASSERT_OK(plugin_->start_task(kept));
     ASSERT_OK(plugin_->start_task(dangling));
     const pid_t kept_pid = task_pid(kept.id);

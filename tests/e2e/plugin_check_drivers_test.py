@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`drover plugin check` over each of the five drivers: every check that applies passes, and nothing is left. docker and
+"""`drover plugin check` over each bundled driver: every check that applies passes, and nothing is left. docker, oci and
 qemu are tried with the configurations of examples/plugin-check.
 """
 import json
@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+from unittest import mock
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 sys.path.insert(0, os.path.join(ROOT, "tests", "support"))
@@ -17,6 +18,8 @@ import driver_guest  # noqa: E402
 import guest  # noqa: E402
 from dockerd import Dockerd, missing  # noqa: E402
 from drover import BUILD, DROVER  # noqa: E402
+from image_builder import busybox_image  # noqa: E402
+from image_registry import ImageRegistry  # noqa: E402
 from require import require  # noqa: E402
 
 # The runtime checks that each driver skips, because it does not declare the capability.
@@ -24,11 +27,12 @@ WITHOUT_ISOLATION = {"fs-isolation", "mount-writable", "mount-read-only", "devic
 SKIPPED = {"docker": {"dynamic-user"},
            "exec": {"dynamic-user", "create-network"},
            "java": {"dynamic-user", "create-network"},
+           "oci": {"dynamic-user", "create-network"},
            "qemu": {"dynamic-user", "create-network"} | WITHOUT_ISOLATION,
            "raw_exec": {"dynamic-user", "create-network"} | WITHOUT_ISOLATION}
 
 
-class FiveDrivers(unittest.TestCase):
+class BundledDrivers(unittest.TestCase):
     def passes(self, driver, *args):
         plugin = os.path.join(BUILD, "lib/drover/plugins/drover-driver-" + driver)
         done = subprocess.run([DROVER, "plugin", "check", "-json", *args, plugin], capture_output=True, text=True,
@@ -82,6 +86,11 @@ class FiveDrivers(unittest.TestCase):
             done = subprocess.run([DROVER, "plugin", "check", "-run", "runtime/network", "-config", config, plugin],
                                   capture_output=True, text=True, check=False)
             self.assertRegex(done.stdout, r"^skip  runtime/network .*network_mode overrides")
+
+    def test_oci(self) -> None:
+        with ImageRegistry(password=False) as registry, mock.patch.dict(os.environ, registry.env):
+            image = registry.push("busybox:1.36", busybox_image())
+            self.passes("oci", "-config", self.config("oci", "busybox:1.36", image))
 
     def test_qemu(self):
         try:

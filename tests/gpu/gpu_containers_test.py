@@ -15,6 +15,8 @@ from typing import Any
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
 from dockerd import IMAGE, Dockerd, busybox_root, missing  # noqa: E402
 from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
+from image_builder import busybox_image  # noqa: E402
+from image_registry import ImageRegistry  # noqa: E402
 from require import require, require_program  # noqa: E402
 
 H100, T4, CARD = {"Name": "nvidia/gpu/H100"}, {"Name": "nvidia/gpu/T4"}, {"Name": "acme/card"}
@@ -59,6 +61,7 @@ plugin "docker" {{
 class Containers(unittest.TestCase):
     agent: Any
     dir: Path
+    image: str
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -75,6 +78,9 @@ class Containers(unittest.TestCase):
                                       "gpu uuid=GPU-b name=T4 bus=2 mib=16384\n")
         daemon = cls.enterClassContext(Dockerd(gpus=True))
         env = {"LD_LIBRARY_PATH": f"{BUILD}/lib/drover/fake-nvml", "DROVER_FAKE_GPUS": str(cls.dir / "gpus")}
+        registry = cls.enterClassContext(ImageRegistry(password=False))
+        cls.image = registry.push("shell:1", busybox_image())
+        env |= registry.env
         cls.agent = cls.enterClassContext(Agent(CONFIG.format(dir=cls.dir, docker=daemon.socket), env=env))
 
     def install(self, kind: str, devices: dict[str, Any], **common: Any) -> Path:
@@ -101,6 +107,8 @@ class Containers(unittest.TestCase):
         name = uuid.uuid4().hex
         if driver == "docker":
             config.update(image=IMAGE, network_mode="none")
+        if driver == "oci":
+            config.update(image=self.image, network_mode="none")
         if script:
             config.update(command="/bin/sh", args=["-ec", script])
         spec = task(driver=driver, Config=config, Env=env,
@@ -118,12 +126,12 @@ class Containers(unittest.TestCase):
             return "\n".join([*events, self.agent.cli("alloc", "logs", "-stderr", alloc["ID"], ok=False).stdout])
         return str(wait_for("its output", lambda: self.agent.cli("alloc", "logs", alloc["ID"]).stdout)).strip()
 
-    def test_exec_applies_the_edits_and_hooks_of_its_own_gpu(self) -> None:
+    def test_exec_and_oci_apply_the_edits_and_hooks_of_their_own_gpu(self) -> None:
         self.install_cards("nvidia.com/gpu", ["GPU-a", "GPU-b"], STAGES)
         script = ("touch /scratch/x; id -G | grep -q 4242; head -c1 /dev/card1 >/dev/null;"
                   "echo $CARD /dev/card* $(cat /etc/card/libcard.so) $(touch /etc/card/x && echo rw || echo ro)")
         image, stages = f"{self.dir}/image", self.dir / "stages"
-        roots: list[Any] = [({}, "ro"), ({"image_dir": image}, "ro"),
+        roots: list[Any] = [({}, "ro"), ({"image_dir": image}, "ro"), ({"driver": "oci"}, "rw"),
                             ({"image_dir": image, "readonly_rootfs": False}, "rw")]
         for config, mode in roots:
             with self.subTest(config):
@@ -133,6 +141,9 @@ class Containers(unittest.TestCase):
                 wait_for("the last hook", lambda: "poststop" in stages.read_text())
                 self.assertEqual(stages.read_text().splitlines(), STAGES)
         self.assertFalse(Path("/etc/card").exists() or Path(image, "etc/card").exists())
+
+    def test_oci_needs_a_specification_for_an_nvidia_gpu(self) -> None:
+        self.assertIn("nvidia-ctk cdi generate", self.result(self.submit("echo ran", [T4], "oci")))
 
     def test_java_applies_the_edits(self) -> None:
         require_program("java")

@@ -12,10 +12,12 @@ import dockerd
 import driver_guest
 from certificates import certificates
 from drover import free_ports, job, task, wait_for
+from image_builder import busybox_image
+from image_registry import ImageRegistry
 from require import require, require_prepared, require_program
 from secure_cluster import SecureAgent
 
-DRIVERS = ("exec", "java", "docker", "qemu")
+DRIVERS = ("exec", "java", "docker", "oci", "qemu")
 POLICY = """namespace "%s" {
   policy = "write"
   variables {
@@ -88,6 +90,9 @@ class SharedNode:
         self.dns_port, self.consul_port = free_ports(2)
         self.agent = agent = SecureAgent()
         stack.push(agent)
+        registry = stack.enter_context(ImageRegistry(password=False))
+        self.image = registry.push("shell:1", busybox_image())
+        agent.env.update(registry.env)
         agent.secure(stack.enter_context(certificates()), "server")
         # Make the agent's directory part of what exec and java tasks can see, as /etc/drover.d is in a real
         # installation.
@@ -118,6 +123,12 @@ plugin "docker" {{
     }}
   }}
 }}
+plugin "oci" {{
+  config {{
+    allow_caps = []
+    allowed_modes {{ network = [] }}
+  }}
+}}
 plugin "qemu" {{
   config {{
     image_paths    = ["{self.guest}"]
@@ -139,6 +150,7 @@ plugin "qemu" {{
             "exec": {"command": "/bin/sh", "args": ["-c", script]},
             "java": {"class": "Shell", "class_path": "local", "args": ["/bin/sh", "-c", script]},
             "docker": {"image": dockerd.IMAGE, "network_mode": "none", "command": "/bin/sh", "args": ["-c", script]},
+            "oci": {"image": self.image, "command": "/bin/sh", "args": ["-c", script]},
             "qemu": {"kernel": f"{self.guest}/vmlinuz", "initrd": f"{self.guest}/initrd",
                      "append": driver_guest.append(script)},
         }

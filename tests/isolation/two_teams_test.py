@@ -81,7 +81,7 @@ grep CapEff /proc/self/status
 
     def test_task_cannot_read_files_of_root_the_agent_or_another_allocation(self) -> None:
         self.assertEqual({driver: self.reported(driver, "READ") for driver in DRIVERS},
-                         {"exec": ["public"], "java": ["public"], "docker": [], "qemu": []})
+                         {"exec": ["public"], "java": ["public"], "docker": [], "oci": [], "qemu": []})
 
     def test_task_cannot_write_host_files(self) -> None:
         self.assertEqual(pathlib.Path(self.node.agent.dir, "public").read_text(), "public")
@@ -95,7 +95,7 @@ grep CapEff /proc/self/status
 
     def test_task_cannot_bypass_permissions_or_change_its_user(self) -> None:
         chown, dac_override, dac_read_search, fowner, setgid, setuid = (1 << bit for bit in (0, 1, 2, 3, 6, 7))
-        for driver in ("exec", "java", "docker"):
+        for driver in ("exec", "java", "docker", "oci"):
             effective = int(self.reported(driver, "CapEff:")[0], 16)
             self.assertEqual(effective & (chown | dac_override | dac_read_search | fowner | setgid | setuid), 0, driver)
 
@@ -152,6 +152,7 @@ grep CapEff /proc/self/status
             ("qemu", {"image_path": self.blue_file}, "image_path"),
             ("qemu", {"args": ["-drive", f"file={self.blue_file}"]}, "-drive"),
         ]
+        attempts += [("oci", config, reason) for driver, config, reason in attempts if driver == "docker"]
         for number, (driver, config, reason) in enumerate(attempts):
             with self.subTest(driver, **config):
                 self.assert_refused(f"option-{number}", self.node.script_task(driver, "", **config), reason)

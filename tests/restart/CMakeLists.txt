@@ -8,3 +8,4 @@ drover_python_test(NAME driver_survival LABEL restart SCRIPT driver_survival_tes
 drover_python_test(NAME recover LABEL restart SCRIPT recover_test.py TIMEOUT 600)
 drover_python_test(NAME systemd LABEL guest SCRIPT systemd_test.py TIMEOUT 1200 PROCESSORS 2)
 drover_python_test(NAME systemd_setup LABEL long SCRIPT systemd_setup_test.py TIMEOUT 600 PROCESSORS 2)
+drover_python_test(NAME oci_recovery LABEL restart SCRIPT oci_recovery_test.py TIMEOUT 600)

@@ -12,12 +12,15 @@ import socket
 import subprocess
 import sys
 import unittest
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 import dockerd  # noqa: E402
 import driver_guest  # noqa: E402
 import guest  # noqa: E402
 from drover import BUILD, Agent, free_ports, job, process_start, task, wait_for  # noqa: E402
+from image_builder import busybox_image  # noqa: E402
+from image_registry import ImageRegistry  # noqa: E402
 
 EXAMPLES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "examples")
 # What it does is in the file /alloc/data/do: "exit" or "eat" (memory beside the heap).
@@ -51,10 +54,11 @@ grep -q exit /alloc/data/do && exit 7; exec tail /dev/zero
 BOOT_SECONDS = 120
 NO_RESTART = {"RestartPolicy": {"Attempts": 0, "Mode": "fail", "Interval": 60 * 10**9, "Delay": 10**9},
               "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
-DRIVERS = ("java", "qemu", "docker")
+DRIVERS = ("java", "qemu", "docker", "oci")
 # Job -> its driver and how it will end: exit code, signal, out of memory.
 JOBS = {"java-exit": (7, 0, False), "java-oom": (137, 9, True), "java-kill": (137, 9, False),
         "qemu-exit": (driver_guest.EXIT_CODE, 0, False), "qemu-oom": (137, 9, True), "qemu-kill": (137, 9, False),
+        "oci-exit": (7, 0, False), "oci-oom": (137, 9, True), "oci-kill": (137, 9, False),
         "docker-exit": (7, 0, False), "docker-oom": (137, 9, True), "docker-kill": (137, 9, False)}
 SILENT = ("qemu-kill",)  # a machine that never boots
 
@@ -74,6 +78,8 @@ class DriverSurvival(unittest.TestCase):
         cls.agent = None
         cls.run_dirs_before = cls.run_dirs()
         cls.daemon = dockerd.Dockerd().start()
+        registry = cls.enterClassContext(ImageRegistry(password=False))
+        cls.image = registry.push("shell:1", busybox_image())
         images = os.path.dirname(cls.kernel)
         cls.agent = Agent(extra=f"""
 plugin "qemu" {{
@@ -86,7 +92,7 @@ plugin "docker" {{
     endpoint = "unix://{cls.daemon.socket}"
   }}
 }}
-""").start()
+""", env=registry.env).start()
         try:
             wait_for("all drivers healthy", lambda: all(
                 cls.agent.driver_healthy(cls.agent.get("/v1/nodes")[0], name) for name in DRIVERS), 60)
@@ -130,6 +136,8 @@ plugin "docker" {{
             elif driver == "docker":
                 config = {"image": dockerd.IMAGE, "network_mode": "none", "command": "/bin/sh", "args": ["-c", CONTAINER]}
                 memory = 16
+            elif driver == "oci":
+                config, memory = {"image": cls.image, "command": "/bin/sh", "args": ["-c", CONTAINER]}, 16
             else:
                 args = driver_guest.ARGS + (["-m", "1500"] if name == "qemu-oom" else [])  # more than it may use
                 config = {"kernel": cls.kernel, "initrd": cls.initrd, "append": driver_guest.append(GUEST),
@@ -174,6 +182,9 @@ plugin "docker" {{
                 if f"NOMAD_ALLOC_ID={alloc}".encode() in environ and program == wanted:
                     found[name] = (pid, process_start(pid))
         for name, alloc in self.allocs.items():
+            if name.startswith("oci"):
+                pid = int(next(Path(self.agent.data_dir).glob(f"client/tasks/.oci/{alloc}*/pid")).read_text())
+                found[name] = (pid, process_start(pid))
             if name.startswith("docker"):
                 state = self.daemon.api("GET", f"/containers/main-{alloc}/json")["State"]
                 found[name] = (state["Pid"], process_start(state["Pid"]))
@@ -188,14 +199,15 @@ plugin "docker" {{
             wait_for(f"the main task of {name} started", lambda: self.state(name)["State"] != "pending")
             state = self.state(name)
             self.assertEqual((state["State"], state["Restarts"]), ("running", 0))
-            self.assertEqual([e["Type"] for e in state["Events"]], ["Received", "Task Setup", "Started"], name)
+            events = [e["Type"] for e in state["Events"] if (name, e["Type"]) != ("oci-exit", "Driver")]  # its pull
+            self.assertEqual(events, ["Received", "Task Setup", "Started"], name)
         self.assertEqual(self.pids(), pids, "task pids changed")
         before = {name: self.count(name) for name in self.allocs if name not in SILENT}
         for name, count in before.items():
             wait_for(f"lines of {name} go on", lambda: self.count(name) > count + 5, 60, every=0.1)
 
     def plugin_pids(self) -> list[int]:
-        """Waits until all three are up: tasks run and log while the agent is still relaunching their plugins."""
+        """Waits until all are up: tasks run and log while the agent is still relaunching their plugins."""
         def healthy() -> list[int]:
             pids = [p["PID"] for p in self.agent.get("/v1/plugins")["Plugins"]
                     if p["Name"] in DRIVERS and p["State"] == "healthy"]
@@ -210,7 +222,7 @@ plugin "docker" {{
         def run(name, *command):
             done = self.agent.cli("alloc", "exec", "-i=false", "-t=false", "-task", "main", self.allocs[name], *command, ok=False)
             return done.returncode, done.stdout, done.stderr
-        for name in ("java-exit", "docker-exit"):
+        for name in ("java-exit", "docker-exit", "oci-exit"):
             self.assertEqual(run(name, "/bin/sh", "-c", "echo out; echo err >&2; exit 7"), (7, "out\n", "err\n"), name)
         code, out, err = run("java-exit", "/nosuch")
         self.assertEqual((code, out), (1, ""))
@@ -280,7 +292,7 @@ plugin "docker" {{
                              [expected], name)
             if name not in SILENT:
                 self.count(name)
-            if name.startswith("docker") and not name.endswith("-kill") or name == "java-exit":
+            if name.startswith(("docker", "oci")) and not name.endswith("-kill") or name == "java-exit":
                 self.assertEqual(self.lines(name)[-1], b"last", name)
 
     def test_5_examples(self):

@@ -12,4 +12,4 @@ drover_room(NAME drivers_oci_plugin ROOM drivers DEPS base cdi cgroup net plugin
     oci_driver.cpp
     oci_start.cpp
 )
-#drover_plugin(NAME drover-driver-oci ROOM drivers SRCS main.cpp DEPS base plugin-sdk LIBS drover_drivers_oci_plugin)
+drover_plugin(NAME drover-driver-oci ROOM drivers SRCS main.cpp DEPS base plugin-sdk LIBS drover_drivers_oci_plugin)

@@ -26,6 +26,7 @@ struct ContainerRequest {
 Result<ContainerRequest> container_request(const sdk::TaskConfig& task, const DockerPluginConfig& plugin,
                                            int64_t cores, PinnedFiles* pins = nullptr);
 cgroup::Limits container_limits(const ContainerRequest& request);
+Result<cdi::Edits> device_edits(const ContainerRequest& request);
 std::string node_hostname();
 
 // Call the following in this order. `dir` is the bundle's directory.

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 
 #include "base/files.h"
-#include "cdi/registry.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/json_read.h"
 #include "drivers/oci/bundle_files.h"
@@ -147,7 +146,7 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     bundle.cgroup = container_cgroup(group);
     bundle.visible_limits = spec.limits;
     DROVER_CHECK(set_isolation(request, bundle));
-    DROVER_TRY(const auto edits, cdi::load_edits(request.task.cdi_devices));
+    DROVER_TRY(const auto edits, device_edits(request));
 
     Record record;
     record.task_id = task.id;
