@@ -163,7 +163,9 @@ Status copy_content(archive* in, archive* out, UnpackBudget& budget) {
         if (got == ARCHIVE_EOF) return {};
         if (got < ARCHIVE_WARN) return archive_failure(in, "the archive ends early or is damaged");
         DROVER_CHECK(budget.add_block(static_cast<uint64_t>(offset), size));
-        if (archive_write_data_block(out, block, size, offset) < ARCHIVE_WARN)
+        // libarchive reports a failed write, as on a full disk, only as a warning.
+        const auto written = archive_write_data_block(out, block, size, offset);
+        if (written < ARCHIVE_WARN || (written == ARCHIVE_WARN && archive_errno(out) > 0))
             return archive_failure(out, "write");
     }
 }
