@@ -216,6 +216,8 @@ std::string_view event_type(const cmd::Command& command) {
                                                        : "CSIVolumeClaim";
         case Command::kEnrollmentChange:
         case Command::kPrefetchUpdate:
+        case Command::kHoldRelease:
+        case Command::kNodeReturn:
         case Command::kVariableReseal:
         case Command::kRootKeySet:
         case Command::kRootKeyRemove:

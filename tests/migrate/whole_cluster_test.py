@@ -54,7 +54,8 @@ class WholeCluster(unittest.TestCase):
         self.docker = docker
         self.cluster = self.enterContext(NomadCluster(
             3, 2, acl=True, tls=True, drivers="raw_exec,exec,docker",
-            config=CONFIG.format(vault=self.vault.address, docker=docker.socket)))
+            config=CONFIG.format(vault=self.vault.address, docker=docker.socket),
+            client_config="template {\nnomad_retry { attempts = 0 }\n}"))
         self.addCleanup(self.cluster.print_logs)
         self.api = self.cluster.api
         self.vault.enable_jwt_auth(self.api.address, self.cluster.ca.read_text())
@@ -93,7 +94,8 @@ class WholeCluster(unittest.TestCase):
         self.pause_scheduling(True)
         wait_for("the last periodic run", lambda: set(self.allocs_with("pending", "running")) == set(self.allocs))
         snapshot = self.cluster.snapshot()
-        self.api.drover("migrate", "check", "-snapshot", snapshot, "-config", self.api.config)
+        self.api.drover("migrate", "check", "-snapshot", snapshot, "-address", self.api.address,
+                        "-config", self.api.config, "-config", self.cluster.clients[0].config)
         self.api.drover("migrate", "state", "-snapshot", snapshot, "-data-dir", self.api.drover_dir,
                         "-address", self.api.address)
         self.cluster.stop_servers()
@@ -105,12 +107,13 @@ class WholeCluster(unittest.TestCase):
 
     def move_client(self, client: Member) -> None:
         client.stop()
-        client.drover("migrate", "node", "-config", client.config, "-data-dir", client.drover_dir)
+        client.drover("migrate", "node", "-nomad-data-dir", client.data_dir,
+                      "-config", client.config, "-config", str(client.drover_config))
         client.start_drover()
 
     def return_client(self, client: Member, ok: bool = True) -> Any:
         client.stop()
-        return self.api.drover("migrate", "back", "-data-dir", client.drover_dir, ok=ok)
+        return self.api.drover("migrate", "back", "-config", client.config, "-config", str(client.drover_config), ok=ok)
 
     def log_lines(self, alloc_id: str) -> list[int]:
         text = self.api.get(f"/v1/client/fs/logs/{alloc_id}?task=t&type=stdout&origin=start&plain=true")
