@@ -108,6 +108,7 @@ class Placements {
         if (steer_) steer_(placer, request);
         model::AllocationMetric metric;
         auto option = placer.select(request, metric);
+        if (work_.prefetch->displaces(wish, option ? &*option : nullptr)) return true;
         if (!option) {
             if (wish.stop) placer.restored(*wish.stop->alloc);
             add_failure(work_, group.name(), std::move(metric));

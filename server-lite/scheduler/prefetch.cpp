@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/image_tasks.h"
 #include "model/status.h"
+#include "server-lite/scheduler/place.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/feature_level.h"
 
@@ -48,6 +49,8 @@ bool PrefetchGate::holds(const PlaceWish& wish) const {
 }
 
 std::string PrefetchGate::preferred_node(const PlaceWish& wish) const {
+    if (const auto planned = first_pass_.find(wish.name); planned != first_pass_.end() && !wish.canary)
+        return planned->second.node_id;
     if (!wish.stop || !is_update(*wish.stop->alloc, wish.stop->description)) return "";
     const auto& old = wish.stop->alloc->brief;
     if (const auto request = current_request(std::string(old.id))) return request->replacement().node_id();
@@ -58,6 +61,14 @@ std::string PrefetchGate::preferred_node(const PlaceWish& wish) const {
                model::prefetch_config(task, *node).SerializeAsString().find("${") != std::string::npos;
     };
     return node && std::ranges::any_of(wish.group->tasks(), needs_values) ? node->id() : "";
+}
+
+bool PrefetchGate::displaces(const PlaceWish& wish, const PlaceOption* option) const {
+    if (passes_ == 0 || wish.previous || wish.canary || !wish.group->gang().empty()) return false;
+    const auto planned = first_pass_.find(wish.name);
+    if (planned == first_pass_.end()) return option != nullptr;
+    return option == nullptr || option->node->id() != planned->second.node_id ||
+           (!option->victims.empty() && !planned->second.preempts);
 }
 
 std::vector<const model::Allocation*> PrefetchGate::updates_of(const cmd::Plan& plan) const {
@@ -123,6 +134,10 @@ bool PrefetchGate::admit(cmd::Plan& plan) {
         else if (wanted_.contains(old_id) && state_.alloc(old_id)->brief.node_id != replacement->node_id())
             plan.set_all_at_once(true);  // the leader must not accept the stop and reject the placement
     }
+    if (passes_ == 0 && !held_.empty())
+        for (const auto& alloc : plan.placements())
+            if (!alloc.deployment_status().canary())  // a canary shares its name
+                first_pass_[alloc.name()] = {alloc.node_id(), !alloc.preempted_allocations().empty()};
     if (held_.size() > held_before && ++passes_ <= kPrefetchPassesMax) return false;
     for (auto& request : requests_) *plan.add_prefetches() = std::move(request);
     // Failed requests stay until they expire, so that the client can show the error.

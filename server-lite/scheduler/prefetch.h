@@ -14,6 +14,7 @@
 
 namespace drover::server {
 
+struct PlaceOption;
 struct PlaceWish;
 
 // One instance serves all scheduling passes of one evaluation.
@@ -23,14 +24,22 @@ class PrefetchGate {
 
     // Returns true if this pass must skip the update.
     bool holds(const PlaceWish& wish) const;
-    // Returns the node that the update should use if it fits there, or "".
+    // Returns the node that the placement should use if it fits there, or "".
     std::string preferred_node(const PlaceWish& wish) const;
+    // Returns true if an additional allocation must wait for the held updates, because `option` (null if it
+    // does not fit) differs from the first pass. It could otherwise take the capacity that they need.
+    bool displaces(const PlaceWish& wish, const PlaceOption* option) const;
     // Returns false if the plan must be made again, because more updates are now held. Otherwise adds the
     // requests to the plan.
     bool admit(cmd::Plan& plan);
     size_t held() const { return held_.size(); }
 
  private:
+    struct Planned {
+        std::string node_id;
+        bool preempts;
+    };
+
     bool is_update(const AllocRecord& old, std::string_view stop_reason) const;
     std::vector<const model::Allocation*> updates_of(const cmd::Plan& plan) const;
     RowPtr<Prefetches> current_request(const std::string& alloc_id) const;
@@ -43,6 +52,7 @@ class PrefetchGate {
     int passes_ = 0;
     std::set<std::string, std::less<>> held_, wanted_;  // IDs of running allocations
     std::vector<model::Prefetch> requests_;             // new ones
+    std::map<std::string, Planned> first_pass_;         // by allocation name; empty unless an update is held
 };
 
 }  // namespace drover::server
