@@ -22,22 +22,22 @@ from ports import free_ports  # noqa: E402
 from registry_proxy import RegistryProxy  # noqa: E402
 from require import BUILD, require, require_program  # noqa: E402
 
+require(os.geteuid() == 0, "needs root")
+require_program("skopeo")
+
 MIB = 1 << 20
-registry: ImageRegistry
-proxy: RegistryProxy
-node: ImageNode
+registry = ImageRegistry()
+registry.env["SSL_CERT_FILE"] = registry.env["SSL_CERT_DIR"] = os.devnull  # loading the system's CAs is slow
+proxy = RegistryProxy(registry)
+node = ImageNode(registry.env, 'gc { image_delay = "1h" }')
 
 
 def setUpModule() -> None:
-    global registry, proxy, node
-    require(os.geteuid() == 0, "needs root")
-    require_program("skopeo")
-    registry = unittest.enterModuleContext(ImageRegistry())
-    proxy = unittest.enterModuleContext(RegistryProxy(registry))
     registry.trust(proxy.host)
     registry.mirror()
-    registry.env["SSL_CERT_FILE"] = registry.env["SSL_CERT_DIR"] = os.devnull  # loading the system's CAs is slow
-    node = unittest.enterModuleContext(ImageNode(registry.env, 'gc { image_delay = "1h" }'))
+    unittest.enterModuleContext(registry)
+    unittest.enterModuleContext(proxy)
+    unittest.enterModuleContext(node)
 
 
 def named(name: str, *entries: Entry) -> Image:
