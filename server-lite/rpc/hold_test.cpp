@@ -102,11 +102,12 @@ TEST_F(HoldTest, WritesNothingAndLaunchesOneMissedRun) {
     job_.mutable_periodic()->set_spec("@hourly");
     model::canonicalize(job_, {});
     put(register_job_command());
+    ASSERT_TRUE(testing::eventually([&] { return !current()->periodic_launches.empty(); }));
     hold();
     move_node();
     advance(kMinute);
     const auto index = current()->index;
-    advance(5 * kHour);
+    advance(3 * kHour);
     EXPECT_EQ(current()->index, index);
     move_node();
     ASSERT_TRUE(release());
