@@ -134,7 +134,7 @@ drover_room(NAME cli_import ROOM cli PCH SERVER
 target_link_libraries(drover_cli PUBLIC drover_cli_import)
 
 if(TARGET drover_agent AND TARGET drover_server-lite)
-  add_executable(drover main.cpp)
+  add_executable(drover main.cpp migrate/migrate_node.cpp)
   set(revision_header ${CMAKE_CURRENT_BINARY_DIR}/revision/revision.h)
   add_custom_target(drover_revision BYPRODUCTS ${revision_header} VERBATIM
     COMMAND ${CMAKE_COMMAND} -DSOURCE=${PROJECT_SOURCE_DIR} -DOUTPUT=${revision_header} -P ${PROJECT_SOURCE_DIR}/cmake/write_revision.cmake)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Assembles the command table from the groups, the aliases, and each source file's list of commands.
 #include "cli/framework/command.h"
+#include "cli/migrate/migrate_node.h"
 #include "daemon/agent_flags.h"
 #include "daemon/doctor/doctor.h"
 
@@ -102,6 +103,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     gossip_commands,
     health_commands,
     migrate_hold_commands,
+    migrate_node_commands,
     job_commands,
     job_dispatch_commands,
     job_init_commands,

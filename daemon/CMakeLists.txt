@@ -45,4 +45,4 @@ drover_room(NAME doctor ROOM daemon PCH FULL
   SUBS agent_host daemon)
 
 drover_test(NAME cli_address_template SRCS address_template_test.cpp address_template.cpp DEPS base template)
-target_link_libraries(drover_daemon PUBLIC drover_discovery)
+target_link_libraries(drover_daemon PUBLIC drover_discovery drover_migrate_node)

@@ -33,6 +33,7 @@
 #include "daemon/dev_docker.h"
 #include "daemon/syslog_writer.h"
 #include "jobspec/agent_config.h"
+#include "migrate/node/journal.h"
 
 namespace drover::cli {
 namespace {
@@ -256,6 +257,8 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     settings.config_paths = flags.config_paths;
     if (!config) return fail(config.error());
     if (auto usable = check_no_nomad_state(*config); !usable) return fail(usable.error());
+    const auto nomad_lock = migrate::admit_agent(*config);
+    if (!nomad_lock) return fail(nomad_lock.error());
     settings.config = std::move(*config);
     AgentConfig current = settings.config;
     settings.data_dir = settings.config.data_dir();

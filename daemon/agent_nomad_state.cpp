@@ -48,8 +48,8 @@ Status check_no_nomad_state(const agentconfig::AgentConfig& config) {
         path_exists(path_in(server_dir, "raft.db")) || path_exists(path_in(server_dir, "etcd"));
     if (is_bbolt_file(client_db) && (client.enabled() || !own_server))
         return nomad_state_error(client_db, "client",
-                                 "an empty data_dir (and state_dir and alloc_dir, if set), and drain the "
-                                 "node in Nomad to move its tasks");
+                                 "an empty data_dir (and state_dir, if set), and adopt Nomad's tasks with "
+                                 "`drover migrate node`");
     if (own_server || (!server.enabled() && path_exists(client_db))) return {};
     for (const auto& dir : {server_dir, server.data_dir()})
         for (const char* name : {"raft/raft.db", "raft/wal"})

@@ -21,3 +21,24 @@ drover_room(NAME migrate_snapshot ROOM migrate PCH SERVER
   SUBS migrate_codec)
 drover_fuzz(NAME nomad_snapshot PCH SERVER SRCS snapshot/import_fuzz.cpp DEPS migrate_snapshot
   SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/nomad_snapshot)
+
+# A separate target, so that the fuzz target need not link the agent.
+drover_room(NAME migrate_node_reader ROOM migrate PCH FULL
+  SRCS
+    node/bolt.cpp
+    node/nomad_client.cpp
+  SUBS migrate_codec)
+
+drover_room(NAME migrate_node ROOM migrate PCH FULL
+  SRCS
+    node/back.cpp
+    node/convert.cpp
+    node/convert_credentials.cpp
+    node/convert_network.cpp
+    node/convert_volumes.cpp
+    node/journal.cpp
+    node/move.cpp
+    node/settings.cpp
+    node/teardown.cpp
+  DEPS agent net
+  SUBS migrate_node_reader)

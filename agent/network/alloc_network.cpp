@@ -172,7 +172,6 @@ struct AllocNetworks::Record {
         out.isolation.labels = labels;
         out.address = cni::address_of(result);
         out.driver = driver;
-        out.adopted = adopted;
         const auto& ip = out.address.ipv4.empty() ? out.address.ipv6 : out.address.ipv4;
         if (!ip.empty()) out.isolation.hosts = sdk::HostsConfig{name_inside(), ip};
         return out;
@@ -329,6 +328,11 @@ Status AllocNetworks::adopt(const model::Allocation& alloc, const AdoptedNetwork
     record.result_file = network.result_file;
     DROVER_CHECK(make_dirs(state_dir_, 0700));
     return write(alloc.id(), record);
+}
+
+bool AllocNetworks::is_adopted(const std::string& alloc_id) const {
+    const auto record = read(alloc_id);
+    return record && record->adopted;
 }
 
 Status AllocNetworks::intend(const model::Allocation& alloc, const std::string& driver) const {

@@ -42,7 +42,6 @@ struct AllocNetwork {
     cni::Address address;
     // For the driver that made the namespace, and only then.
     std::string driver;
-    bool adopted = false;  // Nomad created it
 
     void to_status(model::AllocNetworkStatus& out) const;
 };
@@ -80,6 +79,7 @@ class AllocNetworks {
 
     // Records an existing network as ready, without touching it.
     Status adopt(const model::Allocation& alloc, const AdoptedNetwork& network) const;
+    bool is_adopted(const std::string& alloc_id) const;
     // The durable intent; before anything is made, also by a driver.
     Status intend(const model::Allocation& alloc, const std::string& driver) const;
     // After intend(). `made`: what the driver's CreateNetwork answered; none: the namespace is made here.

@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "cli/framework/command.h"
+#include "cli/migrate/migrate_node.h"
 #include "daemon/agent_main.h"
 #include "daemon/doctor/doctor.h"
 
@@ -14,6 +15,12 @@ int run_agent(const std::vector<std::string>&, Streams&) {
     return kExitError;
 }
 int run_doctor(Invocation&) {
+    return kExitError;
+}
+int run_migrate_node(Invocation&) {
+    return kExitError;
+}
+int run_migrate_back(Invocation&) {
     return kExitError;
 }
 }  // namespace drover::cli

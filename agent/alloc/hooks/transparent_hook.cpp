@@ -58,7 +58,7 @@ class TransparentHook final : public LifecycleHook {
             const auto network = networks->find(alloc->id());
             if (!network)
                 return done(make_error(Code::FailedPrecondition, "The allocation's network is gone"));
-            if (network->adopted) return done({});  // it has the rules of consul-cni
+            if (networks->is_adopted(alloc->id())) return done({});  // it has the rules of consul-cni
             const auto redirect = redirect_of(*alloc, *node);
             Status made =
                 redirect ? redirect_connections(network->isolation.path, *redirect) : redirect.error();

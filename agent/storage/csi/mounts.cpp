@@ -96,9 +96,12 @@ Status expand_mount(const CsiPlugin& plugin, const CSIMount& mount, csi::NodeExp
 
 }  // namespace
 
+std::string csi_plugin_link(const std::string& state_dir, const std::string& plugin_id) {
+    return fmt::format("{}/csi/node/{}", state_dir, plugin_id);
+}
+
 std::string csi_plugin_dir(const std::string& state_dir, const std::string& plugin_id) {
-    const auto path = fmt::format("{}/csi/node/{}", state_dir, plugin_id);
-    // For a plugin that was adopted from Nomad, this is a link to the directory that has its mounts.
+    const auto path = csi_plugin_link(state_dir, plugin_id);
     std::error_code not_a_link;
     const auto adopted = std::filesystem::read_symlink(path, not_a_link);
     return not_a_link ? path : adopted.string();

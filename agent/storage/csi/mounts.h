@@ -13,6 +13,8 @@ namespace drover::agent {
 
 std::string csi_socket_dir(const std::string& state_dir, const std::string& alloc_id,
                            const std::string& task);
+// Returns the usual path of a plugin's mount directory. For a plugin adopted from Nomad, it is a link.
+std::string csi_plugin_link(const std::string& state_dir, const std::string& plugin_id);
 // These return the host paths of a plugin's mount directory and of one allocation's mount point.
 std::string csi_plugin_dir(const std::string& state_dir, const std::string& plugin_id);
 std::string csi_mount_point(const std::string& state_dir, const client::CSIMount& mount);
