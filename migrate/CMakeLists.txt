@@ -28,6 +28,8 @@ drover_room(NAME migrate_node_reader ROOM migrate PCH FULL
     node/bolt.cpp
     node/nomad_client.cpp
   SUBS migrate_codec)
+drover_fuzz(NAME nomad_client PCH FULL SRCS node/nomad_client_fuzz.cpp DEPS migrate_node_reader
+  SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/nomad_client)
 
 drover_room(NAME migrate_node ROOM migrate PCH FULL
   SRCS
