@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What `migrate node` carries over besides processes: credentials, volumes, networks and finished work."""
 import os
+import shutil
 import socket
 import subprocess
 import sys
@@ -10,7 +11,7 @@ from typing import Any
 
 from moving_node import BRIDGE, MovingNode, script  # imported first because it sets sys.path
 from consul import Consul
-from drover import job, task, wait_for
+from drover import BUILD, job, task, wait_for
 from fake_consul_proxy import FakeConsulProxy
 from nomad_cluster import NomadCluster
 from vault import Vault
@@ -35,6 +36,16 @@ consul {
   service_identity {
     aud = ["consul.io"]
     ttl = "1h"
+  }
+}
+"""
+DEVICES = """
+plugin "drover-device-mock" {
+  config {
+    group {
+      name = "x1"
+      ids  = ["d0", "d1"]
+    }
   }
 }
 """
@@ -68,10 +79,22 @@ def volume_user(name: str, **volume: str) -> Any:
 
 class NodeRecords(MovingNode):
     def move(self) -> None:
+        """Moves the cluster, and checks that the drivers take over every running task without an event."""
         self.move_server()
+        allocs, events = self.api.get("/v1/allocations"), self.events()
         self.node.stop()
         self.migrate("node")
         self.start_drover()
+        for alloc in allocs:
+            for name, state in alloc["TaskStates"].items():
+                if state["State"] == "running":
+                    wait_for(f"{name} under drover", lambda: name in self.node.get(
+                        f"/v1/client/allocation/{alloc['ID']}/stats")["Tasks"])
+        self.assertEqual(self.events(), events)
+
+    def events(self) -> dict[str, list[str]]:
+        return {f"{alloc['JobID']}/{name}": [event["Type"] for event in state["Events"]]
+                for alloc in self.api.get("/v1/allocations") for name, state in alloc["TaskStates"].items()}
 
     def test_credentials(self) -> None:
         vault, consul = Vault(self), Consul(self)
@@ -90,7 +113,7 @@ class NodeRecords(MovingNode):
             {"Name": "short", "Audience": ["a"], "TTL": 4 * 10**9, "File": True},
         ], Templates=[
             template("static", '{{ with secret "kv/app" }}{{ .Data.text }}{{ end }} {{ env "VAULT_TOKEN" }}'),
-            template("random", '{{ sprig_uuidv4 }}'),
+            template("random", '{{ timestamp "05.000000000" }}'),
             template("color", '{{ key "color" }}') | {"ChangeMode": "noop"},
         ])
         leased = script("leased", Vault=role, Templates=[
@@ -136,6 +159,7 @@ class NodeRecords(MovingNode):
         storage = Storage()
         self.addCleanup(storage.destroy)
         cluster = NomadCluster()
+        cluster.clients[0].replace_config("options = {", 'options = {\n"user.denylist" = ""')
         data = cluster.clients[0].data_dir
         program = Path(data, "host_volume_plugins/custom")
         program.parent.mkdir(parents=True)
@@ -175,6 +199,27 @@ class NodeRecords(MovingNode):
         self.assertEqual(storage.calls().count("NodeStageVolume"), 1)
         self.assertEqual((storage.read("faults"), [one for one in self.node.mounts() if "/client/csi" in one]), ("", []))
 
+    def test_devices(self) -> None:
+        cluster = NomadCluster(config=DEVICES)
+        plugins = Path(cluster.clients[0].data_dir, "plugins")
+        plugins.mkdir(parents=True)
+        shutil.copy(Path(BUILD, "lib/drover/test-plugins/drover-device-mock"), plugins)
+        self.use(cluster)
+
+        def run(name: str) -> None:
+            self.api.run_job(job(name, [script(name, "echo $MOCK_DEVICES >> devices", Resources={
+                "CPU": 1, "MemoryMB": 64, "Devices": [{"Name": "gpu", "Count": 1}]})]))
+            self.wait_starts(name, 1)
+        run("old")
+        self.assert_refused("set plugin_dir", "node", "-dry-run")
+        self.node.add_config(f'plugin_dir = "{plugins}"')
+        self.move()
+        self.api.cli("migrate", "release")
+        run("new")
+        self.restart("old")
+        used = (self.path("old", "local/devices").read_text() + self.path("new", "local/devices").read_text()).split()
+        self.assertIn(used, (["d0", "d0", "d1"], ["d1", "d1", "d0"]))
+
     def test_finished_work_networks_and_metadata(self) -> None:
         self.use(NomadCluster(client_config='meta { rack = "static" }'))
         log = Path(self.node.dir, "runs")
@@ -192,7 +237,7 @@ class NodeRecords(MovingNode):
         self.api.run_job(job("work", [script("work", DispatchPayload={"File": "input"})], kind="batch")
                          | {"ParameterizedJob": {"Payload": "required"}})
         child = self.api.put("/v1/job/work/dispatch", {"Payload": "aGVsbG8="})["DispatchedJobID"]
-        self.node.put("/v1/client/metadata", {"Meta": {"color": "red", "rack": None}})
+        self.node.request("POST", "/v1/client/metadata", {"Meta": {"color": "red", "rack": None}})
         self.wait_starts("app", 1)
         self.wait_starts("pinned", 1)
         work, = self.api.wait_running(child, 1)

@@ -100,7 +100,7 @@ class NodeSafety(MovingNode):
         self.node.stop()
         self.migrate("node")
         self.node.start_nomad()
-        wait_for("Nomad", lambda: self.node.put("/v1/client/metadata", {"Meta": {"stray": "yes"}}))
+        wait_for("Nomad", lambda: self.node.request("POST", "/v1/client/metadata", {"Meta": {"stray": "yes"}}))
         self.assert_agent_refuses("Nomad agent is still running")
         self.node.stop()
         self.assert_agent_refuses("Nomad has run on this node")
