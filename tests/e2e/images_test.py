@@ -27,7 +27,7 @@ require_program("skopeo")
 
 MIB = 1 << 20
 registry = ImageRegistry()
-registry.env["SSL_CERT_FILE"] = registry.env["SSL_CERT_DIR"] = os.devnull  # loading the system's CAs is slow
+registry.env["SSL_CERT_FILE"] = registry.env["SSL_CERT_DIR"] = "/nonexistent"  # loading the system's CAs is slow
 proxy = RegistryProxy(registry)
 node = ImageNode(registry.env, 'gc { image_delay = "1h" }')
 

@@ -52,7 +52,7 @@ class ImageJob:
         return "".join(Path(path).read_text() for path in self.agent.log_files(self.alloc()["ID"], "t", kind)).strip()
 
 
-class ImageNode(Agent):
+class ImageNode(Agent):  # type: ignore[misc]
     def __init__(self, env: dict[str, str], plugin_config: str = "") -> None:
         super().__init__(f'plugin "oci" {{\n config {{\n{plugin_config}\n}}\n}}', env=env)
         self.store = Path(self.data_dir, "client/tasks/.images")
