@@ -44,6 +44,8 @@ std::string driver_fix(const agent::DriverStatus& driver) {
 }
 
 void check_driver(const Host& host, const agent::DriverStatus& driver, Report& report) {
+    if (driver.name == "docker" && host.config.client().docker_driver() == "oci")
+        return report.note("drivers", "docker: served by the oci plugin");
     const auto text = fmt::format("{}: {}", driver.name, driver.description);
     if (driver.healthy) {
         const auto runtime = driver.attributes.find("driver.exec.runtime");
