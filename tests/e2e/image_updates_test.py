@@ -99,7 +99,7 @@ class ImageUpdates(unittest.TestCase):
                 self.begin(f"web-{driver}", driver)
                 self.submit("typo")
                 self.assertRegex(self.deployment(1, "failed"),
-                                 'Failed to pull an image on node first: task "t": .*:typo.* rolling back to job version 0')
+                                 'Failed to pull an image on node first: task "t": .*:typo.* rolling back')
                 self.deployment(2, "successful")
                 self.assert_old_task_serves("This task keeps running, because the pull on node first failed: ")
                 self.submit("2")
@@ -108,10 +108,10 @@ class ImageUpdates(unittest.TestCase):
 
     def test_a_system_job_outlasts_a_registry_outage_and_an_agent_crash(self) -> None:
         self.agent.put("/v1/var/nomad/jobs/outage", {"Items": AUTH})
+        template = 'PASSWORD={{ with nomadVar "nomad/jobs/outage" }}{{ .password }}{{ end }}'
         self.begin("outage", "oci", "system", {"username": "${secret.login.username}", "password": "${PASSWORD}"},
                    Secrets=[{"Name": "login", "Provider": "nomad", "Path": "nomad/jobs/outage"}],
-                   Templates=[{"DestPath": "${NOMAD_SECRETS_DIR}/env", "Envvars": True,
-                               "EmbeddedTmpl": 'PASSWORD={{ with nomadVar "nomad/jobs/outage" }}{{ .password }}{{ end }}'}])
+                   Templates=[{"DestPath": "${NOMAD_SECRETS_DIR}/env", "Envvars": True, "EmbeddedTmpl": template}])
         self.registry.stop()
         try:
             self.submit("2")

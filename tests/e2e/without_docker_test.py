@@ -45,7 +45,12 @@ class WithoutDocker(unittest.TestCase):
         registry = stack.enter_context(ImageRegistry(password=False))
         registry.mirror()
         registry.push("library/redis:3.2", redis_image())
-        config = f'plugin "docker" {{\n config {{\n endpoint = "unix://{registry.dir}/absent.sock"\n allow_caps = []\n}}\n}}'
+        config = f"""plugin "docker" {{
+          config {{
+            endpoint   = "unix://{registry.dir}/absent.sock"
+            allow_caps = []
+          }}
+        }}"""
         cls.agent = stack.enter_context(Agent(config, dev=True, env=registry.env))
         wait_for("the driver", lambda: Agent.driver_healthy(cls.agent.get("/v1/nodes")[0], "docker"))
 
@@ -93,12 +98,14 @@ class WithoutDocker(unittest.TestCase):
         self.agent.put("/v1/namespace/team", {"Name": "team", "Capabilities": drivers})
         with self.assertRaisesRegex(ApiError, '"oci" is not allowed'):
             self.agent.run_job(oci_job() | {"Namespace": "team"})
-        self.agent.put("/v1/namespace/team", {"Name": "team", "Capabilities": drivers | {"EnabledTaskDrivers": ["oci"]}})
+        drivers["EnabledTaskDrivers"] = ["oci"]
+        self.agent.put("/v1/namespace/team", {"Name": "team", "Capabilities": drivers})
         self.agent.run_job(oci_job() | {"Namespace": "team"})
 
     def test_the_example_registry_policy_covers_oci(self) -> None:
         policy = (Path(__file__).resolve().parents[2] / "examples/admission/allowed-registries.hcl").read_text()
-        self.agent.put("/v1/sentinel/policy/images", {"Name": "images", "EnforcementLevel": "hard-mandatory", "Policy": policy})
+        self.agent.put("/v1/sentinel/policy/images",
+                       {"Name": "images", "EnforcementLevel": "hard-mandatory", "Policy": policy})
         self.addCleanup(self.agent.delete, "/v1/sentinel/policy/images")
         with self.assertRaisesRegex(ApiError, "not from an allowed registry"):
             self.agent.run_job(oci_job())
@@ -106,10 +113,12 @@ class WithoutDocker(unittest.TestCase):
     def test_the_sidecar_of_an_oci_task_uses_oci(self) -> None:
         self.agent.run_job(oci_job(Networks=[{"Mode": "bridge"}],
                                    Services=[{"Name": "s", "PortLabel": "80", "Connect": {"SidecarService": {}}}]))
-        self.assertEqual([one["Driver"] for one in self.agent.get("/v1/job/j")["TaskGroups"][0]["Tasks"]], ["oci", "oci"])
+        tasks = self.agent.get("/v1/job/j")["TaskGroups"][0]["Tasks"]
+        self.assertEqual([one["Driver"] for one in tasks], ["oci", "oci"])
 
     def test_an_unknown_docker_driver_is_rejected(self) -> None:
-        path = self.agent.job_file('data_dir = "/unused"\nclient {\n enabled = true\n docker_driver = "runc"\n}', "bad.hcl")
+        config = 'data_dir = "/unused"\nclient {\n enabled = true\n docker_driver = "runc"\n}'
+        path = self.agent.job_file(config, "bad.hcl")
         done = self.agent.cli("config", "validate", path, ok=False)
         self.assertIn('docker_driver: expected "docker" or "oci", found "runc"', done.stdout + done.stderr)
 
