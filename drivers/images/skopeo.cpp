@@ -22,17 +22,17 @@ struct Cause {
 
 // skopeo's exit code does not identify the cause. The first match applies.
 constexpr Cause kCauses[] = {
-    {"toomanyrequests|too many requests", Code::Unavailable,
+    {"toomanyrequests|too many requests|statuscode: 429", Code::Unavailable,
      "the registry is limiting requests; log in to it or use a mirror"},
     {"source image rejected", Code::PermissionDenied, "the node's signature policy rejects the image"},
     {"loading trust policy|loading registries", Code::FailedPrecondition,
      "the node's configuration in /etc/containers is invalid"},
-    {"unauthorized|authentication required|invalid username/password|denied:|resource is denied|403 "
-     "(forbidden)|403 forbidden",
+    {"unauthorized|authentication required|invalid username/password|denied:|resource is denied|"
+     "403 (forbidden)|403 forbidden|http 403|statuscode: 401|statuscode: 403",
      Code::Unauthenticated, "access denied; check the image name and the credentials in `auth`"},
     {"no image found in|image operating system", Code::FailedPrecondition,
      "the image is not available for this node's platform"},
-    {"manifest unknown|name unknown|blob unknown|not found|statuscode: 404", Code::NotFound,
+    {"manifest unknown|name unknown|blob unknown|not found|http 404|statuscode: 404", Code::NotFound,
      "image not found; check its name and tag"},
     {"digest did not match|does not match", Code::DataLoss, "the content does not match its digest"},
     {"x509:", Code::FailedPrecondition,
@@ -85,6 +85,9 @@ Error explain_skopeo_error(std::string_view output, std::string_view name) {
 
 Result<std::string> copy_image(const Copy& copy, const RunCommand& run) {
     DROVER_TRY(const std::string skopeo, find_skopeo());
+    if (copy.dir.find(':') != std::string::npos)
+        return make_error(Code::FailedPrecondition,
+                          "skopeo cannot write to {}; use a data directory without ':'", copy.dir);
     const std::string digest_file = copy.dir + "/digest", inherited = "/proc/self/fd/3";
     // --remove-signatures applies to the copy. The source's signatures are still verified.
     std::vector<std::string> argv{skopeo,

@@ -54,14 +54,18 @@ class Acquisition {
     }
 
     Result<Image> run() {
-        auto image = obtain();
-        if (is_disk_full(image) && plugin_.collection().image &&
-            collect_garbage(catalog_, 0).value_or(Collected()).freed_space)
-            image = obtain();
-        if (is_disk_full(image))
-            image = make_error(Code::ResourceExhausted, "not enough disk space in {}", catalog_.dir())
-                        .with_retry(Retry::Yes);
-        return std::move(image).context(loads() ? "load " + task_.load : "pull " + shown_);
+        // The hold also keeps the cached image from being collected while it is refreshed.
+        auto cached = hold_cached();
+        if (cached && !must_refresh()) return cached;
+        auto pulled = pull_with_space();
+        if (pulled) return pulled;
+        Error error = std::move(pulled).error();
+        // A refusal by the registry or the signature policy must take effect.
+        const bool tolerable = error.retry() == Retry::Yes || error.code() == Code::NotFound;
+        if (!cached || task_.force_pull || !tolerable)
+            return std::move(error).context(loads() ? "load " + task_.load : "pull " + shown_);
+        report("Using the cached image, because the pull failed: " + error.message());
+        return cached;
     }
 
  private:
@@ -73,24 +77,20 @@ class Acquisition {
     std::string key_for(const std::string& identity) const { return hash_fields({identity, image_.text()}); }
     void report(const std::string& message) const { request_.report(message, {{"image", shown_}}); }
 
-    Result<Image> obtain() {
-        DROVER_CHECK(catalog_.create());
-        if (!must_refresh())
-            if (auto cached = hold_cached(); cached || is_disk_full(cached)) return cached;
+    // Pulls the image. If the disk is full, deletes the unused images and tries again.
+    Result<Image> pull_with_space() {
         if (!loads()) DROVER_CHECK(resolve_credentials());
-        auto pulled = share_pull();
-        if (pulled || task_.force_pull) return pulled;
-        // A refusal by the registry or the signature policy must take effect.
-        if (pulled.error().retry() == Retry::No && pulled.error().code() != Code::NotFound) return pulled;
-        auto cached = hold_cached();
-        if (!cached) return pulled;
-        report("Using the cached image, because the pull failed: " + pulled.error().message());
-        return cached;
+        auto image = share_pull();
+        if (is_disk_full(image) && plugin_.collection().image &&
+            collect_garbage(catalog_, 0).value_or(Collected()).freed_space)
+            image = share_pull();
+        if (!is_disk_full(image)) return image;
+        return Error(Code::ResourceExhausted, "not enough disk space in " + catalog_.dir(), Retry::Yes);
     }
 
     Result<Image> hold_cached() const {
-        auto own = hold(pull_.key);
-        return own || is_disk_full(own) ? own : hold(key_for(pull_.identities.back()));
+        if (auto own = hold(pull_.key)) return own;
+        return hold(key_for(pull_.identities.back()));
     }
 
     Result<Image> hold(const std::string& key) const {
@@ -118,6 +118,7 @@ class Acquisition {
 
     // Pulls, or waits for the task that already does. Takes over if that task stops or its process dies.
     Result<Image> share_pull() {
+        DROVER_CHECK(catalog_.create());
         WorkLock lock(catalog_.lock_path(pull_.key));
         for (bool announced = false;;) {
             DROVER_TRY(const auto state, lock.try_lock());

@@ -31,7 +31,7 @@ class Store {
     explicit Store(std::string dir);  // does no I/O
 
     // Returns the task's image, after pulling or loading it if necessary. Errors have Retry::Yes if they are
-    // transient.
+    // transient. A hold may remain after an error.
     Result<Image> acquire(const Request& request, const DockerTaskConfig& task,
                           const DockerPluginConfig& plugin);
     // Ends a hold, if there is one. Call unmount_root() first.

@@ -175,6 +175,7 @@ class Cache(unittest.TestCase):
             each.wait_event("1.0 MiB received")
         self.assertEqual(proxy.requests(top_blob(image)), 1)
         first.stop()
+        wait_for("another task to take over", lambda: proxy.requests(top_blob(image)) > 1)
         resume.set()
         self.assertEqual([each.output() for each in others], ["shared"] * 2)
         self.assertEqual(proxy.requests(top_blob(image)), 2)
@@ -389,6 +390,12 @@ class Collection(unittest.TestCase):
         self.assertEqual((run("fits-alone", 25).output(), own.cached()), ("fits-alone", {"fits-alone"}))
         self.assertIn("not enough disk space", run("too-big", 45).failure())
         self.assertEqual((own.cached(), list(own.store.glob("pulls/*"))), (set(), []))
+
+        latest = publish("app:latest", named("latest"))
+        own.run(latest).output()
+        free = os.statvfs(own.store)
+        (own.store / "filler").write_bytes(bytes(free.f_bavail * free.f_frsize - MIB // 2))
+        self.assertEqual(own.run(latest).output(), "latest")
 
     def test_a_damaged_record_or_a_missing_layer_is_pulled_again(self) -> None:
         own, name = small_node(self, "gc { image = false }"), publish("app:base", named("base"))

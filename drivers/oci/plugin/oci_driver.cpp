@@ -81,6 +81,7 @@ Status OciDriver::recover_task(const sdk::TaskHandle& handle) {
 }
 
 Status OciDriver::stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) {
+    cancel_pull(task_id);
     const std::string chosen =
         signal.empty() ? Record::read(bundle_dir(task_id)).value_or(Record()).stop_signal : signal;
     return ProcessDriver::stop_task(task_id, timeout_ns, chosen.empty() ? "SIGTERM" : chosen);
