@@ -37,7 +37,9 @@ inline std::vector<Command> migrate_node_commands() {
          .flags =
              {config,
               data_dir,
-              {"force", FlagKind::Bool, "Go back even if Nomad would run finished tasks again."},
+              {"force", FlagKind::Bool,
+               "Go back even if Nomad would run finished tasks again, or a driver cannot find a task to stop "
+               "it."},
               {"offline", FlagKind::Bool,
                "Contact no server. Use it only if drover's servers are stopped and were never released."}},
          .run = run_migrate_back}};

@@ -8,6 +8,7 @@
 #include "migrate/node/journal.h"
 #include "migrate/node/teardown.h"
 #include "model/migration_hold.h"
+#include "model/status.h"
 
 namespace drover::migrate {
 namespace {
@@ -19,8 +20,10 @@ Status check_nothing_repeats(const Journal& journal, const AgentState& state) {
     std::vector<std::string> finished;
     for (const auto& [id, stored] : state.allocs) {
         for (const auto& [name, record] : stored.tasks) {
-            if (record->phase() != client::DEAD || record->state().started_at() == 0 ||
-                journal.finished.contains(join_path(id, name)))
+            const bool ended = record->phase() == client::DEAD ||
+                               (record->phase() == client::EXITED &&
+                                model::runs_to_completion(stored.alloc->alloc().job().type()));
+            if (!ended || record->state().started_at() == 0 || journal.finished.contains(join_path(id, name)))
                 continue;
             finished.push_back(fmt::format("task {:?} of job {:?} (allocation {})", name,
                                            stored.alloc->alloc().job_id(), short_id(id)));
@@ -91,7 +94,7 @@ Result<std::vector<std::string>> return_node(const agentconfig::AgentConfig& con
         DROVER_TRY(const auto state, agent::Store::read(state_dir + "/state.db"));
         if (journal.phase == Journal::Phase::Moved)
             DROVER_CHECK(begin_return(state_dir, options, state, journal));
-        DROVER_TRY(stopped, stop_own_processes(config, options.plugins, state)
+        DROVER_TRY(stopped, stop_own_processes(config, options, state)
                                 .context("do not start Nomad before this command succeeds"));
         DROVER_CHECK(restore_permissions(journal, state));
     }

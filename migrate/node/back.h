@@ -9,7 +9,7 @@ namespace drover::migrate {
 
 struct ReturnOptions {
     std::vector<agent::PluginBlock> plugins;
-    bool force = false;  // go back even if Nomad would repeat finished work
+    bool force = false;  // go back even if a task might then run twice
     // Tells the servers, before the first change. An error keeps the node where it is.
     std::function<Status(const agent::Identity&)> announce;
 };

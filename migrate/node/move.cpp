@@ -28,7 +28,7 @@ namespace {
 Error cannot_adopt(const std::vector<std::string>& reasons) {
     return make_error(
         Code::FailedPrecondition,
-        "this node cannot be adopted:\n  {}\nNothing was changed. Start Nomad again, and either "
+        "this node cannot be adopted:\n  {}\nNothing was changed. With Nomad and its servers running, either "
         "resolve this or drain the node (nomad node drain -enable -self). A drained node can "
         "also join as a new one, with an empty data_dir.",
         join(reasons, "\n  "));

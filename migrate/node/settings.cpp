@@ -42,6 +42,12 @@ void check_task_settings(const NodeContext& node, const model::Task& task, const
     if (const auto& dir = string_member(stored.config(), "AllocDir"); !dir.empty())
         require_dir("alloc_dir", client.alloc_dir(), parent_dir(valid_utf8(dir)), problems);
     if (!stored.running()) return;
+    // Drivers such as exec2 see their directories at ALLOC_MOUNTS_DIR/ALLOC-TASK.
+    const auto view =
+        parent_dir(valid_utf8(string_member(member(stored.config(), "Env"), "NOMAD_SECRETS_DIR")));
+    if (!task.env().contains("NOMAD_SECRETS_DIR") &&
+        view.ends_with(fmt::format("/{}-{}", string_member(stored.config(), "AllocID"), task.name())))
+        require_dir("alloc_mounts_dir", client.alloc_mounts_dir(), parent_dir(view), problems);
     const auto allowed = agent::list_option(client, "driver.allowlist");
     const auto denied = agent::list_option(client, "driver.denylist");
     if ((!allowed.empty() && std::ranges::count(allowed, task.driver()) == 0) ||

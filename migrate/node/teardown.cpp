@@ -38,7 +38,7 @@ bool has_own_instance(const client::TaskRecord& record) {
 
 Status stop_own_task(agent::PluginHost& host, const agentconfig::Client& client,
                      const model::Allocation& alloc, const std::string& name,
-                     const client::TaskRecord& record) {
+                     const client::TaskRecord& record, bool force) {
     const auto* group = model::find_group(alloc.job(), alloc.task_group());
     const auto* task = group ? model::find_task(*group, name) : nullptr;
     if (!task) return Error(Code::DataLoss, "its job has no such task");
@@ -54,6 +54,10 @@ Status stop_own_task(agent::PluginHost& host, const agentconfig::Client& client,
     handle.driver_state = record.handle().driver_state();
     auto recovered = await_status([&](auto done) { driver->recover_task(handle, done); });
     if (!recovered && agent::plugin_lost(recovered.error())) return recovered;
+    if (!recovered && recovered.error().code() != Code::NotFound && record.phase() == client::RUNNING &&
+        !force)
+        return make_error(recovered.error().code(), "{}; make sure that the task has ended, and pass -force",
+                          recovered.error().message());
     const auto spec = agent::make_task_spec(alloc, *group, *task, client.max_kill_timeout());
     // If the graceful stop fails, the forced destroy decides.
     static_cast<void>(await_status(
@@ -66,11 +70,12 @@ Status stop_own_task(agent::PluginHost& host, const agentconfig::Client& client,
 }
 
 Status stop_own_workloads(agent::PluginHost& host, const agentconfig::Client& client,
-                          const agent::Store::Contents& state, std::vector<std::string>& stopped) {
+                          const agent::Store::Contents& state, bool force,
+                          std::vector<std::string>& stopped) {
     for (const auto& [id, stored] : state.allocs) {
         for (const auto& [name, record] : stored.tasks) {
             if (!has_own_instance(*record)) continue;
-            DROVER_CHECK(stop_own_task(host, client, stored.alloc->alloc(), name, *record)
+            DROVER_CHECK(stop_own_task(host, client, stored.alloc->alloc(), name, *record, force)
                              .context("stop task " + record->task_id()));
             stopped.push_back(record->task_id());
         }
@@ -100,7 +105,7 @@ Status stop_logd(const agentconfig::Client& client) {
 }  // namespace
 
 Result<std::vector<std::string>> stop_own_processes(const agentconfig::AgentConfig& config,
-                                                    const std::vector<agent::PluginBlock>& plugins,
+                                                    const ReturnOptions& request,
                                                     const agent::Store::Contents& state) {
     std::vector<std::string> stopped;
     auto client = config.client();
@@ -109,7 +114,7 @@ Result<std::vector<std::string>> stop_own_processes(const agentconfig::AgentConf
     agent::PluginHostOptions options;
     options.state_dir = client.state_dir();
     options.plugin_dir = path_exists(config.plugin_dir()) ? config.plugin_dir() : "";
-    options.blocks = plugins;
+    options.blocks = request.plugins;
     options.driver_allowlist = agent::list_option(client, "driver.allowlist");
     options.driver_denylist = agent::list_option(client, "driver.denylist");
     options.cgroup_parent = client.cgroup_parent();
@@ -122,7 +127,7 @@ Result<std::vector<std::string>> stop_own_processes(const agentconfig::AgentConf
         if (!host) return host.error();
         // The host can shut down only the plugins that it has found again.
         DROVER_CHECK(await_status([&](auto done) { (*host)->when_settled(kMinute, [done] { done({}); }); }));
-        return stop_own_workloads(**host, client, state, stopped);
+        return stop_own_workloads(**host, client, state, request.force, stopped);
     }();
     if (host) (*host)->stop(status ? agent::StopKind::Node : agent::StopKind::Orderly);
     io.stop();

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stops what a drover agent has left running, except what it adopted from Nomad.
 #pragma once
-#include "agent/options.h"
 #include "agent/store/store.h"
-#include "proto/agent/config.pb.h"
+#include "migrate/node/back.h"
 
 namespace drover::migrate {
 
 // Stops drover's own tasks through their drivers, removes its own networks, and shuts down the plugins and
 // logd. Returns the IDs of the tasks. The caller holds the state directory's lock. Repeatable.
 Result<std::vector<std::string>> stop_own_processes(const agentconfig::AgentConfig& config,
-                                                    const std::vector<agent::PluginBlock>& plugins,
+                                                    const ReturnOptions& request,
                                                     const agent::Store::Contents& state);
 
 }  // namespace drover::migrate
