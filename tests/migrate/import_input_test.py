@@ -48,6 +48,14 @@ def files_in(folder: Path | str) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in Path(folder).rglob("*") if path.is_file()}
 
 
+def start_server(test: unittest.TestCase, data_dir: str) -> Any:
+    """Starts a server, and checks that it has the variable."""
+    server = Agent(client=False, data_dir=data_dir).start(ready=False)
+    test.addCleanup(server.destroy)
+    test.assertEqual(wait_for("the server", lambda: server.get("/v1/var/a"))["Items"], {"password": SECRET})
+    return server
+
+
 class Snapshots(unittest.TestCase):
     nomad: ClassVar[Member]
     original: ClassVar[bytes]
@@ -101,7 +109,7 @@ class Snapshots(unittest.TestCase):
 
     def test_bad_snapshots_change_nothing(self) -> None:
         for text, snapshot in (
-            ("not a snapshot", b""),
+            ("expected a gzip-compressed tar archive", b""),
             ("expected a gzip-compressed tar archive", b"Permission denied\n"),
             ("truncated", self.original[:len(self.original) // 2]),
             ("without -redact", self.redacted),
@@ -189,9 +197,8 @@ class Snapshots(unittest.TestCase):
         self.expect(0, "already holds", self.original, "state")
         self.expect(1, "another snapshot", self.edited(record(TOKEN)), "state")
         self.assertEqual(files_in(self.target), written)
-        with Agent(client=False, data_dir=str(self.target)) as server:
-            self.expect(1, "is in use", self.original, "state", "-force")
-            self.assertEqual(server.get("/v1/var/a")["Items"], {"password": SECRET})
+        start_server(self, str(self.target))
+        self.expect(1, "is in use", self.original, "state", "-force")
 
 
 class Kms(unittest.TestCase):
@@ -226,9 +233,8 @@ class Kms(unittest.TestCase):
         self.assertEqual(migrate("state", "-data-dir", api.drover_dir).stderr, "")
         keys = api.get("/.well-known/jwks.json")["keys"]
         self.assertEqual(len(keys), 2)
-        with Agent(client=False, data_dir=api.drover_dir) as server:
-            self.assertEqual(server.get("/v1/var/a")["Items"], {"password": SECRET})
-            self.assertCountEqual(server.get("/.well-known/jwks.json")["keys"], keys)
+        server = start_server(self, api.drover_dir)
+        self.assertCountEqual(server.get("/.well-known/jwks.json")["keys"], keys)
 
 
 if __name__ == "__main__":

@@ -2,22 +2,21 @@
 """Jobs that a real Nomad stored are unchanged when they are submitted again to drover. No client runs them."""
 import json
 import sys
+import threading
 import unittest
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any, Iterator
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/support"))
 from api_samples import omit, sample  # noqa: E402
-from consul import Consul  # noqa: E402
 from job_samples import FIELDS  # noqa: E402
 from nomad_cluster import NomadCluster  # noqa: E402
-from vault import Vault  # noqa: E402
 
-VAULT = 'vault {\nenabled = true\naddress = "%s"\ndefault_identity {\naud = ["vault.io"]\nttl = "1h"\n}\n}'
+VAULT = 'vault {\nenabled = true\naddress = "http://127.0.0.1:%d"\ndefault_identity {\naud = ["vault.io"]\nttl = "1h"\n}\n}'
 CONSUL = """consul {
   address = "127.0.0.1:%d"
-  token   = "%s"
   service_identity { aud = ["consul.io"] }
   task_identity { aud = ["consul.io"] }
 """
@@ -39,14 +38,29 @@ def changes(diff: dict[str, Any], path: str = "") -> Iterator[str]:
             yield from changes(part, path)
 
 
+class ConfigEntries(BaseHTTPRequestHandler):
+    """Accepts the gateway configuration that Nomad writes to Consul. The installed Consul is too old for it."""
+
+    def do_GET(self) -> None:
+        self.send_error(404)
+
+    def do_PUT(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(b"true")
+
+
 class ImportedJobs(unittest.TestCase):
     maxDiff = None
 
     def test_unchanged_files_plan_no_change_and_create_no_version(self) -> None:
-        cluster = NomadCluster(clients=0, config=VAULT % Vault(self).address)
+        stub = self.enterContext(HTTPServer(("127.0.0.1", 0), ConfigEntries))
+        threading.Thread(target=stub.serve_forever, daemon=True).start()
+        self.addCleanup(stub.shutdown)
+        cluster = NomadCluster(clients=0, config=VAULT % stub.server_port)
         api = cluster.api
-        consul = Consul(self)  # Nomad writes the configuration of gateways there
-        api.replace_config("consul {", CONSUL % (consul.port, consul.token))
+        api.replace_config("consul {", CONSUL % stub.server_port)
         self.enterContext(cluster)
         jobs = {"every-field": sample("Job", NOMAD_FIELDS)}
         for path in FILES:

@@ -106,8 +106,8 @@ def create_acl_objects(api: Member) -> str:
     return str(token["SecretID"])
 
 
-def create_workloads(api: Member, storage: Storage) -> None:
-    api.run_job(storage.plugin())
+def create_workloads(api: Member, client: Member, storage: Storage) -> None:
+    api.run_job(storage.plugin(StagePublishBaseDir=f"{client.data_dir}/client/csi/monolith/dirs"))
     api.put("/v1/volume/host/create", {"Volume": {"Name": "data", "PluginID": "mkdir"}})
     api.run_job({**job("nightly", [task()], kind="batch"), "Periodic": {"Spec": "0 0 29 2 *", "SpecType": "cron"}})
     api.run_job({**job("once", [task(args=["0"])], kind="batch"), "ParameterizedJob": {"Payload": "required"}})
@@ -121,7 +121,7 @@ def create_workloads(api: Member, storage: Storage) -> None:
     storage.wait_healthy(api, 1)
     api.cli("volume", "create", "-", stdin=volume_file("db", 'name = "db"'))
     database = user("db", "db", kind="batch")
-    database["TaskGroups"][0]["Tasks"] = [task()]
+    database["TaskGroups"][0]["Tasks"] = [task(driver="exec", command="/bin/busybox", args=["sleep", "3600"])]
     api.run_job(database)
     api.wait_running("db", 1)
     api.wait_status(child["DispatchedJobID"], "complete")
@@ -140,7 +140,7 @@ class ImportedState(unittest.TestCase):
     def setUpClass(cls) -> None:
         storage = Storage()
         cls.addClassCleanup(storage.destroy)
-        cluster = NomadCluster(acl=True, drivers="raw_exec")
+        cluster = NomadCluster(acl=True)
         api = cls.api = cluster.api
         api.replace_config("bootstrap_expect", f'oidc_issuer = "{api.address}"\nbootstrap_expect')
         cls.enterClassContext(cluster)
@@ -175,7 +175,7 @@ class ImportedState(unittest.TestCase):
             "MaxTrailingLogs": 321, "LastContactThreshold": "10s", "ServerStabilizationTime": "100ms"})
         api.put("/v1/var/nomad/jobs/web", {"Items": {"password": SECRET}})
         token = create_acl_objects(api)
-        create_workloads(api, storage)
+        create_workloads(api, client, storage)
         api.put("/v1/operator/keyring/rotate")  # the identities and the first variable use the old key
         api.put("/v1/var/shared?namespace=team", {"Items": {"password": SECRET}})
         lock = api.put("/v1/var/leader?lock-acquire", {"Lock": {"TTL": "1h", "LockDelay": "20s"}})

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <map>
 
+#include "model/connect.h"
 #include "model/equal.h"
 #include "server-lite/endpoints/acl/default_identities.h"
 
@@ -121,6 +122,28 @@ void keep_exposed_ports(const model::TaskGroup& stored, model::TaskGroup& group)
         keep_equivalent_list(stored.networks(0).dynamic_ports(), ports, [](const auto&) { return false; });
 }
 
+// With a sidecar_task block, Nomad gives the proxy an ordinary task's default resources and log limits.
+void keep_sidecar_defaults(const model::SidecarTask& stored, model::Service& service,
+                           model::TaskGroup& group) {
+    if (!service.connect().has_sidecar_task()) return;
+    auto& sidecar = *service.mutable_connect()->mutable_sidecar_task();
+    const auto proxy =
+        std::ranges::find(*group.mutable_tasks(), model::connect_kind(service), &model::Task::kind);
+    if (proxy == group.mutable_tasks()->end()) return;
+    model::Resources resources;
+    resources.set_cpu(100);
+    resources.set_cores(0);
+    resources.set_memory_mb(300);
+    if (!sidecar.has_resources() && model::same_message(stored.resources(), resources)) {
+        *sidecar.mutable_resources() = resources;
+        proxy->mutable_resources()->MergeFrom(resources);
+    }
+    const auto& logs = stored.log_config();
+    if (!sidecar.has_log_config() && logs.max_files() == 10 && logs.max_file_size_mb() == 10 &&
+        !logs.disabled())
+        *proxy->mutable_log_config() = *sidecar.mutable_log_config() = logs;
+}
+
 // Leaves out the settings without effect that Nomad did not store.
 void omit_ignored_settings(const model::TaskGroup& stored, model::TaskGroup& group) {
     if (!stored.has_max_client_disconnect()) group.clear_max_client_disconnect();
@@ -151,6 +174,7 @@ void keep_nomad_defaults(const AgentConfig& config, const model::Job& stored, mo
         if (group.has_scaling()) group.mutable_scaling()->set_id(old.scaling().id());
         each_pair_by_name(old.services(), *group.mutable_services(), [&](const auto& before, auto& service) {
             keep_service_defaults(config, "", before, service);
+            keep_sidecar_defaults(before.connect().sidecar_task(), service, group);
         });
         each_pair_by_name(old.tasks(), *group.mutable_tasks(), [&](const auto& before, auto& task) {
             keep_task_defaults(config, group, before, task);
