@@ -18,7 +18,8 @@ drover_room(NAME migrate_snapshot ROOM migrate PCH SERVER
     snapshot/secrets.cpp
     snapshot/volumes.cpp
   DEPS acl base crypto jwt model proto server-lite
-  SUBS migrate_codec)
+  SUBS migrate_codec
+  LIBS re2)
 drover_fuzz(NAME nomad_snapshot PCH SERVER SRCS snapshot/import_fuzz.cpp DEPS migrate_snapshot
   SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/nomad_snapshot)
 

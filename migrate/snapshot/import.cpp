@@ -72,6 +72,22 @@ bool prepare_row(model::NodePool& pool) {
     return !server::is_built_in_pool(pool.name());
 }
 
+// Stores the role names in each token. Nomad looks them up on every read.
+void name_token_roles(Import& to) {
+    const auto tokens = to.state.access_tokens;
+    tokens.each([&](std::string_view, const auto& stored) {
+        auto token = *stored;
+        token.clear_roles();
+        for (auto link : stored->roles()) {
+            const auto role = to.state.access_roles.get(link.id());
+            if (!role) continue;
+            link.set_name(role->name());
+            *token.add_roles() = link;
+        }
+        to.put<server::AccessTokens>(std::move(token));
+    });
+}
+
 std::map<std::string, size_t> count_objects(const server::State& state) {
     return {{"ACL auth methods", state.auth_methods.size()},
             {"ACL binding rules", state.binding_rules.size()},
@@ -267,6 +283,7 @@ Result<Import> Importer::finish(SnapshotId snapshot, const std::optional<ApiData
     state.cluster_id = new_uuid();
     import_.snapshot = std::move(snapshot);
 
+    name_token_roles(import_);
     DROVER_CHECK(import_root_keys(root_keys_, api, import_));
     for (auto& record : variables_) DROVER_CHECK(import_variable(record, import_));
     for (auto& record : csi_volumes_) DROVER_CHECK(import_csi_volume(record, import_).context("CSI volume"));

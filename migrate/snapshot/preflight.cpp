@@ -2,6 +2,8 @@
 // See preflight.h.
 #include "migrate/snapshot/preflight.h"
 
+#include <re2/re2.h>
+
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/uuid.h"
@@ -36,9 +38,18 @@ bool reads_from_servers(const model::Template& one) {
                            text.find("nomadService") != std::string::npos);
 }
 
-// Returns why the allocation's tasks cannot be adopted, or "".
+// Recognizes certificates, dynamic credentials and writes. Nomad stores no leases, so drover gets new ones.
+bool restarts_on_new_lease(const model::Template& one) {
+    static const RE2 leased(R"(\{\{[^}]*\b(pkiCert\b|secret\s[^}|]*(/creds/|/sts/|/issue/|["`]\w+=)))");
+    return one.change_mode() == "restart" && !one.once() &&
+           RE2::PartialMatch(
+               replace_all(one.embedded_tmpl(), one.left_delim().empty() ? "{{" : one.left_delim(), "{{"),
+               leased);
+}
+
+// Returns why the task would restart, or "".
 std::string restart_reason(const server::State& state, const server::AllocRecord& record,
-                           const model::TaskGroup& group) {
+                           const model::Task& task) {
     const auto node = state.node(record.brief.node_id);
     if (server::is_cut_off(node.get())) return "the node is not connected";
     if (const auto kernel = node->attributes().find("kernel.name");
@@ -47,8 +58,9 @@ std::string restart_reason(const server::State& state, const server::AllocRecord
     if (record.brief.server_terminal) return "the allocation is stopping; wait for it";
     if (record.brief.client_status == model::kAllocClientPending)
         return "the allocation is starting; wait for it";
-    for (const auto& task : group.tasks())
-        if (task.driver() == "qemu") return "qemu tasks cannot be adopted; drain the node";
+    if (task.driver() == "qemu") return "qemu tasks cannot be adopted; drain the node";
+    if (std::ranges::any_of(task.templates(), restarts_on_new_lease))
+        return "its template gets new credentials from Vault, which restarts it once";
     return "";
 }
 
@@ -72,6 +84,9 @@ class Preflight {
             has_server |= config.server().enabled();
             has_client |= config.client().enabled();
         }
+        if (!state_.nodes.empty())
+            report_.notes.insert(
+                "Some checks need the node. On each client, run: drover migrate node -dry-run");
         if (!has_server) report_.notes.insert("No server configuration was checked. Pass one with -config.");
         if (!has_client) {
             report_.notes.insert("No client configuration was checked. Pass one with -config.");
@@ -109,7 +124,6 @@ class Preflight {
         const auto* group = model::find_group(*record.job, record.alloc.task_group());
         if (record.brief.client_terminal || !group) return;
         const auto job = job_label(*record.job);
-        const auto reason = restart_reason(state_, record, *group);
         time_limit(fmt::format("{}: group {:?} stops", job, group->name()),
                    group->disconnect().stop_on_client_after(), "Raise or remove stop_on_client_after.");
         const auto in_consul = [](const model::Service& service) { return service.provider() == "consul"; };
@@ -118,7 +132,7 @@ class Preflight {
         for (const auto& task : group->tasks()) {
             if (states.contains(task.name()) && states.at(task.name()).state() == model::kTaskStateDead)
                 continue;
-            if (!reason.empty())
+            if (const auto reason = restart_reason(state_, record, task); !reason.empty())
                 report_.restarts.insert(fmt::format("{}: task {:?} of allocation {} on node {:?}: {}.", job,
                                                     task.name(), short_id(record.brief.id),
                                                     record.alloc->node_name(), reason));

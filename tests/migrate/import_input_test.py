@@ -44,6 +44,10 @@ def allocation(one_task: dict[str, Any], status: str = "running", **group: Any) 
         ALLOC, ID="a", NodeID="n", JobID="app", TaskGroup="g", ClientStatus=status, Job=job("app", [one_task], **group))
 
 
+def with_template(text: str) -> bytes:
+    return allocation(task(Templates=[{"EmbeddedTmpl": text}]))
+
+
 def files_in(folder: Path | str) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in Path(folder).rglob("*") if path.is_file()}
 
@@ -146,6 +150,9 @@ class Snapshots(unittest.TestCase):
             (0, "is safe", allocation(task())),
             (0, "is safe", allocation(task(driver="qemu"), "complete")),
             (2, 'task "vm" of allocation a', allocation(task("vm", "qemu"))),
+            (0, "is safe", with_template('{{ secret "secret/data/app?version=1" }}')),
+            (2, "new credentials", with_template('{{ secret "database/creds/app" }}')),
+            (2, "new credentials", with_template('{{ secret "ssh/sign/app" "ttl=1h" }}')),
             (2, "is starting", allocation(task(), "pending")),
             (2, "not connected", allocation(task()) + record(NODE, ID="n", Status="disconnected")),
             (2, "stop_on_client_after", allocation(task(), Disconnect={"StopOnClientAfter": MINUTE})),
@@ -158,7 +165,7 @@ class Snapshots(unittest.TestCase):
 
     def test_check_reads_the_configuration(self) -> None:
         server = Path(self.nomad.config).read_text()
-        template = allocation(task(Templates=[{"EmbeddedTmpl": '{{ nomadVar "a" }}'}]))
+        template = with_template('{{ nomadVar "a" }}')
         self.expect(2, "nomad_retry", self.edited(template), "check")
         for code, text, records, config in (
             (0, "is safe", b"", server),

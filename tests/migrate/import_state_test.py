@@ -67,8 +67,11 @@ LISTS = {
 }
 SINGLES = ["job/web/scale", "job/web/submission?version=0", "job/web/submission?version=1", "node/pool/gpu",
            "operator/autopilot/configuration", "operator/scheduler/configuration", "service/web", "volumes/claims"]
-# Fields that drover derives in its own way.
-DERIVED = re.compile(r"NOTHING")
+# Fields that the two APIs derive or redact differently.
+DERIVED = re.compile(r"""
+    acl/.*\.(Hash|RulesJSON|OIDCClientSecret) | scaling/policy/.*\.ModifyIndex | \.Lock\.ID
+    | Versions\.\d+\.Payload  # Nomad returns it compressed here
+""", re.VERBOSE)
 
 
 def read_objects(api: Member) -> dict[str, Any]:
@@ -121,7 +124,8 @@ def create_workloads(api: Member, client: Member, storage: Storage) -> None:
     storage.wait_healthy(api, 1)
     api.cli("volume", "create", "-", stdin=volume_file("db", 'name = "db"'))
     database = user("db", "db", kind="batch")
-    database["TaskGroups"][0]["Tasks"] = [task(driver="exec", command="/bin/busybox", args=["sleep", "3600"])]
+    database["TaskGroups"][0]["Tasks"] = [
+        task(driver="exec", command="/bin/busybox", args=["sleep", "3600"], Resources={"MemoryMB": 256})]
     api.run_job(database)
     api.wait_running("db", 1)
     api.wait_status(child["DispatchedJobID"], "complete")
@@ -210,6 +214,7 @@ class ImportedState(unittest.TestCase):
         token = self.secrets["token"]
         self.assertEqual(self.api.status("GET", "/v1/var/shared?namespace=team", token=token), 200)
         self.assertEqual(self.api.status("GET", "/v1/var/nomad/jobs/web", token=token), 403)
+        self.assertEqual(len(self.api.get("/v1/vars?namespace=team", token=token)), 1)
         self.assertEqual(self.api.status("PUT", "/v1/acl/bootstrap", token=""), 400)
         self.assertEqual(self.drover["acl/auth-method/sso"]["Config"]["OIDCClientSecret"], SECRET)
 
