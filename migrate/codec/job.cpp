@@ -69,7 +69,21 @@ void normalize_connect(model::Service& service) {
             });
 }
 
+// Nomad 1.9 gives every group an empty consul block, which in drover would give each task a Consul token.
+// Removes it unless Nomad gave them all one too.
+void remove_implied_consul(model::TaskGroup& group) {
+    const auto& consul = group.consul();
+    const auto has_token = [](const model::Task& task) {
+        return std::ranges::any_of(task.identities(),
+                                   [](const auto& one) { return one.name() == "consul_default"; });
+    };
+    if ((consul.cluster().empty() || consul.cluster() == "default") && consul.namespace_().empty() &&
+        consul.partition().empty() && !std::ranges::all_of(group.tasks(), has_token))
+        group.clear_consul();
+}
+
 void normalize_group(model::TaskGroup& group) {
+    remove_implied_consul(group);
     remove_implied_constraints(group);
     for (auto& service : *group.mutable_services())
         if (service.has_connect()) normalize_connect(service);

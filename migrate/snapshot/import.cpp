@@ -192,7 +192,7 @@ Status Importer::add_scaling_events(const Record& record) {
 }
 
 Status Importer::add(int type, Record& record) {
-    if (!record.is_object())
+    if (!record.is_object() && static_cast<RecordType>(type) != RecordType::TimeTable)
         return make_error(Code::DataLoss, "expected a map, found {}", record.type_name());
     switch (static_cast<RecordType>(type)) {
         case RecordType::Node:

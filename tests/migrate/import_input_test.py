@@ -54,7 +54,7 @@ def files_in(folder: Path | str) -> dict[Path, bytes]:
 
 def start_server(test: unittest.TestCase, data_dir: str) -> Any:
     """Starts a server, and checks that it has the variable."""
-    server = Agent(client=False, data_dir=data_dir).start(ready=False)
+    server = Agent(f'name = "{Path(data_dir).name}"', client=False, data_dir=data_dir).start(ready=False)
     test.addCleanup(server.destroy)
     test.assertEqual(wait_for("the server", lambda: server.get("/v1/var/a"))["Items"], {"password": SECRET})
     return server
@@ -181,6 +181,22 @@ class Snapshots(unittest.TestCase):
         ):
             with self.subTest(text):
                 self.expect(code, text, self.edited(records), "check", self.config(config))
+
+    def test_records_of_nomad_1_9(self) -> None:
+        time_table = b"\x05" + pack([{"Index": 1}])
+        stored = job("app", [task()], Consul={"Cluster": "default"})
+        self.expect(0, "Wrote the state", self.edited(time_table + record(JOB, **stored)), "state")
+        server = start_server(self, str(self.target))
+        self.assertIsNone(server.get("/v1/job/app")["TaskGroups"][0]["Consul"])
+
+    def test_two_imports_of_one_snapshot_cannot_join(self) -> None:
+        servers = []
+        for name in "ab":
+            self.target = self.dir / name
+            self.expect(0, "Wrote the state", self.original, "state")
+            servers.append(start_server(self, str(self.target)))
+        self.assertIn("cluster", servers[0].cli("server", "join", f"127.0.0.1:{servers[1].serf}", ok=False).stderr)
+        self.assertEqual([len(server.get("/v1/agent/members")["Members"]) for server in servers], [1, 1])
 
     def test_nomads_directory_is_refused(self) -> None:
         self.target = Path(self.nomad.data_dir)

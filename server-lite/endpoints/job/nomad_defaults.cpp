@@ -144,6 +144,18 @@ void keep_sidecar_defaults(const model::SidecarTask& stored, model::Service& ser
         *proxy->mutable_log_config() = *sidecar.mutable_log_config() = logs;
 }
 
+// Keeps the empty consul block that Nomad 1.9 adds. It has no effect if every task has a Consul identity.
+void keep_implied_consul(const model::TaskGroup& stored, model::TaskGroup& group) {
+    model::Consul implied;
+    implied.set_cluster("default");
+    if (group.has_consul() || !model::same_message(stored.consul(), implied)) return;
+    for (const auto& task : group.tasks())
+        if (std::ranges::count(task.identities(), std::string("consul_default"), &WorkloadIdentity::name) ==
+            0)
+            return;
+    *group.mutable_consul() = implied;
+}
+
 // Leaves out the settings without effect that Nomad did not store.
 void omit_ignored_settings(const model::TaskGroup& stored, model::TaskGroup& group) {
     if (!stored.has_max_client_disconnect()) group.clear_max_client_disconnect();
@@ -179,6 +191,7 @@ void keep_nomad_defaults(const AgentConfig& config, const model::Job& stored, mo
         each_pair_by_name(old.tasks(), *group.mutable_tasks(), [&](const auto& before, auto& task) {
             keep_task_defaults(config, group, before, task);
         });
+        keep_implied_consul(old, group);
     });
 }
 
