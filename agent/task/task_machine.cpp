@@ -189,6 +189,7 @@ void TaskMachine::on(const task_event::Recovered& recovered) {
     }
     if (record_.phase() == client::STARTING) {
         // The agent or the plugin died between StartTask and the stored handle: it was started, and is ours.
+        *record_.mutable_network() = recovered.network;
         lost_starts_ = 0;
         enter(client::RUNNING);
         show_state(kRunning);

@@ -67,6 +67,7 @@ struct StartFailed {
 struct StartUnknown {};  // the driver died during StartTask
 struct Recovered {
     std::string build;  // of the plugin that has it now; empty: not known
+    client::NetworkOverride network = {};  // used only if the response to StartTask was lost
 };
 struct RecoverFailed {
     std::string error;

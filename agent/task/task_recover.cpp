@@ -68,9 +68,28 @@ void TaskRunner::recover_with(const std::string& task_id, Result<sdk::Capabiliti
         if (!result) return self.recover_failed(*driver, instance.generation, result.error());
         self.connect_tries_ = self.recover_silences_ = self.recover_deaths_ = 0;
         self.absence_told_ = false;
+        if (self.machine_->record().phase() == client::STARTING)
+            return self.recover_network(*driver, instance.build);
         self.input(task_event::Recovered{instance.build});
     });
     (*found)->recover_task(std::move(handle), std::move(answered));
+}
+
+// The task's address was in the response to StartTask, which never arrived. Not every driver can repeat it.
+void TaskRunner::recover_network(Driver& driver, const std::string& build) {
+    auto answered = on_strand([build](TaskRunner& self, Result<sdk::TaskStatus> status) {
+        self.input(task_event::Recovered{build, network_record(status ? status->network : std::nullopt)});
+    });
+    driver.inspect_task(machine_->record().task_id(), std::move(answered));
+}
+
+client::NetworkOverride TaskRunner::network_record(const std::optional<sdk::DriverNetwork>& network) {
+    client::NetworkOverride record;
+    if (!network) return record;
+    record.mutable_port_map()->insert(network->port_map.begin(), network->port_map.end());
+    record.set_addr(network->address);
+    record.set_auto_advertise(network->auto_advertise);
+    return record;
 }
 
 // The executable that ran it knows best; another one that fails may only be too new or too old for the

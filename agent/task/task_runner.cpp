@@ -317,12 +317,7 @@ void TaskRunner::perform(const task_action::StartTask& action) {
                              started.handle.set_driver_state(result->handle.driver_state);
                              if (auto by = self.driver())
                                  started.handle.set_plugin_build((*by)->status().build);
-                             if (result->network) {
-                                 started.network.mutable_port_map()->insert(result->network->port_map.begin(),
-                                                                            result->network->port_map.end());
-                                 started.network.set_addr(result->network->address);
-                                 started.network.set_auto_advertise(result->network->auto_advertise);
-                             }
+                             started.network = network_record(result->network);
                              self.input(started);
                          }));
     failpoint("start_sent");

@@ -152,6 +152,8 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     std::shared_ptr<TaskContext> context_of_running(sdk::Capabilities capabilities) const;
     void setup_failed(model::TaskEvent event, Retry retry);
     void recover_with(const std::string& task_id, Result<sdk::Capabilities> capabilities);
+    void recover_network(Driver& driver, const std::string& build);
+    static client::NetworkOverride network_record(const std::optional<sdk::DriverNetwork>& network);
     void recover_failed(Driver& driver, uint64_t asked, const Error& error);  // asked: which instance
     void destroy_in_driver(const std::string& task_id);
     void destroy_later(const std::string& task_id, const std::string& why);

@@ -95,7 +95,7 @@ class DockerDriver final : public sdk::Driver {
     Status remove_new_volumes(Core& core, const std::string& dir);
     Result<std::optional<ContainerInfo>> find_container(Core& core, const std::string& task_id);
     sdk::StartedTask started(const sdk::TaskConfig& task, const ContainerInfo& info,
-                             const DockerTaskConfig& config);
+                             const TaskRecord& record);
     Result<ContainerInfo> container_of(const TaskPtr& task);
     TaskPtr adopt(Core& core, TaskRecord record, const std::optional<ContainerInfo>& info);
 

@@ -148,8 +148,8 @@ Result<sdk::StartedTask> DockerDriver::start_unknown(const sdk::TaskConfig& task
     if (before && before->started_ns > 0 && stored) {
         DROVER_TRY(TaskRecord record, task_record_schema().decode(*stored));
         keep_volumes(*core, core->task_dir(task.id), before->volumes);
-        adopt(*core, std::move(record), before);
-        return started(task, *before, config);
+        adopt(*core, record, before);
+        return started(task, *before, record);
     }
     if (before) DROVER_CHECK(core->engine->remove(before->id));
     auto running = run_container(*core, task, config);
@@ -197,6 +197,9 @@ Result<sdk::StartedTask> DockerDriver::run_container(Core& core, const sdk::Task
                       .stderr_path = task.stderr_path,
                       .tty = config.tty,
                       .keep_container = !plugin.collection().container};
+    record.group_network = task.network_isolation.has_value();
+    record.advertise_ipv6 = config.advertise_ipv6_address;
+    record.ports = container_ports(task, config);
     DROVER_CHECK(write_file_durable(dir + kRecordFile, task_record_schema().encode(record)));
     DROVER_TRY(std::string id, make_container(core, task, config, record, dir));
     if (Status ran = core.engine->start(id); !ran) {
@@ -209,8 +212,8 @@ Result<sdk::StartedTask> DockerDriver::run_container(Core& core, const sdk::Task
     keep_volumes(core, dir, running ? running->volumes : std::vector<std::string>());
     DROVER_TRY(const ContainerInfo info, std::move(running));
     log::info(name(), "task started", {{"task", task.id}, {"container", id}, {"pid", info.pid}});
-    adopt(core, std::move(record), info);
-    return started(task, info, config);
+    adopt(core, record, info);
+    return started(task, info, record);
 }
 
 Result<std::string> DockerDriver::make_container(Core& core, const sdk::TaskConfig& task,
@@ -329,13 +332,13 @@ Result<std::string> DockerDriver::create_named(Core& core, const sdk::TaskConfig
 }
 
 sdk::StartedTask DockerDriver::started(const sdk::TaskConfig& task, const ContainerInfo& info,
-                                       const DockerTaskConfig& config) {
+                                       const TaskRecord& record) {
     sdk::StartedTask out;
     out.handle = {.version = kHandleVersion,
                   .config = task,
                   .state = sdk::TaskState::Running,
                   .driver_state = handle_schema().encode({.container_id = info.id})};
-    out.network = network_of(task, config, info);
+    out.network = network_of(record, info);
     return out;
 }
 

@@ -3,8 +3,6 @@
 
 #include <algorithm>
 
-#include "drivers/container/container_spec.h"
-
 namespace drover::drivers {
 
 const sdk::Schema<TaskRecord>& task_record_schema() {
@@ -16,6 +14,9 @@ const sdk::Schema<TaskRecord>& task_record_schema() {
                                    .optional("image_id", &R::image_id)
                                    .optional("stdout_path", &R::stdout_path)
                                    .optional("stderr_path", &R::stderr_path)
+                                   .optional("group_network", &R::group_network)
+                                   .optional("advertise_ipv6", &R::advertise_ipv6)
+                                   .optional("ports", &R::ports)
                                    .optional("tty", &R::tty)
                                    .optional("keep_container", &R::keep_container);
     return schema;
@@ -30,11 +31,10 @@ sdk::ExitResult exit_of(const ContainerInfo& info) {
             .error = info.exit_code == 0 ? "" : info.error};
 }
 
-std::optional<sdk::DriverNetwork> network_of(const sdk::TaskConfig& task, const DockerTaskConfig& config,
-                                             const ContainerInfo& info) {
-    if (task.network_isolation || info.ip.empty()) return std::nullopt;
-    const bool ipv6 = config.advertise_ipv6_address && !info.ipv6.empty();
-    return sdk::DriverNetwork{.port_map = container_ports(task, config),
+std::optional<sdk::DriverNetwork> network_of(const TaskRecord& record, const ContainerInfo& info) {
+    if (record.group_network || info.ip.empty()) return std::nullopt;
+    const bool ipv6 = record.advertise_ipv6 && !info.ipv6.empty();
+    return sdk::DriverNetwork{.port_map = record.ports,
                               .address = ipv6 ? info.ipv6 : info.ip,
                               .auto_advertise = ipv6 || info.network != "bridge"};
 }
@@ -109,7 +109,7 @@ sdk::TaskStatus DockerTask::status() const {
         .completed_unix_ns = published_ ? finished_ns_ : 0,
         .exit = published_ ? *result_ : sdk::ExitResult(),
         .attributes = {{"container_id", container_.id}, {"pid", std::to_string(container_.pid)}},
-        .network = {}};
+        .network = network_of(record, container_)};
     return out;
 }
 

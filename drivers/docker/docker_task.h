@@ -25,6 +25,8 @@ struct TaskRecord {
     std::string stdout_path, stderr_path;
     bool tty = false;
     bool keep_container = false;  // gc.container = false
+    bool group_network = false, advertise_ipv6 = false;
+    std::map<std::string, int32_t> ports = {};
 };
 const sdk::Schema<TaskRecord>& task_record_schema();
 
@@ -33,8 +35,7 @@ sdk::ExitResult exit_of(const ContainerInfo& info);
 
 // The container's own address and ports, if it has one: on the daemon's networks only, an allocation's is
 // known to the agent.
-std::optional<sdk::DriverNetwork> network_of(const sdk::TaskConfig& task, const DockerTaskConfig& config,
-                                             const ContainerInfo& info);
+std::optional<sdk::DriverNetwork> network_of(const TaskRecord& record, const ContainerInfo& info);
 
 class DockerTask {
  public:

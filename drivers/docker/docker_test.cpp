@@ -179,17 +179,19 @@ TEST_F(SpecTest, AContainersOwnAddressIsTold) {
     task_.resources.ports = {{.label = "http", .host_port = 20001, .to = 80, .host_ip = "192.0.2.7"}};
     config_.ports = {"http"};
     ContainerInfo info;
-    EXPECT_FALSE(network_of(task_, config_, info));
+    TaskRecord record;
+    EXPECT_FALSE(network_of(record, info));
     info.network = "bridge";
     info.ip = "172.17.0.2";
     info.ipv6 = "2001:db8::2";
-    auto network = network_of(task_, config_, info);
+    record.ports = container_ports(task_, config_);
+    auto network = network_of(record, info);
     ASSERT_TRUE(network);
     EXPECT_EQ(network->address, "172.17.0.2");
     EXPECT_EQ(network->port_map, (std::map<std::string, int32_t>{{"http", 80}}));
     EXPECT_FALSE(network->auto_advertise);
-    config_.advertise_ipv6_address = true;
-    network = network_of(task_, config_, info);
+    record.advertise_ipv6 = true;
+    network = network_of(record, info);
     EXPECT_EQ(network->address, "2001:db8::2");
     EXPECT_TRUE(network->auto_advertise);
 }

@@ -103,7 +103,7 @@ class Recovery(unittest.TestCase):
         shutil.copy(f"{BUILD}/lib/drover/plugins/{PLUGIN}", self.dir / "plugins")
         cluster = NomadCluster(drivers="oci", config=f'plugin_dir = "{self.dir}/plugins"')
         self.agent, = cluster.clients
-        self.agent.env.update(self.registry.env)
+        self.agent.env.update(self.registry.env, DROVER_CGROUP_PARENT=self.agent.cgroup)
         self.agent.add_config(f'plugin "{PLUGIN}" {{\nconfig {{ state_dir = "{self.agent.dir}/state" }}\n}}')
         self.bundles = Path(self.agent.dir, "state/.oci")
         self.enterContext(cluster)
