@@ -31,8 +31,9 @@ Status write_test_image(const std::string& path) {
         "open(sys.argv[3], 'wb').write(image_builder.busybox_image().archive(sys.argv[2]))";
     static std::string archive;
     if (!archive.empty()) return write_file(path, archive);
-    DROVER_TRY(const auto built, run_command({"/usr/bin/env", "python3", "-c", kScript, support_dir(), kTestImage, path},
-                                             {.timeout_ns = kMinute}));
+    DROVER_TRY(const auto built,
+               run_command({"/usr/bin/env", "python3", "-c", kScript, support_dir(), kTestImage, path},
+                           {.timeout_ns = kMinute}));
     if (built.exit_code != 0) return Error(Code::Internal, built.both());
     DROVER_TRY(archive, read_file(path));
     return {};

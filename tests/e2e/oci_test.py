@@ -3,6 +3,7 @@
 import os
 import re
 import socket
+import subprocess
 import sys
 import unittest
 import urllib.error
@@ -127,10 +128,15 @@ class Images(unittest.TestCase):
         self.assertIn(os.readlink("/proc/self/ns/net"), self.alike(
             entrypoint=["sh", "-c", script], network_mode="host", pid_mode="host", ipc_mode="host", uts_mode="host"))
 
-    def test_privileged(self) -> None:
-        script = "mount -t tmpfs none /tmp && grep -q '/sys sysfs rw' /proc/mounts && ls /dev/kmsg"
-        name = self.submit("oci", "root", privileged=True, entrypoint=["sh", "-c", script])
+    def test_a_privileged_task_mounts_for_the_host(self) -> None:
+        shared = Path(self.agent.dir, "propagated")
+        subprocess.run(["mount", "--mkdir", "--make-shared", "-t", "tmpfs", "none", shared], check=True)
+        self.addCleanup(subprocess.check_call, ["umount", "-R", shared])
+        script = "mkdir /m/x; mount -t tmpfs none /m/x; grep -q '/sys sysfs rw' /proc/mounts; ls /dev/kmsg"
+        name = self.submit("oci", "root", privileged=True, volumes=[f"{shared}:/m:rshared"],
+                           entrypoint=["sh", "-ec", script])
         self.assertEqual(self.result(name), "/dev/kmsg\n")
+        self.assertTrue((shared / "x").is_mount())
 
     def test_own_network(self) -> None:
         self.assertIn("gateway is listed", self.report(

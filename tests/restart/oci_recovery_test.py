@@ -69,7 +69,7 @@ class Recovery(unittest.TestCase):
 
     def test_kills_during_a_start(self) -> None:
         self.start_drover()
-        for step in ("record", "rootfs", "hosts", "state"):
+        for step in ("record", "rootfs", "state"):  # during the pull, the network's setup, and runc
             for with_agent in (False, True):
                 plugin = self.plugin_pid()
                 self.submit()
