@@ -2,6 +2,7 @@
 #include "agent/wiring.h"
 
 #include "agent/common/plugin_calls.h"
+#include "agent/task/hooks/adoption_hook.h"
 #include "agent/task/shared_cores.h"
 #include "agent/task/start_limiter.h"
 #include "proto/agent/config.pb.h"
@@ -22,6 +23,7 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
     const TaskSources sources{credentials, agent.consuls, agent.vaults};
     const ConnectDeps connect{agent.pool, agent.services, agent.tokens, agent.consuls, agent.node};
     return {
+        {.name = "adoption", .make = inject(make_adoption_hook, std::ref(agent.end_pool))},
         {.name = "env", .run = env_hook, .again_to_recover = true},
         {.name = "validate", .run = validate_hook, .failure = HookFailure::Validation},
         {.name = "task_dir", .run = task_dir_hook},

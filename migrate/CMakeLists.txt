@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 pkg_check_modules(SNAPPY REQUIRED IMPORTED_TARGET snappy)
 
+add_subdirectory(adopt)
+
 drover_room(NAME migrate_codec ROOM migrate PCH FULL
   SRCS
     codec/job.cpp
@@ -38,10 +40,11 @@ drover_room(NAME migrate_node ROOM migrate PCH FULL
     node/convert.cpp
     node/convert_credentials.cpp
     node/convert_network.cpp
+    node/convert_processes.cpp
     node/convert_volumes.cpp
     node/journal.cpp
     node/move.cpp
     node/settings.cpp
     node/teardown.cpp
   DEPS agent net
-  SUBS migrate_node_reader)
+  SUBS migrate_adopt migrate_node_reader)

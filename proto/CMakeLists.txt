@@ -61,6 +61,9 @@ drover_protos(TARGET drover_proto_consul FILES proto/consul/agent.proto proto/co
 target_link_libraries(drover_proto_consul PUBLIC drover_proto)
 add_dependencies(drover_proto_consul drover_proto)
 
+# Tasks adopted from Nomad.
+drover_protos(TARGET drover_proto_migrate FILES proto/migrate/adopted.proto)
+
 # Vault's API.
 drover_protos(TARGET drover_proto_vault FILES proto/vault/api.proto)
 target_link_libraries(drover_proto_vault PUBLIC drover_proto)

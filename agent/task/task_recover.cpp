@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // TaskRunner's way back to a task that runs: after the death of the agent or of the plugin, and after an upgrade.
+#include <boost/asio/thread_pool.hpp>
+
 #include "agent/integrations/common/tokens.h"
+#include "agent/task/adopted.h"
+#include "agent/task/hooks/adoption_hook.h"
 #include "agent/task/reserved_devices.h"
 #include "agent/task/start_environment.h"
 #include "agent/task/task_runner.h"
@@ -27,7 +31,17 @@ void TaskRunner::perform(const task_action::RecoverTask& action) {
     }
     (*found)->capabilities(
         on_strand([task_id = action.task_id](TaskRunner& self, Result<sdk::Capabilities> result) {
-            self.recover_with(task_id, std::move(result));
+            if (!result || !is_adopted(self.record())) return self.recover_with(task_id, std::move(result));
+            auto next = self.on_strand([task_id, able = *result](TaskRunner& runner, const Status& guarded) {
+                if (!guarded)
+                    log::warn(kTaskLog, "an adopted task depends on Nomad's logmon",
+                              {{"task_id", task_id}, {"error", guarded.error().message()}});
+                runner.recover_with(task_id, able);
+            });
+            run_on(self.deps_.pool, [next, context = self.make_context(*result), logs = &self.deps_.logs,
+                                     leftovers = self.hook_state(kNomadLeftovers)]() mutable {
+                next(guard_adopted_logs(context, leftovers, *logs));
+            });
         }));
 }
 

@@ -12,6 +12,7 @@
 #include "agent/integrations/common/tokens.h"
 #include "agent/logs/logd_client.h"
 #include "agent/store/store.h"
+#include "agent/task/adopted.h"
 #include "agent/task/events.h"
 #include "agent/task/reserved_devices.h"
 #include "agent/task/shared_cores.h"
@@ -83,7 +84,7 @@ void TaskRunner::begin_fresh(const std::string& boot_id) {
 
 void TaskRunner::begin_loaded(client::TaskRecord record) {
     machine_ = std::make_unique<TaskMachine>(TaskMachine::loaded(spec(), std::move(record)));
-    hooks_left_ = machine_->begun() || started();
+    hooks_left_ = machine_->begun() || started() || !hook_state(kNomadLeftovers).empty();
     if (const uint32_t id = machine_->record().dynamic_user(); id != 0) user_.emplace(deps_.users, id);
     for (const auto& event : machine_->record().state().events())
         logged_until_ns_ = std::max(logged_until_ns_, event.time());

@@ -13,8 +13,10 @@
 #include "cgroup/cgroup.h"
 #include "drivers/common/limits.h"
 #include "drivers/container/container_spec.h"
+#include "drivers/docker/docker_adopted.h"
 #include "drover/process_task.h"
 #include "drover/signals.h"
+#include "migrate/adopt/logs.h"
 
 namespace drover::drivers {
 namespace {
@@ -178,7 +180,7 @@ Result<DockerDriver::Core*> DockerDriver::core() {
     core->dangling_at = core->opened_ns + config_.dangling().creation_grace.count();
     Core* out = core.get();
     out->watch = std::make_unique<DockerWatch>(
-        *out->engine, std::string(kOwnerLabel) + "=" + out->owner,
+        *out->engine, kAllocLabel,  // the only label that adopted containers have too
         DockerWatch::Hooks{.event = [this, out](const std::string& id,
                                                 const std::string& action) { on_event(*out, id, action); },
                            .resync =
@@ -289,6 +291,14 @@ Status DockerDriver::destroy_task(const std::string& task_id, sdk::Force force) 
     // By the label, not by the id: a start that was cut off may have left one that nobody has seen.
     const bool keep = found ? (*found)->record.keep_container : !config().collection().container;
     DROVER_TRY(auto containers, core->engine->list({std::string(kTaskLabel) + "=" + task_id}));
+    if (const auto adopted = load_adopted(core->task_dir(task_id))) {
+        DROVER_TRY(const auto info, find_container(*core, task_id));
+        if (info) {
+            containers.emplace_back().id = info->id;
+            containers.back().state = info->status;
+            migrate::await_end_of_output(*adopted);
+        }
+    }
     for (const ContainerSummary& container : containers) {
         if (container.state != "created") keep_volumes(*core, core->task_dir(task_id), container.volumes);
         if (!keep) {

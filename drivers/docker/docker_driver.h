@@ -103,7 +103,7 @@ class DockerDriver final : public sdk::Driver {
     // Looks at the container and tells when it has ended or is gone.
     void look(Core& core, const TaskPtr& task);
     void set_ended(Core& core, const TaskPtr& task, sdk::ExitResult result, int64_t finished_ns);
-    void on_event(Core& core, const std::string& task_id, const std::string& action);
+    void on_event(Core& core, const std::string& id, const std::string& action);
     int64_t chores(Core& core);
     void warn_of_nomad(Core& core);
     void remove_dangling(Core& core, const DockerDangling& how);
@@ -121,6 +121,7 @@ class DockerDriver final : public sdk::Driver {
     std::optional<sdk::Fingerprint> refused_;  // the daemon cannot run our tasks
     int64_t info_until_ = 0, refused_until_ = 0;
     bool was_healthy_ = false;
+    std::atomic<bool> migrated_ = false;  // a task was adopted, so Nomad's containers are expected
     std::atomic<bool> can_run_ = false;  // the daemon has shown that since it was last away
     std::map<std::string, TaskPtr> tasks_;
     std::set<std::string> starting_;  // ids that are not in tasks_ yet; a pull may take long

@@ -14,6 +14,7 @@
 #include "cdi/registry.h"
 #include "drivers/container/container_devices.h"
 #include "drivers/container/container_spec.h"
+#include "drivers/docker/docker_adopted.h"
 #include "drivers/docker/docker_driver.h"
 #include "drover/resolv_conf.h"
 #include "plugin-sdk/process/memory_dir.h"
@@ -318,7 +319,8 @@ Result<std::string> DockerDriver::create_named(Core& core, const sdk::TaskConfig
             auto found = other->labels.find(key);
             return found == other->labels.end() ? std::string() : found->second;
         };
-        if (label(kAllocLabel) != task.alloc_id || label(kTaskLabel).empty())
+        // Without the task label it is Nomad's, from before the node was migrated.
+        if (label(kAllocLabel) != task.alloc_id || (label(kTaskLabel).empty() && other->running))
             return make_error(Code::FailedPrecondition,
                               "the name {} is taken by container {}, which is not drover's", name, other->id);
         // An ended one that its host still knows keeps its name, and so does one that cannot be removed yet.
@@ -343,6 +345,11 @@ sdk::StartedTask DockerDriver::started(const sdk::TaskConfig& task, const Contai
 }
 
 Result<std::optional<ContainerInfo>> DockerDriver::find_container(Core& core, const std::string& task_id) {
+    if (const auto adopted = load_adopted(core.task_dir(task_id))) {
+        auto info = core.engine->inspect(adopted->container_id());
+        if (!info && info.error().code() != Code::NotFound) return std::move(info).error();
+        return info ? std::optional(std::move(*info)) : std::nullopt;
+    }
     DROVER_TRY(auto found, core.engine->list({std::string(kTaskLabel) + "=" + task_id}));
     if (found.empty()) return std::optional<ContainerInfo>();
     DROVER_TRY(ContainerInfo info, core.engine->inspect(found.front().id));
@@ -367,28 +374,34 @@ DockerDriver::TaskPtr DockerDriver::adopt(Core& core, TaskRecord record,
 }
 
 void DockerDriver::follow(Core& core, const TaskPtr& task) {
-    if (config().disable_log_collection) return;
+    const auto since_ns = collect_logs_since(task->dir);
+    task->logged_by_nomad = !since_ns;
+    if (config().disable_log_collection || !since_ns) return;
     core.logs.add(task->record.task_id, {.container_id = task->container().id,
                                          .spool_dir = task->dir,
                                          .stdout_path = task->record.stdout_path,
                                          .stderr_path = task->record.stderr_path,
-                                         .tty = task->record.tty});
+                                         .tty = task->record.tty,
+                                         .since_ns = *since_ns});
 }
 
 Status DockerDriver::recover_task(const sdk::TaskHandle& handle) {
     const std::string& id = handle.config.id;
     if (find(id)) return {};
-    if (!handle.driver_state.empty() && handle.version != kHandleVersion)
+    const bool adopted = handle.version == migrate::kAdoptedHandleVersion;
+    if (adopted) migrated_ = true;
+    if (!adopted && !handle.driver_state.empty() && handle.version != kHandleVersion)
         return make_error(Code::InvalidArgument, "handle version: expected {}, found {}", kHandleVersion,
                           handle.version);
     DROVER_TRY(Core * core, this->core());
     end_start(*core, id);
     if (find(id)) return {};
+    if (adopted) DROVER_CHECK(save_adopted(core->task_dir(id), handle.driver_state));
     auto stored = read_file(core->task_dir(id) + kRecordFile, 1 << 20);
     auto container = find_container(*core, id);
     // Without a daemon nothing is known to have ended: the task is taken as it was, and looked at when the
     // daemon is back.
-    if (!container && !(container.error().retry() == Retry::Yes && stored))
+    if (!container && !(container.error().retry() == Retry::Yes && (stored || adopted)))
         return std::move(container).error().context("recover task " + id);
     std::optional<ContainerInfo> info;
     if (container) info = *container;
@@ -409,6 +422,7 @@ Status DockerDriver::recover_task(const sdk::TaskHandle& handle) {
             write_file_durable(core->task_dir(id) + kRecordFile, task_record_schema().encode(record)));
     }
     adopt(*core, std::move(record), info);
+    if (adopted) core->watch->poke_chores();
     log::info(name(), "task recovered", {{"task", id}, {"container", info ? info->id : "daemon is away"}});
     return {};
 }

@@ -3,6 +3,7 @@
 //
 //   running -> container ended (its lines are still being written) -> exited (waiters are told)
 #pragma once
+#include <atomic>
 #include <condition_variable>
 #include <functional>
 #include <memory>
@@ -43,6 +44,7 @@ class DockerTask {
 
     const TaskRecord record;
     const std::string dir;  // its state directory
+    std::atomic<bool> logged_by_nomad = false;  // an adopted task whose docker_logger still runs
 
     // The container as last seen. Empty id: found by its record while the daemon was away.
     void seen(const ContainerInfo& info);

@@ -87,8 +87,11 @@ void DockerDriver::set_ended(Core& core, const TaskPtr& task, sdk::ExitResult re
     core.watch->poke_chores();
 }
 
-void DockerDriver::on_event(Core& core, const std::string& task_id, const std::string& action) {
-    auto found = find(task_id);
+void DockerDriver::on_event(Core& core, const std::string& id, const std::string& action) {
+    auto found = find(id);
+    if (!found)
+        for (const TaskPtr& adopted : all_tasks())
+            if (adopted->container().id == id) found = adopted;
     if (!found) return;
     const TaskPtr& task = *found;
     if (action == "oom") {
@@ -126,6 +129,11 @@ int64_t DockerDriver::chores(Core& core) {
         log::warn(name(), "a task's log is not written to its end", {{"task", task->record.task_id}});
         task->publish();
     }
+    for (const TaskPtr& task : all_tasks()) {
+        if (!task->logged_by_nomad || task->container_ended()) continue;
+        follow(core, task);  // takes over if Nomad's logger has died
+        next = std::min(next, mono_now() + kSecond);
+    }
     next = std::min(next, core.images.collect(plugin));
     if (mono_now() >= core.nomad_check_at) warn_of_nomad(core);
     next = std::min(next, core.nomad_check_at);
@@ -141,6 +149,7 @@ int64_t DockerDriver::chores(Core& core) {
 // Nomad removes unknown containers that have its allocation label. Ours need that label for log shippers.
 void DockerDriver::warn_of_nomad(Core& core) {
     core.nomad_check_at = mono_now() + kNomadCheckNs;
+    if (migrated_) return;
     const auto containers = core.engine->list({kAllocLabel});
     if (!containers) return;
     for (const ContainerSummary& container : *containers) {

@@ -76,7 +76,9 @@ void DockerWatch::read_events(http::Exchange& stream) {
         for (size_t end; (end = pending.find('\n')) != std::string::npos; pending.erase(0, end + 1)) {
             auto event = nlohmann::json::parse(pending.substr(0, end), nullptr, false);
             const nlohmann::json* labels = find(event, "Actor", "Attributes");
-            if (labels) hooks_.event(text_at(*labels, kTaskLabel), text_at(event, "Action"));
+            if (!labels) continue;
+            const std::string task_id = text_at(*labels, kTaskLabel);
+            hooks_.event(task_id.empty() ? text_at(event["Actor"], "ID") : task_id, text_at(event, "Action"));
         }
     }
 }

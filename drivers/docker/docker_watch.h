@@ -18,7 +18,8 @@ class DockerWatch {
  public:
     struct Hooks {
         // `action`: "die", "oom", "destroy". On the events' thread, as the next one.
-        std::function<void(const std::string& task_id, const std::string& action)> event;
+        // `id` is the task's, or the container's if it has no task label.
+        std::function<void(const std::string& id, const std::string& action)> event;
         // Events may have been missed: look at every task. Also now and then, since nothing else would notice
         // a lost one.
         std::function<void()> resync;

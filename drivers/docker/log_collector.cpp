@@ -93,6 +93,7 @@ class LogCollector::Stream {
             if (now < retry_at_) return;
             last_ = container_ended_;
             from_ = spool_->position();
+            if (from_ == LogPosition()) from_.since_ns = from_.newest_ns = target_.since_ns;
             connecting_ = std::async(std::launch::async, [this, since_ns = from_.since_ns] {
                 return engine_.logs(target_.container_id, since_ns, &canceller_);
             });

@@ -22,6 +22,7 @@ struct LogTarget {
     std::string stdout_path;
     std::string stderr_path;
     bool tty = false;
+    int64_t since_ns = 0;  // Unix time; earlier output is skipped
 };
 
 class LogCollector {

@@ -6,7 +6,7 @@
 
 namespace drover::drivers {
 
-class ExecDriver final : public oci::ContainerDriver {
+class ExecDriver : public oci::ContainerDriver {
  public:
     std::string name() const override { return "exec"; }
 

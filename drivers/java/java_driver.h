@@ -6,7 +6,7 @@
 
 namespace drover::drivers {
 
-class JavaDriver final : public oci::ContainerDriver {
+class JavaDriver : public oci::ContainerDriver {
  public:
     std::string name() const override { return "java"; }
 

@@ -7,7 +7,7 @@
 
 namespace drover::drivers {
 
-class RawExecDriver final : public ProcessDriver {
+class RawExecDriver : public ProcessDriver {
  public:
     std::string name() const override { return "raw_exec"; }
     sdk::Capabilities capabilities() const override;

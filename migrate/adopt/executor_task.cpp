@@ -161,7 +161,8 @@ Status ExecutorTask::wait(sdk::ExitCallback done) {
 Status ExecutorTask::signal(const std::string& name) {
     DROVER_TRY(const int number, sdk::parse_signal(name));
     if (!runs()) return make_error(Code::FailedPrecondition, "task {} has exited", config_.id);
-    if (!signal_process(pidfd_.get(), task_.process().pid(), number)) return Error::from_errno("send " + name);
+    if (!signal_process(pidfd_.get(), task_.process().pid(), number))
+        return Error::from_errno("send " + name);
     return {};
 }
 
@@ -206,7 +207,8 @@ sdk::TaskStats ExecutorTask::stats(double core_mhz) {
         if (const auto group = cgroup::Cgroup::open(task_.cgroups(0))) now = group->stats().value_or(now);
     // With cgroup v1, Nomad does not put a raw_exec task into every hierarchy.
     if ((now.cpu_ns == 0 || now.memory_usage_bytes == 0) && runs())
-        now = process_stats(has_cgroup_ ? cgroup_members(task_.cgroups(0)) : std::vector{task_.process().pid()});
+        now = process_stats(has_cgroup_ ? cgroup_members(task_.cgroups(0))
+                                        : std::vector{task_.process().pid()});
     const std::lock_guard lock(mutex_);
     return usage_.measure(now, task_.started_at_ns(), core_mhz);
 }
@@ -225,7 +227,8 @@ Result<sdk::ExecProgram> ExecutorTask::exec_program(const std::vector<std::strin
     DROVER_TRY(program.command, sealed_helper());
     auto& args = program.args;
     const auto& process = task_.process();
-    args = {"enter", std::to_string(process.pid()), std::to_string(process.start_ticks()), ids, task_.work_dir()};
+    args = {"enter", std::to_string(process.pid()), std::to_string(process.start_ticks()), ids,
+            task_.work_dir()};
     if (::geteuid() == 0) {
         DROVER_TRY(const auto files, cgroup_files_of(process.pid()));
         args.insert(args.end(), files.begin(), files.end());

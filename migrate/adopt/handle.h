@@ -11,7 +11,8 @@ inline constexpr int32_t kAdoptedHandleVersion = 1000;
 
 inline Result<AdoptedTask> parse_adopted_task(const std::string& bytes) {
     AdoptedTask task;
-    if (!task.ParseFromString(bytes)) return Error(Code::DataLoss, "the record of an adopted task is corrupt");
+    if (!task.ParseFromString(bytes))
+        return Error(Code::DataLoss, "the record of an adopted task is corrupt");
     return task;
 }
 

@@ -26,7 +26,8 @@ Status remove_leftovers(const AdoptedTask& task) {
     await_end_of_output(task);
     DROVER_CHECK(kill_process(task.docker_logger()));
     // Makes logmon flush its buffers. It may be gone already.
-    static_cast<void>(call_process(task.logmon(), "/hashicorp.nomad.client.logmon.proto.LogMon/Stop", nullptr));
+    static_cast<void>(
+        call_process(task.logmon(), "/hashicorp.nomad.client.logmon.proto.LogMon/Stop", nullptr));
     DROVER_CHECK(kill_process(task.logmon()));
     DROVER_CHECK(remove_nomad_fifos(task));
     for (const auto& path : task.cgroups()) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "migrate/adopt/process.h"
 
-#include <grpcpp/client_context.h>
 #include <grpcpp/create_channel_posix.h>
+#include <grpcpp/grpcpp.h>
 #include <grpcpp/impl/codegen/client_unary_call.h>
 #include <grpcpp/impl/codegen/proto_utils.h>
 #include <grpcpp/impl/rpc_method.h>
@@ -76,8 +76,8 @@ Status call_process(const ProcessRef& process, const char* method, google::proto
     context.set_deadline(std::chrono::system_clock::now() + kCallTimeout);
     ExecutorExit empty, ignored;  // all empty messages have the same encoding
     const auto status = grpc::internal::BlockingUnaryCall<Message, Message>(
-        channel.get(), grpc::internal::RpcMethod(method, grpc::internal::RpcMethod::NORMAL_RPC), &context, empty,
-        response ? response : &ignored);
+        channel.get(), grpc::internal::RpcMethod(method, grpc::internal::RpcMethod::NORMAL_RPC), &context,
+        empty, response ? response : &ignored);
     if (!status.ok()) return make_error(Code::Unknown, "{}: {}", method, status.error_message());
     return {};
 }
@@ -85,7 +85,8 @@ Status call_process(const ProcessRef& process, const char* method, google::proto
 Status kill_process(const ProcessRef& process) {
     const auto pidfd = open_process(process);
     if (!pidfd) return pidfd.error().code() == Code::NotFound ? Status() : pidfd.error();
-    if (!process.socket().empty()) ::unlink(fmt::format("/proc/{}/root{}", process.pid(), process.socket()).c_str());
+    if (!process.socket().empty())
+        ::unlink(fmt::format("/proc/{}/root{}", process.pid(), process.socket()).c_str());
     signal_process(pidfd->get(), process.pid(), SIGKILL);
     if (sys::pidfd_exited(pidfd->get(), kExitTimeoutMs)) return {};
     return make_error(Code::DeadlineExceeded, "process {} still runs after SIGKILL", process.pid());
@@ -93,7 +94,8 @@ Status kill_process(const ProcessRef& process) {
 
 Result<std::string> adopt_helper_path(std::string_view prefix) {
     char buffer[PATH_MAX] = {};
-    if (::readlink("/proc/self/exe", buffer, sizeof buffer - 1) < 0) return Error::from_errno("read /proc/self/exe");
+    if (::readlink("/proc/self/exe", buffer, sizeof buffer - 1) < 0)
+        return Error::from_errno("read /proc/self/exe");
     const std::string_view self = buffer;
     return fmt::format("{}/{}/libexec/drover/drover-adopt", self.substr(0, self.rfind('/')), prefix);
 }

@@ -125,7 +125,9 @@ Result<ConvertedAlloc> convert_alloc(const NodeContext& node, const NomadAlloc& 
     bool begun = false;
     for (const auto& task : from.group().tasks()) {
         auto& record = out.tasks[task.name()];
-        DROVER_CHECK(convert_task(node, from, task, record).context(fmt::format("task {:?}", task.name())));
+        const auto place = fmt::format("task {:?}", task.name());
+        DROVER_CHECK(convert_task(node, from, task, record).context(place));
+        DROVER_CHECK(convert_processes(node, from, task, record).context(place));
         begun = begun || record.phase() != client::WAITING;
         const int64_t started = record.state().started_at(), first = out.record.first_started_at_ns();
         if (started > 0 && (first == 0 || started < first)) out.record.set_first_started_at_ns(started);

@@ -33,6 +33,10 @@ struct ConvertedAlloc {
 
 Result<ConvertedAlloc> convert_alloc(const NodeContext& node, const NomadAlloc& from);
 
+// Records what Nomad left for a task, and replaces the handle of a built-in driver. `out` is otherwise complete.
+Status convert_processes(const NodeContext& node, const NomadAlloc& alloc, const model::Task& task,
+                         client::TaskRecord& out);
+
 // The steps of convert_alloc() for an allocation that has not ended.
 Status convert_credentials(const NodeContext& node, const NomadAlloc& from, ConvertedAlloc& out);
 Status convert_network(const NomadAlloc& from, ConvertedAlloc& out);

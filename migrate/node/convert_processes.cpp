@@ -48,7 +48,8 @@ bool is_task_process(pid_t pid, const AdoptedTask& task, const std::string& allo
 
 void find_logmon(const NomadTask& from, AdoptedTask& out) {
     const auto& data = member(member(member(from.local, "Hooks"), "logmon"), "Data");
-    *out.mutable_logmon() = find_nomad_process(Record::parse(string_member(data, "reattach_config"), nullptr, false));
+    *out.mutable_logmon() =
+        find_nomad_process(Record::parse(string_member(data, "reattach_config"), nullptr, false));
     const auto dir = Directory::open(out.alloc_dir());
     if (!dir) return;
     for (const char* stream : {"stdout", "stderr"}) {
@@ -69,7 +70,8 @@ Status find_container(const Record& state, AdoptedTask& out) {
     return {};
 }
 
-Status find_executor(const NomadAlloc& alloc, const model::Task& task, const Record& state, AdoptedTask& out) {
+Status find_executor(const NomadAlloc& alloc, const model::Task& task, const Record& state,
+                     AdoptedTask& out) {
     const auto& from = alloc.tasks.at(task.name());
     const auto pid = static_cast<pid_t>(int_member(state, "Pid"));
     if (pid <= 1) return Error(Code::DataLoss, "Nomad's driver handle has no PID");
@@ -96,7 +98,7 @@ Status check_plugin_state_dir(const NodeContext& node, const client::TaskRecord&
     const auto dir = "/var/lib/drover-plugins/" + record.handle().driver();
     const auto name = sdk::task_dir_name(record.task_id());
     if (!path_exists(join_path(dir, name)) && !path_exists(join_path(dir + "/tasks", name))) return {};
-    for (const auto& plugin : node.config.plugins())
+    for (const auto& plugin : node.config.plugin())
         for (const auto& [key, value] : plugin.config().fields())
             if (value.string_value() == dir) return {};
     return make_error(Code::FailedPrecondition,
@@ -122,7 +124,8 @@ Status convert_processes(const NodeContext& node, const NomadAlloc& alloc, const
             return make_error(Code::Unimplemented, "Nomad's driver handle has version {}, expected 1",
                               out.handle().version());
         DROVER_TRY(const auto state, decode_msgpack(out.handle().driver_state()));
-        DROVER_CHECK(driver == "docker" ? find_container(state, adopted) : find_executor(alloc, task, state, adopted));
+        DROVER_CHECK(driver == "docker" ? find_container(state, adopted)
+                                        : find_executor(alloc, task, state, adopted));
         out.mutable_handle()->set_version(kAdoptedHandleVersion);
         out.mutable_handle()->set_driver_state(adopted.SerializeAsString());
     } else if (!driver.empty()) {

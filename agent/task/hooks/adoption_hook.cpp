@@ -19,11 +19,12 @@ class AdoptionHook final : public LifecycleHook, public std::enable_shared_from_
     void stop(Done done) override {
         const auto leftovers = control_.hook_state(kNomadLeftovers);
         if (leftovers.empty()) return done({});
-        auto removed = callback_on(control_.strand(), weak_from_this(), [done](AdoptionHook& self, Status status) {
-            if (!status) return done(std::move(status).error().with_retry(Retry::Yes));
-            self.control_.set_hook_state(kNomadLeftovers, "");
-            done({});
-        });
+        auto removed =
+            callback_on(control_.strand(), weak_from_this(), [done](AdoptionHook& self, Status status) {
+                if (!status) return done(std::move(status).error().with_retry(Retry::Yes));
+                self.control_.set_hook_state(kNomadLeftovers, "");
+                done({});
+            });
         run_on(pool_, [leftovers, removed]() mutable {
             const auto task = migrate::parse_adopted_task(leftovers);
             removed(task ? migrate::remove_leftovers(*task) : Status(task.error()));

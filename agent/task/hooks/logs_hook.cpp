@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "agent/logs/logd_client.h"
+#include "agent/task/hooks/adoption_hook.h"
 #include "agent/task/hooks/hook.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -85,16 +86,22 @@ std::string TaskContext::output_path(const char* which) const {
     return capabilities.self_contained ? fifo(which) : join_path(fifo_dir, shared_name(task->name(), which));
 }
 
-Status logs_hook(TaskContext& context, LogCollector& logs) {
-    if (context.logs_disabled()) return {};
-    create_empty_logs(context);
+Status add_log_streams(const TaskContext& context, LogCollector& logs) {
     const auto out = make_stream(context, "stdout");
     DROVER_CHECK(make_dirs(out.fifo.substr(0, out.fifo.rfind('/')), 0700));  // trusted path: client state
     DROVER_CHECK(logs.add({out, make_stream(context, "stderr")}));
     if (context.capabilities.self_contained) return {};
     DROVER_CHECK(make_dirs(context.fifo_dir, 0700));  // trusted path: client state
+    for (const char* which : {"stdout", "stderr"}) DROVER_CHECK(link_fifo(context, which, context.fifo_dir));
+    return {};
+}
+
+Status logs_hook(TaskContext& context, LogCollector& logs) {
+    if (context.logs_disabled()) return {};
+    create_empty_logs(context);
+    DROVER_CHECK(add_log_streams(context, logs));
+    if (context.capabilities.self_contained) return {};
     for (const char* which : {"stdout", "stderr"}) {
-        DROVER_CHECK(link_fifo(context, which, context.fifo_dir));
         if (auto made = link_fifo(context, which, context.dir.logs()); !made)  // an alloc_dir on another disk, say
             log::warn(kTaskLog, "a driver may not find where its task's output goes",
                       {{"alloc_id", context.alloc->id()}, {"error", made.error().message()}});

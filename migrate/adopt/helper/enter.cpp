@@ -34,8 +34,10 @@ void require(bool done, const char* step) {
 
 // Opens a file in the task's /proc directory. Returns -1 if this process has the same one.
 int open_if_different(int task, const char* name) {
-    struct stat theirs {}, ours {};
-    if (::stat(sys::Text<48>().add("/proc/self/").add(name).c_str(), &ours) != 0 && errno == ENOENT) return -1;
+    struct stat theirs {
+    }, ours{};
+    if (::stat(sys::Text<48>().add("/proc/self/").add(name).c_str(), &ours) != 0 && errno == ENOENT)
+        return -1;
     const int fd = ::openat(task, name, O_RDONLY | O_CLOEXEC);
     require(fd >= 0 && ::fstat(fd, &theirs) == 0, name);
     if (theirs.st_dev != ours.st_dev || theirs.st_ino != ours.st_ino) return fd;
@@ -58,7 +60,8 @@ Privileges read_privileges(int task) {
 
 void join_namespaces(int task) {
     int namespaces[std::size(kNamespaces)];
-    for (size_t i = 0; i < std::size(kNamespaces); ++i) namespaces[i] = open_if_different(task, kNamespaces[i]);
+    for (size_t i = 0; i < std::size(kNamespaces); ++i)
+        namespaces[i] = open_if_different(task, kNamespaces[i]);
     const int root = open_if_different(task, "root");
     for (size_t i = 0; i < std::size(kNamespaces); ++i)
         require(namespaces[i] < 0 || ::setns(namespaces[i], 0) == 0, kNamespaces[i]);
@@ -128,7 +131,8 @@ int enter_task(char** args) {
     if (task < 0 || sys::read_proc_stat(pid).start_ticks != std::strtoull(args[1], nullptr, 10))
         ::errx(kCannotRun, "the task has exited");
     char** rest = args + 4;
-    for (; *rest && std::strcmp(*rest, "--") != 0; ++rest) require(sys::write_small_at(AT_FDCWD, *rest, "0"), *rest);
+    for (; *rest && std::strcmp(*rest, "--") != 0; ++rest)
+        require(sys::write_small_at(AT_FDCWD, *rest, "0"), *rest);
     if (!rest[0] || !rest[1]) ::errx(kCannotRun, "expected a command after --");
     const auto privileges = read_privileges(task);
     join_namespaces(task);
