@@ -156,7 +156,9 @@ Result<std::optional<Attachment>> unpublish(const std::string& id) {
     } else {
         // A host that saves its firewall restores the rules after a reboot.
         DROVER_CHECK(purge_rules(state, {false, state.lock_fd()}, id));
-        if (path_exists("/proc/sys/net/ipv6")) DROVER_CHECK(purge_rules(state, {true, state.lock_fd()}, id));
+        // ip6tables need not work on a host that does not use it.
+        const Iptables ipv6{true, state.lock_fd()};
+        if (has_rules(ipv6).value_or(false)) DROVER_CHECK(purge_rules(state, ipv6, id));
     }
     DROVER_CHECK(state.remove(id));
     return attachment;

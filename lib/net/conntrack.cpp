@@ -15,7 +15,48 @@ namespace drover::net {
 namespace {
 
 constexpr uint16_t kConntrack = NFNL_SUBSYS_CTNETLINK << 8;
-constexpr uint32_t kFilterByProtocol = 1 << 3;  // part of the kernel's ABI, but not of its headers
+// Part of the kernel's ABI, but not of its headers.
+constexpr uint32_t kFilterByDestination = 1 << 1, kFilterByProtocol = 1 << 3,
+                   kFilterByDestinationPort = 1 << 5;
+// A dump locks every bucket of the table, so it costs as much as about this many flushes, which skip empty
+// ones.
+constexpr size_t kFlushesMax = 16;
+
+// Has the kernel find and delete IPv4 flows. Returns false if a dump is needed instead: kernels before 6.12
+// reject the incomplete tuple.
+bool flush_udp_flows(Netlink& netlink, const nfgenmsg& header, const std::vector<PortMapping>& ports) {
+    std::vector<std::pair<Ip, uint16_t>> targets;
+    const auto add = [&](const std::string& address, int port) {
+        if (const auto ip = Ip::parse(address); ip && !ip->v6())
+            targets.emplace_back(*ip, htons(static_cast<uint16_t>(port)));
+    };
+    Result<std::vector<InterfaceAddress>> local = std::vector<InterfaceAddress>();
+    if (std::ranges::any_of(ports, is_wildcard, &PortMapping::host_ip)) local = interface_addresses();
+    if (!local) return false;
+    for (const auto& port : ports) {
+        if (!is_wildcard(port.host_ip))
+            add(port.host_ip, port.host_port);
+        else
+            for (const auto& address : *local) add(address.ip, port.host_port);
+    }
+    if (targets.size() > kFlushesMax) return false;
+    for (const auto& target : targets) {
+        NetlinkRequest request(kConntrack | IPCTNL_MSG_CT_DELETE, 0, header);
+        request.nest(CTA_FILTER, [&] {
+            request.put_number(CTA_FILTER_ORIG_FLAGS,
+                               kFilterByDestination | kFilterByProtocol | kFilterByDestinationPort);
+        });
+        request.nest(CTA_TUPLE_ORIG, [&] {
+            request.nest(CTA_TUPLE_IP, [&] { request.put(CTA_IP_V4_DST, target.first.bytes); });
+            request.nest(CTA_TUPLE_PROTO, [&] {
+                request.put_number<uint8_t>(CTA_PROTO_NUM, IPPROTO_UDP);
+                request.put_number(CTA_PROTO_DST_PORT, target.second);
+            });
+        });
+        if (!netlink.call(request, "flush UDP flows")) return false;
+    }
+    return true;
+}
 
 struct Flow {
     std::string tuple, zone;  // netlink attributes that identify the entry
@@ -57,6 +98,7 @@ Status forget_udp_flows(const std::vector<PortMapping>& ports, bool v6) {
     nfgenmsg header{};
     header.nfgen_family = v6 ? AF_INET6 : AF_INET;
     DROVER_TRY(auto netlink, Netlink::open(NETLINK_NETFILTER));
+    if (!v6 && flush_udp_flows(netlink, header, ports)) return {};
     DROVER_TRY(const auto flows, find_udp_flows(netlink, header, ports));
     if (flows.empty()) return {};
     DROVER_TRY(const auto local, interface_addresses());

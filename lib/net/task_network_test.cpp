@@ -131,6 +131,9 @@ dropped
 nsenter -n/run/netns/peer bash -c 'echo > /dev/udp/10.5.0.2/81'
 until [ $(dropped) = 1 ]; do :; done)"),
               "refused\n0\n");
+    // Intact rules are not rebuilt, which would reset their counters.
+    EXPECT_TRUE(repair_firewall());
+    EXPECT_EQ(shell("iptables -nvL DROVER-FORWARD | awk '/DROP/ {print $1}'"), "1\n");
 }
 
 }  // namespace

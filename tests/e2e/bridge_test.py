@@ -149,6 +149,16 @@ class NftBackend(unittest.TestCase):
             self.stop(name)
             arrives(HOST, 8006)
 
+    def test_other_udp_flows_survive(self) -> None:
+        client, server = self.open(self.start("web", 8013), socket.SOCK_DGRAM), self.open(PEER, socket.SOCK_DGRAM, 53)
+        for ip in ("::ffff:10.99.0.2", "fd00:99::2"):
+            client.sendto(b"x", (ip, 53))
+        queries = [server.recvfrom(1), server.recvfrom(1)]
+        self.start("dns", 53)
+        for query in queries:
+            server.sendto(*query)
+            self.assertEqual(client.recv(1), b"x")
+
     def test_flushed_firewall(self) -> None:
         web = self.start("web", 8007)
         shell(FLUSH + "; iptables -N CNI-FORWARD; iptables -A FORWARD -j CNI-FORWARD"

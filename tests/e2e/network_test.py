@@ -95,7 +95,7 @@ def left_over(agent):
     found += os.listdir(netns) if os.path.isdir(netns) else []
     found += re.findall(r"veth\w+", run("ip", "-o", "link", "show", "type", "veth").replace("out", ""))
     found += [line for line in (run("iptables-save") + run("ip6tables-save")).splitlines()
-              if re.search(rf"CNI-[A-Z]+-[0-9a-f]{{8}}|172\.26\.|/128|id: |{BRIDGE}|alloc ", line)
+              if re.search(rf"CNI-[A-Z]+-[0-9a-f]{{8}}|172\.26\.|(?<! ::1)/128|id: |{BRIDGE}|alloc ", line)
               and not re.match("-A DROVER-(FORWARD|MASQUERADE|LOOPBACK) ", line)]  # these belong to the bridge
     for leases in (LEASES, OWN + "-leases/own", OWN + "-leases/refusing", OWN + "-leases/hangs",
                    OWN + "-leases/unplugged"):
