@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 pkg_check_modules(SNAPPY REQUIRED IMPORTED_TARGET snappy)
 
+add_subdirectory(adopt)
+
 drover_room(NAME migrate_codec ROOM migrate PCH FULL
   SRCS
     codec/job.cpp
@@ -18,6 +20,31 @@ drover_room(NAME migrate_snapshot ROOM migrate PCH SERVER
     snapshot/secrets.cpp
     snapshot/volumes.cpp
   DEPS acl base crypto jwt model proto server-lite
-  SUBS migrate_codec)
+  SUBS migrate_codec
+  LIBS re2)
 drover_fuzz(NAME nomad_snapshot PCH SERVER SRCS snapshot/import_fuzz.cpp DEPS migrate_snapshot
   SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/nomad_snapshot)
+
+# A separate target, so that the fuzz target need not link the agent.
+drover_room(NAME migrate_node_reader ROOM migrate PCH FULL
+  SRCS
+    node/bolt.cpp
+    node/nomad_client.cpp
+  SUBS migrate_codec)
+drover_fuzz(NAME nomad_client PCH FULL SRCS node/nomad_client_fuzz.cpp DEPS migrate_node_reader
+  SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/nomad_client)
+
+drover_room(NAME migrate_node ROOM migrate PCH FULL
+  SRCS
+    node/back.cpp
+    node/convert.cpp
+    node/convert_credentials.cpp
+    node/convert_network.cpp
+    node/convert_processes.cpp
+    node/convert_volumes.cpp
+    node/journal.cpp
+    node/move.cpp
+    node/settings.cpp
+    node/teardown.cpp
+  DEPS agent net
+  SUBS migrate_adopt migrate_node_reader)

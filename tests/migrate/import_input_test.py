@@ -44,8 +44,20 @@ def allocation(one_task: dict[str, Any], status: str = "running", **group: Any) 
         ALLOC, ID="a", NodeID="n", JobID="app", TaskGroup="g", ClientStatus=status, Job=job("app", [one_task], **group))
 
 
+def with_template(text: str) -> bytes:
+    return allocation(task(Templates=[{"EmbeddedTmpl": text}]))
+
+
 def files_in(folder: Path | str) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in Path(folder).rglob("*") if path.is_file()}
+
+
+def start_server(test: unittest.TestCase, data_dir: str) -> Any:
+    """Starts a server, and checks that it has the variable."""
+    server = Agent(client=False, data_dir=data_dir).start(ready=False)
+    test.addCleanup(server.destroy)
+    test.assertEqual(wait_for("the server", lambda: server.get("/v1/var/a"))["Items"], {"password": SECRET})
+    return server
 
 
 class Snapshots(unittest.TestCase):
@@ -101,7 +113,7 @@ class Snapshots(unittest.TestCase):
 
     def test_bad_snapshots_change_nothing(self) -> None:
         for text, snapshot in (
-            ("not a snapshot", b""),
+            ("expected a gzip-compressed tar archive", b""),
             ("expected a gzip-compressed tar archive", b"Permission denied\n"),
             ("truncated", self.original[:len(self.original) // 2]),
             ("without -redact", self.redacted),
@@ -138,6 +150,9 @@ class Snapshots(unittest.TestCase):
             (0, "is safe", allocation(task())),
             (0, "is safe", allocation(task(driver="qemu"), "complete")),
             (2, 'task "vm" of allocation a', allocation(task("vm", "qemu"))),
+            (0, "is safe", with_template('{{ secret "secret/data/app?version=1" }}')),
+            (2, "new credentials", with_template('{{ secret "database/creds/app" }}')),
+            (2, "new credentials", with_template('{{ secret "ssh/sign/app" "ttl=1h" }}')),
             (2, "is starting", allocation(task(), "pending")),
             (2, "not connected", allocation(task()) + record(NODE, ID="n", Status="disconnected")),
             (2, "stop_on_client_after", allocation(task(), Disconnect={"StopOnClientAfter": MINUTE})),
@@ -150,7 +165,7 @@ class Snapshots(unittest.TestCase):
 
     def test_check_reads_the_configuration(self) -> None:
         server = Path(self.nomad.config).read_text()
-        template = allocation(task(Templates=[{"EmbeddedTmpl": '{{ nomadVar "a" }}'}]))
+        template = with_template('{{ nomadVar "a" }}')
         self.expect(2, "nomad_retry", self.edited(template), "check")
         for code, text, records, config in (
             (0, "is safe", b"", server),
@@ -189,9 +204,8 @@ class Snapshots(unittest.TestCase):
         self.expect(0, "already holds", self.original, "state")
         self.expect(1, "another snapshot", self.edited(record(TOKEN)), "state")
         self.assertEqual(files_in(self.target), written)
-        with Agent(client=False, data_dir=str(self.target)) as server:
-            self.expect(1, "is in use", self.original, "state", "-force")
-            self.assertEqual(server.get("/v1/var/a")["Items"], {"password": SECRET})
+        start_server(self, str(self.target))
+        self.expect(1, "is in use", self.original, "state", "-force")
 
 
 class Kms(unittest.TestCase):
@@ -226,9 +240,8 @@ class Kms(unittest.TestCase):
         self.assertEqual(migrate("state", "-data-dir", api.drover_dir).stderr, "")
         keys = api.get("/.well-known/jwks.json")["keys"]
         self.assertEqual(len(keys), 2)
-        with Agent(client=False, data_dir=api.drover_dir) as server:
-            self.assertEqual(server.get("/v1/var/a")["Items"], {"password": SECRET})
-            self.assertCountEqual(server.get("/.well-known/jwks.json")["keys"], keys)
+        server = start_server(self, api.drover_dir)
+        self.assertCountEqual(server.get("/.well-known/jwks.json")["keys"], keys)
 
 
 if __name__ == "__main__":
