@@ -18,7 +18,7 @@ route add default via 198.51.100.1
 """
 # The sandbox's private directories and their modes. Those in ON_DISK are not on tmpfs, because fsync and overlayfs need
 # a real file system.
-ON_DISK = {"/tmp": 0o1777, "/var/tmp": 0o1777, "/var/lib/cni": 0o755}
+ON_DISK = {"/tmp": 0o1777, "/var/tmp": 0o1777, "/var/lib/cni": 0o755, "/var/lib/drover-plugins": 0o700}
 IN_MEMORY = {"/run": 0o755, "/dev/shm": 0o1777}
 
 

@@ -129,7 +129,7 @@ class AdoptedTasks(MovingNode):
                 gc {{ image = false }}
               }}
             }}""")
-        cluster.clients[0].env["DROVER_CGROUP_PARENT"] = cluster.clients[0].cgroup_parent
+        cluster.clients[0].env["DROVER_CGROUP_PARENT"] = cluster.clients[0].cgroup
         self.use(cluster)
         self.start_jobs([shell_job(driver, case) for driver in DRIVERS for case in ("kept", "early", "orphan")] + [
             shell_job("exec", "root", "root", Networks=BRIDGE), shell_job("raw_exec", "user", "nobody")])
