@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // TaskRunner's way back to a task that runs: after the death of the agent or of the plugin, and after an upgrade.
+#include <boost/asio/thread_pool.hpp>
+
 #include "agent/integrations/common/tokens.h"
+#include "agent/task/adopted.h"
+#include "agent/task/hooks/adoption_hook.h"
 #include "agent/task/reserved_devices.h"
 #include "agent/task/start_environment.h"
 #include "agent/task/task_runner.h"
@@ -27,7 +31,17 @@ void TaskRunner::perform(const task_action::RecoverTask& action) {
     }
     (*found)->capabilities(
         on_strand([task_id = action.task_id](TaskRunner& self, Result<sdk::Capabilities> result) {
-            self.recover_with(task_id, std::move(result));
+            if (!result || !is_adopted(self.record())) return self.recover_with(task_id, std::move(result));
+            auto next = self.on_strand([task_id, able = *result](TaskRunner& runner, const Status& guarded) {
+                if (!guarded)
+                    log::warn(kTaskLog, "an adopted task depends on Nomad's logmon",
+                              {{"task_id", task_id}, {"error", guarded.error().message()}});
+                runner.recover_with(task_id, able);
+            });
+            run_on(self.deps_.pool, [next, context = self.make_context(*result), logs = &self.deps_.logs,
+                                     leftovers = self.hook_state(kNomadLeftovers)]() mutable {
+                next(guard_adopted_logs(context, leftovers, *logs));
+            });
         }));
 }
 
@@ -68,9 +82,28 @@ void TaskRunner::recover_with(const std::string& task_id, Result<sdk::Capabiliti
         if (!result) return self.recover_failed(*driver, instance.generation, result.error());
         self.connect_tries_ = self.recover_silences_ = self.recover_deaths_ = 0;
         self.absence_told_ = false;
+        if (self.machine_->record().phase() == client::STARTING)
+            return self.recover_network(*driver, instance.build);
         self.input(task_event::Recovered{instance.build});
     });
     (*found)->recover_task(std::move(handle), std::move(answered));
+}
+
+// The task's address was in the response to StartTask, which never arrived. Not every driver can repeat it.
+void TaskRunner::recover_network(Driver& driver, const std::string& build) {
+    auto answered = on_strand([build](TaskRunner& self, Result<sdk::TaskStatus> status) {
+        self.input(task_event::Recovered{build, network_record(status ? status->network : std::nullopt)});
+    });
+    driver.inspect_task(machine_->record().task_id(), std::move(answered));
+}
+
+client::NetworkOverride TaskRunner::network_record(const std::optional<sdk::DriverNetwork>& network) {
+    client::NetworkOverride record;
+    if (!network) return record;
+    record.mutable_port_map()->insert(network->port_map.begin(), network->port_map.end());
+    record.set_addr(network->address);
+    record.set_auto_advertise(network->auto_advertise);
+    return record;
 }
 
 // The executable that ran it knows best; another one that fails may only be too new or too old for the
