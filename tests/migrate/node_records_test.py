@@ -53,6 +53,7 @@ HOST_VOLUME = """
 type      = "host"
 name      = "%s"
 plugin_id = "%s"
+parameters { uid = "65534" }
 capability {
   access_mode     = "single-node-writer"
   attachment_mode = "file-system"
@@ -61,7 +62,7 @@ capability {
 VOLUME_PLUGIN = """#!/bin/sh
 [ $1 = fingerprint ] && exec echo '{"version": "1.0.0"}'
 dir=$DHV_VOLUMES_DIR/$DHV_VOLUME_ID
-mkdir -p $dir
+mkdir -p -m 777 $dir
 echo $1 $DHV_VOLUME_NAME $DHV_NODE_POOL >> $dir/calls
 printf '{"path": "%s", "bytes": 0}' $dir
 """
@@ -72,7 +73,7 @@ def template(name: str, text: str) -> dict[str, Any]:
 
 
 def volume_user(name: str, **volume: str) -> Any:
-    one = script(name, "echo x >> /data/file; /bin/busybox cp /data/file seen", "exec", User="root",
+    one = script(name, "echo x >> /data/file; /bin/busybox cp /data/file seen", "exec",
                  VolumeMounts=[{"Volume": "v", "Destination": "/data"}])
     return job(name, [one], Volumes={"v": {"Name": "v", **volume}})
 
@@ -159,7 +160,6 @@ class NodeRecords(MovingNode):
         storage = Storage()
         self.addCleanup(storage.destroy)
         cluster = NomadCluster()
-        cluster.clients[0].replace_config("options = {", 'options = {\n"user.denylist" = ""')
         data = cluster.clients[0].data_dir
         program = Path(data, "host_volume_plugins/custom")
         program.parent.mkdir(parents=True)
@@ -232,8 +232,7 @@ class NodeRecords(MovingNode):
                                      once("after", Lifecycle={"Hook": "poststop"})], Networks=BRIDGE))
         self.api.run_job(job("done", [once("done")], kind="batch"))
         self.api.run_job(job("delayed", [once("delayed")], RestartPolicy={"Delay": HOUR, "Interval": 9 * HOUR}))
-        self.api.run_job(job("pinned", [script("pinned", driver="exec", Resources={"Cores": 1, "MemoryMB": 64})],
-                             Networks=[{"Mode": "none"}]))
+        self.api.run_job(job("pinned", [script("pinned", driver="exec", Resources={"Cores": 1, "MemoryMB": 64})]))
         self.api.run_job(job("work", [script("work", DispatchPayload={"File": "input"})], kind="batch")
                          | {"ParameterizedJob": {"Payload": "required"}})
         child = self.api.put("/v1/job/work/dispatch", {"Payload": "aGVsbG8="})["DispatchedJobID"]

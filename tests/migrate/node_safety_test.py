@@ -8,6 +8,7 @@ import struct
 import unittest
 from collections.abc import Iterator
 from pathlib import Path
+from unittest import mock
 
 from moving_node import BRIDGE, MovingNode, script  # imported first because it sets sys.path
 from drover import job, stat_fields, wait_for
@@ -49,8 +50,9 @@ class NodeSafety(MovingNode):
         self.assertEqual(done.returncode, 1)
         self.assertRegex(done.stdout + done.stderr, message)
 
-    def is_killed_at(self, step: int, command: str) -> bool:
-        done = self.migrate(command, ok=False, env={"DROVER_FAILPOINT": f"migrate_step:{step}"})
+    def is_killed_at(self, step: int, *command: str) -> bool:
+        with mock.patch.dict(self.api.env, DROVER_FAILPOINT=f"migrate_step:{step}"):
+            done = self.migrate(*command, ok=False)
         self.assertIn(done.returncode, (0, -9), done)
         return bool(done.returncode)
 
@@ -153,7 +155,7 @@ class NodeSafety(MovingNode):
 
         self.node.stop()
         self.assert_refused('Nomad would run them again:\n  task "batch"', "back")
-        self.migrate("back", "-force", ok=False, env={"DROVER_FAILPOINT": "migrate_step"})
+        self.assertTrue(self.is_killed_at(1, "back", "-force"))
         self.assert_refused("migrate back` has not finished", "node")
         for step in itertools.count(1):
             self.assert_agent_refuses("migrate back` has not finished|went back to Nomad")
