@@ -63,6 +63,8 @@ def check_includes(root: Path, path: str, rows: Rows, allowed: dict[str, set[str
     text = (root / path).read_text(errors="replace")
     for include in INCLUDE.finditer(text):
         header = include[1]
+        if "<net/" in include[0]:  # the C library's directory, not lib/net
+            continue
         if header.startswith("."):
             header = os.path.normpath(os.path.join(os.path.dirname(path), header))
         target = module_of(header, rows) if "/" in header and not header.startswith("base/sys/") else None

@@ -7,8 +7,7 @@
 
 #include <algorithm>
 
-#include "base/interfaces.h"
-#include "net/ip.h"
+#include "net/links.h"
 #include "net/netlink.h"
 
 namespace drover::net {
@@ -24,20 +23,13 @@ constexpr size_t kFlushesMax = 16;
 
 // Has the kernel find and delete IPv4 flows. Returns false if a dump is needed instead: kernels before 6.12
 // reject the incomplete tuple.
-bool flush_udp_flows(Netlink& netlink, const nfgenmsg& header, const std::vector<PortMapping>& ports) {
+bool flush_udp_flows(Netlink& netlink, const nfgenmsg& header, const std::vector<PortMapping>& ports,
+                     const std::vector<Ip>& local) {
     std::vector<std::pair<Ip, uint16_t>> targets;
-    const auto add = [&](const std::string& address, int port) {
-        if (const auto ip = Ip::parse(address); ip && !ip->v6())
-            targets.emplace_back(*ip, htons(static_cast<uint16_t>(port)));
-    };
-    Result<std::vector<InterfaceAddress>> local = std::vector<InterfaceAddress>();
-    if (std::ranges::any_of(ports, is_wildcard, &PortMapping::host_ip)) local = interface_addresses();
-    if (!local) return false;
     for (const auto& port : ports) {
-        if (!is_wildcard(port.host_ip))
-            add(port.host_ip, port.host_port);
-        else
-            for (const auto& address : *local) add(address.ip, port.host_port);
+        const auto only = Ip::parse(port.host_ip);
+        for (const auto& ip : only ? std::vector<Ip>{*only} : local)
+            if (!ip.v6()) targets.emplace_back(ip, htons(static_cast<uint16_t>(port.host_port)));
     }
     if (targets.size() > kFlushesMax) return false;
     for (const auto& target : targets) {
@@ -98,14 +90,13 @@ Status forget_udp_flows(const std::vector<PortMapping>& ports, bool v6) {
     nfgenmsg header{};
     header.nfgen_family = v6 ? AF_INET6 : AF_INET;
     DROVER_TRY(auto netlink, Netlink::open(NETLINK_NETFILTER));
-    if (!v6 && flush_udp_flows(netlink, header, ports)) return {};
+    DROVER_TRY(const auto local, local_addresses(v6));
+    if (!v6 && flush_udp_flows(netlink, header, ports, local)) return {};
     DROVER_TRY(const auto flows, find_udp_flows(netlink, header, ports));
-    if (flows.empty()) return {};
-    DROVER_TRY(const auto local, interface_addresses());
     for (const auto& flow : flows) {
         // Keep flows to the same port of other hosts, such as DNS queries.
         if (!flow.destination.starts_with("127.") &&
-            std::ranges::count(local, flow.destination, &InterfaceAddress::ip) == 0)
+            std::ranges::count(local, flow.destination, &Ip::text) == 0)
             continue;
         NetlinkRequest request(kConntrack | IPCTNL_MSG_CT_DELETE, 0, header);
         request.put(CTA_TUPLE_ORIG | NLA_F_NESTED, flow.tuple);

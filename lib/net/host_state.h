@@ -3,6 +3,7 @@
 // Like the kernel state that they describe, the files last until the next reboot.
 #pragma once
 #include <optional>
+#include <set>
 
 #include "net/directory_lock.h"
 #include "net/endpoint.h"
@@ -38,7 +39,7 @@ class HostState {
 
  private:
     HostState(std::string dir, DirectoryLock held) : dir_(std::move(dir)), lock_(std::move(held)) {}
-    Result<std::vector<Attachment>> containing(const std::vector<std::string>& texts) const;
+    Result<std::vector<Attachment>> load(const std::set<std::string>& suffixes) const;
 
     std::string dir_;
     DirectoryLock lock_;

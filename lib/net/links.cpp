@@ -175,6 +175,27 @@ bool link_exists(const std::string& name) {
     return ::if_nametoindex(name.c_str()) != 0 || errno != ENODEV;
 }
 
+Result<std::vector<Ip>> local_addresses(bool v6) {
+    DROVER_TRY(auto netlink, Netlink::open(NETLINK_ROUTE));
+    ifaddrmsg header{};
+    header.ifa_family = v6 ? AF_INET6 : AF_INET;
+    NetlinkRequest request(RTM_GETADDR, NLM_F_DUMP, header);
+    std::vector<Ip> out;
+    const auto collect = [&](std::string_view reply) {
+        reply.remove_prefix(sizeof header);
+        const auto local = find_attribute(reply, {IFA_LOCAL});
+        out.push_back({std::string(local.empty() ? find_attribute(reply, {IFA_ADDRESS}) : local)});
+    };
+    const auto listed = netlink.call(request, "list addresses", 0, collect);
+    if (listed) return out;
+    // A concurrent change of any interface interrupts the dump. getifaddrs(3) tolerates that.
+    out.clear();
+    DROVER_TRY(const auto addresses, interface_addresses());
+    for (const auto& address : addresses)
+        if (const auto ip = Ip::parse(address.ip); ip && ip->v6() == v6) out.push_back(*ip);
+    return out;
+}
+
 Status remove_other_gateways(const std::string& name, const std::vector<Subnet>& keep) {
     if (!link_exists(name)) return {};
     DROVER_TRY(auto netlink, Netlink::open(NETLINK_ROUTE));

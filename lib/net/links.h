@@ -30,6 +30,8 @@ Status create_veth(const Veth& veth);
 // Succeeds if there is no such link.
 Status delete_link(const std::string& name);
 bool link_exists(const std::string& name);
+// The host's addresses. Unlike getifaddrs(3), this does not get slower with every veth.
+Result<std::vector<Ip>> local_addresses(bool v6);
 // Removes the bridge's IPv4 gateway addresses, except for those of `keep`.
 Status remove_other_gateways(const std::string& name, const std::vector<Subnet>& keep);
 // `name` is a path below /proc/sys/net.
