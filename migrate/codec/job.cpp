@@ -6,6 +6,7 @@
 
 #include "model/canonicalize.h"
 #include "model/connect.h"
+#include "model/status.h"
 #include "model/validate.h"
 #include "proto/model/job.pb.h"
 
@@ -95,12 +96,21 @@ void normalize_group(model::TaskGroup& group) {
     }
 }
 
+// Removes the all-zero blocks that Nomad 1.9 stores in system and sysbatch jobs.
+void remove_zero_policies(model::Job& job) {
+    if (job.update().stagger() == 0 && job.update().max_parallel() == 0) job.clear_update();
+    for (auto& group : *job.mutable_task_groups())
+        if (group.reschedule_policy().attempts() == 0 && !group.reschedule_policy().unlimited())
+            group.clear_reschedule_policy();
+}
+
 }  // namespace
 
 Status normalize_job(model::Job& job) {
     DROVER_CHECK(model::check_size(job).context(fmt::format("job {:?}", job.id())));
     DROVER_CHECK(decompress_payload(job));
     for (auto& group : *job.mutable_task_groups()) normalize_group(group);
+    if (model::runs_on_every_node(job.type())) remove_zero_policies(job);
     model::canonicalize(job);
     return {};
 }

@@ -184,10 +184,12 @@ class Snapshots(unittest.TestCase):
 
     def test_records_of_nomad_1_9(self) -> None:
         time_table = b"\x05" + pack([{"Index": 1}])
-        stored = job("app", [task()], Consul={"Cluster": "default"})
+        stored = job("app", [task()], "system", Consul={"Cluster": "default"}, ReschedulePolicy={"Attempts": 0})
+        stored["Update"] = {"Stagger": 0, "MaxParallel": 0}
         self.expect(0, "Wrote the state", self.edited(time_table + record(JOB, **stored)), "state")
         server = start_server(self, str(self.target))
-        self.assertIsNone(server.get("/v1/job/app")["TaskGroups"][0]["Consul"])
+        group, = server.get("/v1/job/app")["TaskGroups"]
+        self.assertEqual((group["Consul"], group["ReschedulePolicy"], group["Update"]["MaxParallel"]), (None, None, 1))
 
     def test_two_imports_of_one_snapshot_cannot_join(self) -> None:
         servers = []
