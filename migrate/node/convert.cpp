@@ -2,6 +2,7 @@
 #include "migrate/node/convert.h"
 
 #include "agent/task/adopted.h"
+#include "agent/task/events.h"
 #include "base/strings.h"
 #include "model/status.h"
 
@@ -102,6 +103,8 @@ Status convert_task(const NodeContext& node, const NomadAlloc& alloc, const mode
     const auto& last = last_transition(from.state);
     if (from.config().is_null() && member(from.local, "Hooks").empty()) {
         out.set_phase(client::WAITING);
+        if (from.state.events().empty())  // Nomad stores a task's first event only with its second
+            agent::events::append(*out.mutable_state(), agent::events::received(alloc.alloc.create_time()));
         return {};
     }
     int64_t due = 0;

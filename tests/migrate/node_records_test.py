@@ -193,6 +193,8 @@ class NodeRecords(MovingNode):
         self.wait_starts("second", 1)
         self.assertEqual(self.path("second", "local/seen").read_text(), "x\nx\nx\n")
         self.node.put(f"/v1/client/allocation/{self.alloc_id('dirs-monolith')}/restart", {})
+        wait_for("the new plugin", lambda: self.events()["dirs-monolith/t"].count("Started") == 2)
+        storage.wait_healthy(self.api, 1)
         for name in ("csi", "second"):
             self.api.delete(f"/v1/job/{name}")
         wait_for("the detached volume", lambda: storage.calls()[-1] == "ControllerUnpublishVolume")

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Refusals, interruptions and the way back of `migrate node`: no task is lost, and none runs twice."""
 import contextlib
+import fcntl
 import itertools
 import os
 import shutil
@@ -11,8 +12,12 @@ from pathlib import Path
 from unittest import mock
 
 from moving_node import BRIDGE, MovingNode, script  # imported first because it sets sys.path
+from dockerd import IMAGE, Dockerd, missing
 from drover import job, stat_fields, wait_for
 from nomad_cluster import NomadCluster
+from require import require
+
+DOCKER = 'plugin "docker" {\nconfig {\nendpoint = "unix://%s"\ngc { image = false }\n}\n}'
 
 
 def pids_of(name: str) -> set[int]:
@@ -42,9 +47,6 @@ def damaged_copies(db: bytes) -> Iterator[tuple[str, bytes]]:
 
 
 class NodeSafety(MovingNode):
-    def setUp(self) -> None:
-        self.use(NomadCluster())
-
     def assert_agent_refuses(self, message: str) -> None:
         done = self.node.drover("agent", "-config", self.node.config, "-config", str(self.node.drover_config), ok=False)
         self.assertEqual(done.returncode, 1)
@@ -57,6 +59,7 @@ class NodeSafety(MovingNode):
         return bool(done.returncode)
 
     def test_refusals_change_nothing(self) -> None:
+        self.use(NomadCluster())
         self.api.run_job(job("web", [script("web")], Networks=BRIDGE))
         self.wait_starts("web", 1)
         self.assertIn("can move (allocations: 1, running tasks: 1)", self.migrate("node", "-dry-run").stdout)
@@ -95,6 +98,7 @@ class NodeSafety(MovingNode):
         self.assertEqual(os.listdir(self.state), ["client-id"])
 
     def test_wrong_servers_and_a_stray_nomad_cost_no_task(self) -> None:
+        self.use(NomadCluster())
         self.api.run_job(job("web", [script("web")]))
         self.wait_starts("web", 1)
         pids, snapshot = pids_of("web"), self.cluster.snapshot()
@@ -132,22 +136,31 @@ class NodeSafety(MovingNode):
         self.assertEqual(pids_of("web"), pids)
 
     def test_killed_commands_go_there_and_back(self) -> None:
+        require(not missing(), str(missing()))
+        docker = self.enterContext(Dockerd())
+        self.use(NomadCluster(drivers="raw_exec,exec,docker", config=DOCKER % docker.socket))
+        container = script("container", driver="docker")
+        container["Config"] |= {"image": IMAGE, "network_mode": "none"}
+        self.api.run_job(job("container", [container]))
+        restarted = ("plain", "isolated", "container")
         for name, driver in (("watched", "exec"), ("plain", "raw_exec"), ("isolated", "exec")):
             self.api.run_job(job(name, [script(name, driver=driver)], Networks=BRIDGE))
         self.api.run_job(job("batch", [script("batch")], kind="batch"))
-        for name in ("watched", "plain", "isolated", "batch"):
+        for name in ("watched", "batch", *restarted):
             self.wait_starts(name, 1)
         watched = pids_of("watched")
         self.move_server()
         self.node.stop()
         nomad_files = {path: path.read_bytes() for path in self.nomad_db.parent.iterdir() if path.is_file()}
-        for step in range(1, 6):
+        for step in range(1, 7):
             self.assertTrue(self.is_killed_at(step, "node"))
             self.assert_agent_refuses("migrate node` has not finished")
-        self.assertIn("has moved (allocations: 4, running tasks: 4)", self.migrate("node").stdout)
+        self.assertIn("has moved (allocations: 5, running tasks: 5)", self.migrate("node").stdout)
         self.start_drover()
-        self.restart("plain")
-        self.restart("isolated")
+        with self.nomad_db.open() as file, self.assertRaises(BlockingIOError):  # Nomad needs this lock to start
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        for name in restarted:
+            self.restart(name)
         self.assertIn("already moved", self.migrate("node").stdout)
         self.path("batch", "local/exit").touch()
         self.api.wait_status("batch", "complete")
@@ -162,8 +175,8 @@ class NodeSafety(MovingNode):
             if not self.is_killed_at(step, "back"):
                 break
         self.assertEqual(self.node_status(), "waiting")
-        self.assertEqual((pids_of("plain"), pids_of("isolated"), pids_of("watched")), (set(), set(), watched))
-        self.assertEqual(self.node.find_processes("drover-(driver|device|logd|shim)"), [])
+        self.assertEqual([pids_of(name) for name in ("watched", *restarted)], [watched, set(), set(), set()])
+        self.assertEqual(self.node.find_processes(r"^\S*drover-[a-z_-]+ "), [])
         self.assertEqual(self.node.cgroups(), [])
         self.assertEqual(sorted(os.listdir(self.state)), ["lock", "migration.json"])
         self.assertEqual({path: path.read_bytes() for path in nomad_files}, nomad_files)
@@ -174,8 +187,8 @@ class NodeSafety(MovingNode):
         self.api.delete("/v1/job/batch")
         wait_for("the stop", lambda: self.api.allocs("batch")[0]["DesiredStatus"] == "stop")
         self.node.start_nomad()
-        self.wait_starts("plain", 3)
-        self.wait_starts("isolated", 3)
+        for name in restarted:
+            self.wait_starts(name, 3)
         self.api.wait_status("batch", "complete")
         self.assertEqual((self.starts("batch"), pids_of("watched")), (1, watched))
 
