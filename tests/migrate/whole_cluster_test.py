@@ -66,7 +66,8 @@ class WholeCluster(unittest.TestCase):
         for text in (*JOBS.values(), PERIODIC):
             self.cluster.run(text)
         self.allocs = {alloc["ID"]: alloc for name in JOBS for alloc in self.api.wait_running(name, 2)}
-        wait_for("the deployments", lambda: {one["Status"] for one in self.api.get("/v1/deployments")} == {"successful"})
+        wait_for("the deployments",
+                 lambda: {one["Status"] for one in self.api.get("/v1/deployments")} == {"successful"})
         wait_for("a periodic run", self.finished_runs)
         self.pids = task_pids()
         self.assertEqual((len(self.pids), len(self.urls())), (6, 6))
