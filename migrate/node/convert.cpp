@@ -2,6 +2,7 @@
 #include "migrate/node/convert.h"
 
 #include "agent/task/adopted.h"
+#include "agent/task/events.h"
 #include "base/strings.h"
 #include "model/status.h"
 
@@ -102,6 +103,8 @@ Status convert_task(const NodeContext& node, const NomadAlloc& alloc, const mode
     const auto& last = last_transition(from.state);
     if (from.config().is_null() && member(from.local, "Hooks").empty()) {
         out.set_phase(client::WAITING);
+        if (from.state.events().empty())  // Nomad stores a task's first event only with its second
+            agent::events::append(*out.mutable_state(), agent::events::received(alloc.alloc.create_time()));
         return {};
     }
     int64_t due = 0;
@@ -125,7 +128,9 @@ Result<ConvertedAlloc> convert_alloc(const NodeContext& node, const NomadAlloc& 
     bool begun = false;
     for (const auto& task : from.group().tasks()) {
         auto& record = out.tasks[task.name()];
-        DROVER_CHECK(convert_task(node, from, task, record).context(fmt::format("task {:?}", task.name())));
+        const auto place = fmt::format("task {:?}", task.name());
+        DROVER_CHECK(convert_task(node, from, task, record).context(place));
+        DROVER_CHECK(convert_processes(node, from, task, record).context(place));
         begun = begun || record.phase() != client::WAITING;
         const int64_t started = record.state().started_at(), first = out.record.first_started_at_ns();
         if (started > 0 && (first == 0 || started < first)) out.record.set_first_started_at_ns(started);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What `migrate node` carries over besides processes: credentials, volumes, networks and finished work."""
 import os
+import shutil
 import socket
 import subprocess
 import sys
@@ -10,7 +11,7 @@ from typing import Any
 
 from moving_node import BRIDGE, MovingNode, script  # imported first because it sets sys.path
 from consul import Consul
-from drover import job, task, wait_for
+from drover import BUILD, job, task, wait_for
 from fake_consul_proxy import FakeConsulProxy
 from nomad_cluster import NomadCluster
 from vault import Vault
@@ -38,10 +39,21 @@ consul {
   }
 }
 """
+DEVICES = """
+plugin "drover-device-mock" {
+  config {
+    group {
+      name = "x1"
+      ids  = ["d0", "d1"]
+    }
+  }
+}
+"""
 HOST_VOLUME = """
 type      = "host"
 name      = "%s"
 plugin_id = "%s"
+parameters { uid = "65534" }
 capability {
   access_mode     = "single-node-writer"
   attachment_mode = "file-system"
@@ -50,7 +62,7 @@ capability {
 VOLUME_PLUGIN = """#!/bin/sh
 [ $1 = fingerprint ] && exec echo '{"version": "1.0.0"}'
 dir=$DHV_VOLUMES_DIR/$DHV_VOLUME_ID
-mkdir -p $dir
+mkdir -p -m 777 $dir
 echo $1 $DHV_VOLUME_NAME $DHV_NODE_POOL >> $dir/calls
 printf '{"path": "%s", "bytes": 0}' $dir
 """
@@ -61,17 +73,29 @@ def template(name: str, text: str) -> dict[str, Any]:
 
 
 def volume_user(name: str, **volume: str) -> Any:
-    one = script(name, "echo x >> /data/file; /bin/busybox cp /data/file seen", "exec", User="root",
+    one = script(name, "echo x >> /data/file; /bin/busybox cp /data/file seen", "exec",
                  VolumeMounts=[{"Volume": "v", "Destination": "/data"}])
     return job(name, [one], Volumes={"v": {"Name": "v", **volume}})
 
 
 class NodeRecords(MovingNode):
     def move(self) -> None:
+        """Moves the cluster, and checks that the drivers take over every running task without an event."""
         self.move_server()
+        allocs, events = self.api.get("/v1/allocations"), self.events()
         self.node.stop()
         self.migrate("node")
         self.start_drover()
+        for alloc in allocs:
+            for name, state in alloc["TaskStates"].items():
+                if state["State"] == "running":
+                    wait_for(f"{name} under drover", lambda: name in self.node.get(
+                        f"/v1/client/allocation/{alloc['ID']}/stats")["Tasks"])
+        self.assertEqual(self.events(), events)
+
+    def events(self) -> dict[str, list[str]]:
+        return {f"{alloc['JobID']}/{name}": [event["Type"] for event in state["Events"]]
+                for alloc in self.api.get("/v1/allocations") for name, state in alloc["TaskStates"].items()}
 
     def test_credentials(self) -> None:
         vault, consul = Vault(self), Consul(self)
@@ -90,7 +114,7 @@ class NodeRecords(MovingNode):
             {"Name": "short", "Audience": ["a"], "TTL": 4 * 10**9, "File": True},
         ], Templates=[
             template("static", '{{ with secret "kv/app" }}{{ .Data.text }}{{ end }} {{ env "VAULT_TOKEN" }}'),
-            template("random", '{{ sprig_uuidv4 }}'),
+            template("random", '{{ timestamp "05.000000000" }}'),
             template("color", '{{ key "color" }}') | {"ChangeMode": "noop"},
         ])
         leased = script("leased", Vault=role, Templates=[
@@ -169,11 +193,34 @@ class NodeRecords(MovingNode):
         self.wait_starts("second", 1)
         self.assertEqual(self.path("second", "local/seen").read_text(), "x\nx\nx\n")
         self.node.put(f"/v1/client/allocation/{self.alloc_id('dirs-monolith')}/restart", {})
+        wait_for("the new plugin", lambda: self.events()["dirs-monolith/t"].count("Started") == 2)
+        storage.wait_healthy(self.api, 1)
         for name in ("csi", "second"):
             self.api.delete(f"/v1/job/{name}")
         wait_for("the detached volume", lambda: storage.calls()[-1] == "ControllerUnpublishVolume")
         self.assertEqual(storage.calls().count("NodeStageVolume"), 1)
         self.assertEqual((storage.read("faults"), [one for one in self.node.mounts() if "/client/csi" in one]), ("", []))
+
+    def test_devices(self) -> None:
+        cluster = NomadCluster(config=DEVICES)
+        plugins = Path(cluster.clients[0].data_dir, "plugins")
+        plugins.mkdir(parents=True)
+        shutil.copy(Path(BUILD, "lib/drover/test-plugins/drover-device-mock"), plugins)
+        self.use(cluster)
+
+        def run(name: str) -> None:
+            self.api.run_job(job(name, [script(name, "echo $MOCK_DEVICES >> devices", Resources={
+                "CPU": 1, "MemoryMB": 64, "Devices": [{"Name": "gpu", "Count": 1}]})]))
+            self.wait_starts(name, 1)
+        run("old")
+        self.assert_refused("set plugin_dir", "node", "-dry-run")
+        self.node.add_config(f'plugin_dir = "{plugins}"')
+        self.move()
+        self.api.cli("migrate", "release")
+        run("new")
+        self.restart("old")
+        used = (self.path("old", "local/devices").read_text() + self.path("new", "local/devices").read_text()).split()
+        self.assertIn(used, (["d0", "d0", "d1"], ["d1", "d1", "d0"]))
 
     def test_finished_work_networks_and_metadata(self) -> None:
         self.use(NomadCluster(client_config='meta { rack = "static" }'))
@@ -187,12 +234,11 @@ class NodeRecords(MovingNode):
                                      once("after", Lifecycle={"Hook": "poststop"})], Networks=BRIDGE))
         self.api.run_job(job("done", [once("done")], kind="batch"))
         self.api.run_job(job("delayed", [once("delayed")], RestartPolicy={"Delay": HOUR, "Interval": 9 * HOUR}))
-        self.api.run_job(job("pinned", [script("pinned", driver="exec", Resources={"Cores": 1, "MemoryMB": 64})],
-                             Networks=[{"Mode": "none"}]))
+        self.api.run_job(job("pinned", [script("pinned", driver="exec", Resources={"Cores": 1, "MemoryMB": 64})]))
         self.api.run_job(job("work", [script("work", DispatchPayload={"File": "input"})], kind="batch")
                          | {"ParameterizedJob": {"Payload": "required"}})
         child = self.api.put("/v1/job/work/dispatch", {"Payload": "aGVsbG8="})["DispatchedJobID"]
-        self.node.put("/v1/client/metadata", {"Meta": {"color": "red", "rack": None}})
+        self.node.request("POST", "/v1/client/metadata", {"Meta": {"color": "red", "rack": None}})
         self.wait_starts("app", 1)
         self.wait_starts("pinned", 1)
         work, = self.api.wait_running(child, 1)

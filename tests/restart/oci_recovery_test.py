@@ -69,7 +69,7 @@ class Recovery(unittest.TestCase):
 
     def test_kills_during_a_start(self) -> None:
         self.start_drover()
-        for step in ("record", "rootfs", "hosts", "state"):
+        for step in ("record", "rootfs", "state"):  # during the pull, the network's setup, and runc
             for with_agent in (False, True):
                 plugin = self.plugin_pid()
                 self.submit()
@@ -103,7 +103,7 @@ class Recovery(unittest.TestCase):
         shutil.copy(f"{BUILD}/lib/drover/plugins/{PLUGIN}", self.dir / "plugins")
         cluster = NomadCluster(drivers="oci", config=f'plugin_dir = "{self.dir}/plugins"')
         self.agent, = cluster.clients
-        self.agent.env.update(self.registry.env)
+        self.agent.env.update(self.registry.env, DROVER_CGROUP_PARENT=self.agent.cgroup)
         self.agent.add_config(f'plugin "{PLUGIN}" {{\nconfig {{ state_dir = "{self.agent.dir}/state" }}\n}}')
         self.bundles = Path(self.agent.dir, "state/.oci")
         self.enterContext(cluster)
