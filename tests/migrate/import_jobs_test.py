@@ -14,7 +14,14 @@ from api_samples import omit, sample  # noqa: E402
 from job_samples import FIELDS  # noqa: E402
 from nomad_cluster import NomadCluster  # noqa: E402
 
-VAULT = 'vault {\nenabled = true\naddress = "http://127.0.0.1:%d"\ndefault_identity {\naud = ["vault.io"]\nttl = "1h"\n}\n}'
+VAULT = """vault {
+  enabled = true
+  address = "http://127.0.0.1:%d"
+  default_identity {
+    aud = ["vault.io"]
+    ttl = "1h"
+  }
+}"""
 CONSUL = """consul {
   address = "127.0.0.1:%d"
   service_identity { aud = ["consul.io"] }
