@@ -30,7 +30,7 @@ chroot_env {{ "/bin/busybox" = "/bin/busybox" }}
 """
 
 
-class Member(TokenAgent):  # type: ignore[misc]
+class Member(TokenAgent):
     """An agent that runs Nomad or drover, with the same ports and configuration file. `cli` uses the same program."""
 
     def __init__(self, nomad: str, name: str, **options: Any) -> None:
@@ -154,9 +154,10 @@ class NomadCluster(contextlib.ExitStack):
     def _clients_ready(self) -> bool:
         for client in self.clients:
             client.check_alive()
-        return len(self.clients) == sum(
+        ready: int = sum(
             node["Status"] == "ready" and all(Member.driver_healthy(node, name) for name in self._drivers)
             for node in self.api.get("/v1/nodes"))
+        return ready == len(self.clients)
 
     def wait_for_servers(self) -> None:
         """Waits until every server has a leader and the signing keys."""
