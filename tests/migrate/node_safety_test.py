@@ -176,8 +176,7 @@ class NodeSafety(MovingNode):
                 break
         self.assertEqual(self.node_status(), "waiting")
         self.assertEqual([pids_of(name) for name in ("watched", *restarted)], [watched, set(), set(), set()])
-        wait_for("the end of plugins, shims, logd and relays", lambda: not any(
-            path.read_text().startswith("drover-") for path in Path("/proc").glob("[0-9]*/comm")))
+        self.assertEqual(self.node.find_processes("drover-(driver|device|logd|shim)"), [])
         self.assertEqual(self.node.cgroups(), [])
         self.assertEqual(sorted(os.listdir(self.state)), ["lock", "migration.json"])
         self.assertEqual({path: path.read_bytes() for path in nomad_files}, nomad_files)
