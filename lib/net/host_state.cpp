@@ -22,6 +22,7 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Attachment, endpoint, addresses)
 
 namespace {
 
+constexpr size_t kVethNameSize = IFNAMSIZ - 1;
 constexpr const char* kBridgesFile = "bridges";
 
 // Agents in different network namespaces have separate firewalls, but may share /run.
@@ -33,7 +34,12 @@ Result<std::string> state_directory() {
 }
 
 bool is_attachment_file(const std::string& name) {
-    return name.starts_with("veth");
+    return name.starts_with("veth") && name.size() >= kVethNameSize;
+}
+
+// Empty files named <veth>.<port> index the attachments by host port.
+std::string port_suffix(const PortMapping& port) {
+    return fmt::format(".{}", port.host_port);
 }
 
 // A damaged file counts as missing, so that it cannot block other endpoints.
@@ -51,7 +57,7 @@ std::optional<T> decode(const std::string& text) {
 }  // namespace
 
 std::string veth_name(const std::string& id) {
-    return ("veth" + hex(crypto::sha256(id))).substr(0, IFNAMSIZ - 1);
+    return ("veth" + hex(crypto::sha256(id))).substr(0, kVethNameSize);
 }
 
 Result<HostState> HostState::lock() {
@@ -69,40 +75,44 @@ std::optional<Attachment> HostState::find(const std::string& id) const {
     return decode<Attachment>(read_file(join_path(dir_, veth_name(id))).value_or(""));
 }
 
-// Searching the files costs much less than parsing them all.
-Result<std::vector<Attachment>> HostState::containing(const std::vector<std::string>& texts) const {
-    std::vector<Attachment> out;
-    if (texts.empty()) return out;
+Result<std::vector<Attachment>> HostState::load(const std::set<std::string>& suffixes) const {
     DROVER_TRY(const auto names, list_dir(dir_));
-    for (const auto& name : names) {
-        if (!is_attachment_file(name)) continue;
-        DROVER_TRY(const auto json, read_file(join_path(dir_, name)));
-        if (std::ranges::none_of(texts,
-                                 [&](const auto& text) { return json.find(text) != std::string::npos; }))
-            continue;
-        if (auto attachment = decode<Attachment>(json)) out.push_back(std::move(*attachment));
+    std::set<std::string> veths;
+    for (const auto& name : names)
+        if (is_attachment_file(name) && suffixes.contains(name.substr(kVethNameSize)))
+            veths.insert(name.substr(0, kVethNameSize));
+    std::vector<Attachment> out;
+    for (const auto& veth : veths) {
+        const auto json = read_file(join_path(dir_, veth));
+        if (!json && json.error().code() != Code::NotFound) return json.error();
+        if (auto attachment = decode<Attachment>(json.value_or(""))) out.push_back(std::move(*attachment));
     }
     return out;
 }
 
 Result<std::vector<Attachment>> HostState::attachments() const {
-    return containing({""});
+    return load({""});
 }
 
 Result<std::vector<Attachment>> HostState::publishers(const std::vector<PortMapping>& ports) const {
-    std::vector<std::string> fields;
-    for (const auto& port : ports)
-        for (const char end : {',', '}'})
-            fields.push_back(fmt::format("\"host_port\":{}{}", port.host_port, end));
-    return containing(fields);
+    std::set<std::string> suffixes;
+    for (const auto& port : ports) suffixes.insert(port_suffix(port));
+    return load(suffixes);
 }
 
 Status HostState::add(const Attachment& attachment) const {
-    return replace_file(dir_, veth_name(attachment.endpoint.id), nlohmann::json(attachment).dump());
+    const auto veth = veth_name(attachment.endpoint.id);
+    for (const auto& port : attachment.endpoint.ports)
+        DROVER_CHECK(write_file(join_path(dir_, veth + port_suffix(port)), ""));
+    return replace_file(dir_, veth, nlohmann::json(attachment).dump());
 }
 
 Status HostState::remove(const std::string& id) const {
-    return remove_tree(join_path(dir_, veth_name(id)));
+    const auto veth = veth_name(id);
+    DROVER_TRY(const auto names, list_dir(dir_));
+    for (const auto& name : names)
+        if (name.starts_with(veth)) DROVER_CHECK(remove_tree(join_path(dir_, name)));
+    return {};
 }
 
 std::vector<Bridge> HostState::bridges() const {
