@@ -149,8 +149,10 @@ class NodeSafety(MovingNode):
         for name in ("watched", "batch", *restarted):
             self.wait_starts(name, 1)
         watched = pids_of("watched")
-        self.move_server()
         self.node.stop()
+        self.api.run_job(job("late", [script("late", driver="exec")], Networks=BRIDGE))  # only the servers know it
+        self.alloc_id("late")
+        self.move_server()
         nomad_files = {path: path.read_bytes() for path in self.nomad_db.parent.iterdir() if path.is_file()}
         for step in range(1, 7):
             self.assertTrue(self.is_killed_at(step, "node"))
@@ -161,6 +163,7 @@ class NodeSafety(MovingNode):
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         for name in restarted:
             self.restart(name)
+        self.wait_starts("late", 1)
         self.assertIn("already moved", self.migrate("node").stdout)
         self.path("batch", "local/exit").touch()
         self.api.wait_status("batch", "complete")
@@ -177,6 +180,7 @@ class NodeSafety(MovingNode):
         self.assertEqual(self.node_status(), "waiting")
         self.assertEqual([pids_of(name) for name in ("watched", *restarted)], [watched, set(), set(), set()])
         self.assertEqual(self.node.find_processes("drover-(driver|device|logd|shim)"), [])
+        self.assertEqual((pids_of("late"), len(list(Path("/run/cni/nomad").glob("172.*")))), (set(), 3))
         self.assertEqual(self.node.cgroups(), [])
         self.assertEqual(sorted(os.listdir(self.state)), ["lock", "migration.json"])
         self.assertEqual({path: path.read_bytes() for path in nomad_files}, nomad_files)
@@ -189,6 +193,7 @@ class NodeSafety(MovingNode):
         self.node.start_nomad()
         for name in restarted:
             self.wait_starts(name, 3)
+        self.wait_starts("late", 2)
         self.api.wait_status("batch", "complete")
         self.assertEqual((self.starts("batch"), pids_of("watched")), (1, watched))
 
