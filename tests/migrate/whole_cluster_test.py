@@ -7,7 +7,7 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
 from dockerd import IMAGE, Dockerd, missing  # noqa: E402
-from drover import wait_for  # noqa: E402
+from drover import job, task, wait_for  # noqa: E402
 from live_workload import PERIODIC, Traffic, fetch, service_job, task_pids  # noqa: E402
 from nomad_cluster import Member, NomadCluster  # noqa: E402
 from require import require  # noqa: E402
@@ -91,7 +91,7 @@ class WholeCluster(unittest.TestCase):
         wait_for(f"nodes that are {statuses}", lambda: statuses == tuple(
             node["Status"] for node in self.api.get("/v1/operator/migration")["Nodes"]))
 
-    def move_servers(self) -> None:
+    def import_state(self) -> None:
         self.pause_scheduling(True)
         wait_for("the last periodic run", lambda: set(self.allocs_with("pending", "running")) == set(self.allocs))
         snapshot = self.cluster.snapshot()
@@ -99,6 +99,19 @@ class WholeCluster(unittest.TestCase):
                         "-config", self.api.config, "-config", self.cluster.clients[0].config)
         self.api.drover("migrate", "state", "-snapshot", snapshot, "-data-dir", self.api.drover_dir,
                         "-address", self.api.address)
+
+    def place_late_alloc(self) -> str:
+        """Lets Nomad place an allocation that the snapshot lacks, on the first client. Returns its directory."""
+        self.api.delete("/v1/job/periodic")
+        for run in self.api.get("/v1/jobs?prefix=periodic/"):
+            self.api.delete(f"/v1/job/{run['ID']}")
+        self.pause_scheduling(False)
+        client = self.cluster.clients[0]
+        self.api.run_job(job("late", [task()], Constraints=[
+            {"LTarget": "${node.unique.name}", "Operand": "=", "RTarget": client.name}]))
+        return str(client.alloc_dir(self.api.wait_running("late", 1)[0]["ID"]))
+
+    def move_servers(self) -> None:
         self.cluster.stop_servers()
         for server in self.cluster.servers:
             server.start_drover()
@@ -127,8 +140,8 @@ class WholeCluster(unittest.TestCase):
             lines = self.log_lines(alloc_id)
             self.assertEqual(lines, list(range(1, len(lines) + 1)))
             alloc = self.api.get(f"/v1/allocation/{alloc_id}")
-            task = alloc["TaskStates"]["t"]
-            self.assertEqual((alloc["DesiredStatus"], task["State"], task["Restarts"]), ("run", "running", 0), task)
+            state = alloc["TaskStates"]["t"]
+            self.assertEqual((alloc["DesiredStatus"], state["State"], state["Restarts"]), ("run", "running", 0), state)
         self.traffic.wait_for_round()
         self.assertEqual(self.traffic.failures, [])
         self.assertEqual(task_pids(), self.pids)
@@ -154,6 +167,8 @@ class WholeCluster(unittest.TestCase):
     def test_move(self) -> None:
         vault_tokens = set(self.vault.token_accessors())
         first, second = self.cluster.clients
+        self.import_state()
+        late = Path(self.place_late_alloc())
         self.move_servers()
         self.move_client(first)
         self.wait_for_nodes("moved", "waiting")
@@ -173,9 +188,11 @@ class WholeCluster(unittest.TestCase):
         for text in JOBS.values():
             self.assertNotIn("+/-", self.api.cli("job", "plan", "-", stdin=text).stdout)
 
+        self.assertTrue(first.find_processes("^/bin/sleep 3600"))
         self.assertIn("-pause-eval-broker=false", self.api.cli("migrate", "release").stdout)
         self.resume_scheduling()
         self.assert_undisturbed()
+        wait_for("the late allocation's end", lambda: not late.exists() and not first.find_processes("^/bin/sleep"))
         self.assertEqual(set(self.vault.token_accessors()), vault_tokens)
         self.assertNotIn("cluster-on-hold", self.api.cli("health", ok=False).stdout)
 
@@ -192,16 +209,18 @@ class WholeCluster(unittest.TestCase):
         self.assertEqual(self.return_client(first, ok=False).returncode, 1)
 
     def test_going_back(self) -> None:
+        self.import_state()
         self.move_servers()
         for client in self.cluster.clients:
             self.move_client(client)
         self.wait_for_nodes("moved", "moved")
-        self.assert_undisturbed()
         for client in self.cluster.clients:
-            directories = set(Path(client.data_dir, "alloc").iterdir())
             client.put("/v1/client/gc")
+        self.assert_undisturbed()
+        for alloc_id in self.finished_runs():
+            self.assertTrue(self.api.get(f"/v1/client/fs/ls/{alloc_id}"))
+        for client in self.cluster.clients:
             self.return_client(client)
-            self.assertEqual(set(Path(client.data_dir, "alloc").iterdir()), directories)
         self.wait_for_nodes("waiting", "waiting")
         self.cluster.stop_servers()
         for server in self.cluster.servers:
