@@ -6,6 +6,7 @@
 #include <archive_entry.h>
 #include <gtest/gtest.h>
 #include <sys/mman.h>
+#include <zlib.h>
 #include <unistd.h>
 
 #include "base/fd.h"
@@ -78,6 +79,14 @@ std::string refusal(std::string_view bytes) {
     return checked ? "" : checked.error().message();
 }
 
+// Returns the decompressed bytes, or "" if they are not valid gzip.
+std::string gunzip(std::string_view bytes) {
+    std::string out(1u << 20, '\0');
+    const gzFile file = gzdopen(::dup(memory(bytes).get()), "r");
+    out.resize(std::max(0, gzread(file, out.data(), static_cast<unsigned>(out.size()))));
+    return gzclose(file) == Z_OK ? out : "";
+}
+
 TEST(Archive, RoundTrips) {
     const auto bytes = saved();
     const auto fd = memory(bytes);
@@ -100,7 +109,8 @@ TEST(Archive, DetectsDamageAtAnyOffset) {
         if (at < 10 || at + 8 > good.size()) continue;
         auto bad = good;
         bad[at] = static_cast<char>(bad[at] ^ 0x10);
-        EXPECT_NE(refusal(bad), "") << "changed at " << at;
+        // A changed back reference can point to equal bytes, which leaves the file intact.
+        EXPECT_EQ(refusal(bad).empty(), gunzip(bad) == gunzip(good)) << "changed at " << at;
     }
 }
 
