@@ -42,7 +42,11 @@ Result<std::vector<std::string>> JavaDriver::command_line(const sdk::TaskConfig&
                                                           oci::Bundle& bundle) {
     DROVER_TRY(JavaTaskConfig config, java_task_schema().decode(task.msgpack_driver_config));
     DROVER_TRY(std::string java, find_java());
-    DROVER_TRY(java, oci::find_in_container(java, task, view, bundle));
+    auto seen = oci::find_in_container(java, task, view, bundle);
+    // A chroot that was written for Nomad may have the JVM without the links that lead to it.
+    if (const auto real = real_path(java); !seen && real)
+        seen = oci::find_in_container(*real, task, view, bundle);
+    DROVER_TRY(java, std::move(seen));
     DROVER_TRY(auto arguments, java_arguments(task, config, bundle.work_dir, view));
     arguments.insert(arguments.begin(), java);
     return arguments;

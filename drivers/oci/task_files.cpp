@@ -26,8 +26,8 @@ std::optional<T> take_at(std::vector<T>& list, const std::string& path) {
 
 class RootMerger {
  public:
-    RootMerger(HostView& root, const std::vector<std::string>& hidden)
-        : root_(root), hidden_(hidden), host_(view_of(root)) {}
+    RootMerger(HostView& root, const std::vector<std::string>& hidden, bool merge_directories)
+        : root_(root), hidden_(hidden), host_(view_of(root)), merge_directories_(merge_directories) {}
 
     // Adds the task's file `name` of `parent` at the container path `path`.
     Status add(const Directory& parent, const std::string& name, const std::string& path) {
@@ -37,7 +37,7 @@ class RootMerger {
         };
         const auto mount = take_at(root_.entries, path);
         const auto link = take_at(root_.symlinks, path);
-        if (S_ISDIR(file.mode)) {
+        if (S_ISDIR(file.mode) && merge_directories_) {
             if (mount || link) DROVER_CHECK(expand(path, link));
             if (std::ranges::any_of(root_.entries, is_below) ||
                 std::ranges::any_of(root_.symlinks, is_below)) {
@@ -98,6 +98,7 @@ class RootMerger {
     HostView& root_;
     const std::vector<std::string>& hidden_;
     const std::vector<ViewEntry> host_;  // the root without the task's files
+    const bool merge_directories_;
 };
 
 }  // namespace
@@ -110,7 +111,9 @@ Status add_task_files(const std::string& task_dir, const std::vector<std::string
     DROVER_TRY(auto names, dir.list());
     std::erase_if(names, [](const auto& name) { return name == "private" || is_standard_directory(name); });
     if (names.empty()) return {};
-    RootMerger merger(root, hidden);
+    // The directory of an adopted task is Nomad's complete chroot. Merging it would take a mount per file.
+    const bool is_nomad_chroot = dir.exists("executor.out") && dir.exists("proc");
+    RootMerger merger(root, hidden, !is_nomad_chroot);
     root.task_writable_dir = dir.path();
     for (const auto& name : names) DROVER_CHECK(merger.add(dir, name, "/" + name));
     std::ranges::stable_sort(root.entries, {},

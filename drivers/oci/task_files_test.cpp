@@ -40,6 +40,14 @@ TEST_F(MergedRoot, TaskFilesTakePrecedence) {
     EXPECT_EQ(origin("/private/key"), "none");
 }
 
+TEST_F(MergedRoot, NomadsChrootMayHaveMoreFilesThanTheMountLimit) {
+    create("/host", "host");
+    for (int i = 0; i < 4100; ++i) create("/task/etc", std::to_string(i));
+    create("/task", "executor.out");
+    ASSERT_TRUE(make_dirs(dir_ + "/task/proc"));
+    EXPECT_EQ(origin("/etc/4099"), "/task/etc");
+}
+
 TEST_F(MergedRoot, HiddenAndClosedHostDirectoriesStayOut) {
     create("/host/agent", "key");
     create("/host/closed", "key", 0700);

@@ -131,8 +131,9 @@ class AdoptedTasks(MovingNode):
             }}""")
         cluster.clients[0].env["DROVER_CGROUP_PARENT"] = cluster.clients[0].cgroup
         self.use(cluster)
+        os.chmod(self.node.data_dir, 0o755)  # for the raw_exec task with a user
         self.start_jobs([shell_job(driver, case) for driver in DRIVERS for case in ("kept", "early", "orphan")] + [
-            shell_job("exec", "root", "root", Networks=BRIDGE), shell_job("raw_exec", "user", "nobody")])
+            shell_job("exec", "bridge", Networks=BRIDGE), shell_job("raw_exec", "user", "nobody")])
         self.assert_refused(f'set state_dir = "{SCRIPT_STATE}"', "node")
         self.node.replace_config(SCRIPT_PLUGIN, f'{SCRIPT_PLUGIN[:-1]}\nconfig {{ state_dir = "{SCRIPT_STATE}" }}\n}}')
         for driver in DRIVERS:
@@ -157,7 +158,7 @@ class AdoptedTasks(MovingNode):
         self.assertNotIn("Nomad uses this Docker daemon", self.node.log())
 
     def check_exec(self) -> None:
-        for name in ("raw_exec-kept", "raw_exec-user", "exec-kept", "exec-root", "docker-kept"):
+        for name in ("raw_exec-kept", "raw_exec-user", "exec-kept", "exec-bridge", "docker-kept"):
             self.wait_recovered(name)
             self.send(name, f"({IDENTITY}) > new; /bin/busybox mv new identity")
             expected = wait_for("the task's identity", self.path(name, "local/identity").read_text)
@@ -201,13 +202,13 @@ class AdoptedTasks(MovingNode):
             self.assertTrue(all(map(runs, self.before[name])), name)
             self.restart(name)
             self.assert_replaced(name, 3)
-        network = self.run_inside("exec-root", "/bin/busybox readlink /proc/self/ns/net").stdout
-        self.send("exec-root", "trap '' INT TERM")
-        self.echo("exec-root", "deaf")
-        self.restart("exec-root")
-        self.assert_replaced("exec-root", 137)
-        self.echo("exec-root", "running")
-        self.assertEqual({os.readlink(f"/proc/{pid}/ns/net") for pid in self.pids("exec-root")}, {network.strip()})
+        network = self.run_inside("exec-bridge", "/bin/busybox readlink /proc/self/ns/net").stdout
+        self.send("exec-bridge", "trap '' INT TERM")
+        self.echo("exec-bridge", "deaf")
+        self.restart("exec-bridge")
+        self.assert_replaced("exec-bridge", 137)
+        self.echo("exec-bridge", "running")
+        self.assertEqual({os.readlink(f"/proc/{pid}/ns/net") for pid in self.pids("exec-bridge")}, {network.strip()})
 
     def test_reserved_cores_and_a_reboot(self) -> None:
         require(len(os.sched_getaffinity(0)) > 1, "needs two cores")
@@ -245,7 +246,7 @@ class AdoptedTasks(MovingNode):
         home = Path(require_program("java")).resolve().parents[1]
         linked = subprocess.check_output(["ldd", home / "bin/java", home / "lib/server/libjvm.so"], text=True)
         paths = {str(Path(path).resolve()): path for path in re.findall(r"\s(/lib\S+) \(", linked)}
-        paths |= {path: path for path in (f"{home}/bin", f"{home}/conf", f"{home}/lib", *glob.glob("/etc/java-*"))}
+        paths |= {path: path for path in (f"{home}/bin", f"{home}/conf", f"{home}/lib", "/etc")}
         cluster = NomadCluster(drivers="java")
         chroot = "chroot_env {\n" + "".join(f'"{source}" = "{target}"\n' for source, target in paths.items()) + "}"
         cluster.clients[0].replace_config('chroot_env { "/bin/busybox" = "/bin/busybox" }', chroot)
@@ -265,6 +266,9 @@ class AdoptedTasks(MovingNode):
         self.assertEqual(self.exit_codes("jvm"), [143])
         wait_for("the new registry", lambda: socket.create_connection(("127.0.0.1", 1099))).close()
         self.assertFalse(runs(pid))
+        [pid] = self.pids("jvm")
+        mounts = Path(f"/proc/{pid}/mounts").read_text().splitlines()
+        self.assertLess(len(mounts), 100, "expected a mount per top-level directory of the chroot, not per file")
 
 
 if __name__ == "__main__":
