@@ -79,6 +79,22 @@ Result<std::vector<std::string>> cgroup_files_of(pid_t pid) {
     return files;
 }
 
+// Returns "UID GID GROUP..." for the job's user, or "" if it has none. Nomad does not always give a task its
+// user's groups, so these come from the process, unless that has switched to another user.
+Result<std::string> exec_user_ids(const AdoptedTask& task) {
+    if (task.user().empty()) return std::string();
+    DROVER_TRY(const auto user, sdk::find_user(task.user()));
+    DROVER_TRY(const auto text, read_file(fmt::format("/proc/{}/status", task.process().pid())));
+    std::map<std::string, std::string> status;
+    for (const auto& line : split(text, '\n'))
+        if (const auto columns = split(line, '\t'); columns.size() > 1) status[columns[0]] = columns[1];
+    if (status["Uid:"] == std::to_string(user.uid))
+        return std::string(trim(fmt::format("{} {} {}", user.uid, status["Gid:"], status["Groups:"])));
+    auto ids = fmt::format("{} {}", user.uid, user.gid);
+    for (const gid_t group : user.groups) ids += fmt::format(" {}", group);
+    return ids;
+}
+
 }  // namespace
 
 Result<std::shared_ptr<ExecutorTask>> ExecutorTask::recover(const sdk::TaskHandle& handle) {
@@ -217,12 +233,7 @@ sdk::TaskStats ExecutorTask::stats(double core_mhz) {
 Result<sdk::ExecProgram> ExecutorTask::exec_program(const std::vector<std::string>& command) const {
     if (command.empty()) return Error(Code::InvalidArgument, "command: must not be empty");
     if (!runs()) return make_error(Code::FailedPrecondition, "task {} has exited", config_.id);
-    std::string ids;
-    if (!task_.user().empty()) {
-        DROVER_TRY(const auto user, sdk::find_user(task_.user()));
-        ids = fmt::format("{} {}", user.uid, user.gid);
-        for (const gid_t group : user.groups) ids += fmt::format(" {}", group);
-    }
+    DROVER_TRY(const auto ids, exec_user_ids(task_));
     sdk::ExecProgram program;
     DROVER_TRY(program.command, sealed_helper());
     auto& args = program.args;

@@ -28,7 +28,7 @@ RESTART = {"Attempts": 5, "Delay": 10**7, "Interval": 10**12, "Mode": "fail"}
 SHELL = ("cd $NOMAD_TASK_DIR; trap 'exit 3' INT TERM; trap 'echo hup' HUP; /bin/busybox sleep 3600 & "
          "[ -p commands ] || /bin/busybox mkfifo commands; exec 3<>commands; echo started >> starts; "
          'while :; do read -t 1 line <&3 && eval "$line"; done')
-IDENTITY = ("/bin/busybox grep -E '^(Uid|Gid|Cap|NoNewPrivs)' /proc/self/status; /bin/busybox ls /; "
+IDENTITY = ("/bin/busybox grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs)' /proc/self/status; /bin/busybox ls /; "
             "/bin/busybox grep -v ^0: /proc/self/cgroup; echo $NOMAD_ALLOC_ID; "
             "for n in ipc mnt net pid; do /bin/busybox readlink /proc/self/ns/$n; done")
 
@@ -65,6 +65,8 @@ def kill(pids: set[int]) -> None:
 
 
 class AdoptedTasks(MovingNode):
+    maxDiff = None
+
     def pids(self, name: str) -> set[int]:
         return processes_with("environ", f"NOMAD_TASK_NAME={name}\0")
 

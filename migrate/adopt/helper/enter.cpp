@@ -69,7 +69,12 @@ void join_namespaces(int task) {
 }
 
 void switch_user(char* ids) {
-    const auto next = [&] { return static_cast<uint32_t>(std::strtoul(ids, &ids, 10)); };
+    const auto next = [&] {
+        const char* const begin = ids;
+        const auto id = static_cast<uint32_t>(std::strtoul(begin, &ids, 10));
+        if (ids == begin) ::errx(kCannotRun, "expected a user or group ID, found \"%s\"", begin);
+        return id;
+    };
     const uid_t uid = next();
     const gid_t gid = next();
     static gid_t groups[NGROUPS_MAX];
