@@ -17,6 +17,7 @@
 #include "agent/task/adopted.h"
 #include "agent/task/task_scope.h"
 #include "agent/task/task_spec.h"
+#include "migrate/adopt/process.h"
 #include "model/status.h"
 
 namespace drover::migrate {
@@ -34,6 +35,13 @@ Status await_status(const Start& start) {
 bool has_own_instance(const client::TaskRecord& record) {
     return record.phase() >= client::STARTING && record.phase() <= client::EXITED &&
            !record.task_id().empty() && !agent::is_adopted(record);
+}
+
+// Nomad cannot recover a task without its executor, and would start a second one.
+bool has_lost_executor(const client::TaskRecord& record) {
+    if (record.handle().version() != kAdoptedHandleVersion) return false;
+    const auto task = parse_adopted_task(record.handle().driver_state());
+    return task && process_runs(task->process()) && !process_runs(task->executor());
 }
 
 Status stop_own_task(agent::PluginHost& host, const agentconfig::Client& client,
@@ -74,7 +82,7 @@ Status stop_own_workloads(agent::PluginHost& host, const agentconfig::Client& cl
                           std::vector<std::string>& stopped) {
     for (const auto& [id, stored] : state.allocs) {
         for (const auto& [name, record] : stored.tasks) {
-            if (!has_own_instance(*record)) continue;
+            if (!has_own_instance(*record) && !has_lost_executor(*record)) continue;
             DROVER_CHECK(stop_own_task(host, client, stored.alloc->alloc(), name, *record, force)
                              .context("stop task " + record->task_id()));
             stopped.push_back(record->task_id());

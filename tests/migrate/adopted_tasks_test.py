@@ -35,7 +35,8 @@ IDENTITY = ("/bin/busybox grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs)' /proc/self/
 
 def shell_job(driver: str, case: str, user: str = "", **group: Any) -> Any:
     name = f"{driver}-{case}"
-    one = task(name, driver, "/bin/busybox", ["sh", "-c", SHELL], Resources={"CPU": 1, "MemoryMB": 64}, User=user)
+    one = task(name, driver, "/bin/busybox", ["sh", "-c", SHELL], Resources={"CPU": 1, "MemoryMB": 64}, User=user,
+               KillTimeout=10**9 if case == "bridge" else 30 * 10**9)  # that one ignores its signal
     if driver == "docker":
         one["Config"] |= {"image": IMAGE, "network_mode": "none"}
     if driver == "script":
@@ -95,7 +96,8 @@ class AdoptedTasks(MovingNode):
             f"/v1/client/allocation/{self.alloc_id(name)}/stats")["ResourceUsage"]["MemoryStats"]["Usage"])
 
     def run_inside(self, name: str, text: str) -> Any:
-        return self.node.cli("alloc", "exec", "-i=false", self.alloc_id(name), "/bin/busybox", "sh", "-c", text, ok=False)
+        return self.node.cli("alloc", "exec", "-i=false", self.alloc_id(name),
+                             "/bin/busybox", "sh", "-c", text, ok=False)
 
     def assert_replaced(self, name: str, exit_code: int | None) -> None:
         self.wait_starts(name, 2)
@@ -205,6 +207,8 @@ class AdoptedTasks(MovingNode):
             self.restart(name)
             self.assert_replaced(name, 3)
         network = self.run_inside("exec-bridge", "/bin/busybox readlink /proc/self/ns/net").stdout
+        self.assertEqual(self.node.cli("alloc", "exec", self.alloc_id("exec-bridge"), "/bin/busybox", "cat",
+                                       stdin="input").stdout, "input")
         self.send("exec-bridge", "trap '' INT TERM")
         self.echo("exec-bridge", "deaf")
         self.restart("exec-bridge")
@@ -243,6 +247,28 @@ class AdoptedTasks(MovingNode):
         self.before["raw_exec-shared"].remove(stranger)
         self.assert_replaced("raw_exec-shared", None)
         self.assertTrue(runs(stranger))
+
+    def test_going_back_after_lost_processes(self) -> None:
+        self.use(NomadCluster(drivers="raw_exec"))
+        self.start_jobs([shell_job("raw_exec", kind) for kind in ("executor", "logmon")])
+        self.migrate("node")
+        self.start_drover()
+        for kind in ("executor", "logmon"):
+            self.wait_recovered(f"raw_exec-{kind}")
+            kill(self.helpers(f"raw_exec-{kind}", kind))
+        self.echo("raw_exec-logmon", "drover")
+        self.node.stop()
+        self.migrate("back")
+        self.assertEqual(self.pids("raw_exec-executor"), set())
+        self.send("raw_exec-logmon", "echo between")
+        self.cluster.stop_servers()
+        self.api.start_nomad()
+        self.cluster.wait_for_servers()
+        self.node.start_nomad()
+        self.wait_starts("raw_exec-executor", 2)
+        self.echo("raw_exec-logmon", "nomad")
+        self.assertEqual(self.output("raw_exec-logmon"), ["drover", "between", "nomad"])
+        self.assertEqual(self.starts("raw_exec-logmon"), 1)
 
     def test_java(self) -> None:
         home = Path(require_program("java")).resolve().parents[1]

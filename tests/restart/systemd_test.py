@@ -205,7 +205,8 @@ def image(kernel):
     for unit in UNITS:
         files.add(f"{SYSTEMD}/system/{unit}", f"{SYSTEMD}/system/{unit}")
     for program in ("bin/drover", "libexec/drover/drover-shim", "libexec/drover/drover-logd",
-                    "libexec/drover/drover-confined", "lib/drover/plugins/drover-driver-exec"):
+                    "libexec/drover/drover-adopt", "libexec/drover/drover-confined",
+                    "lib/drover/plugins/drover-driver-exec"):
         files.add_program(f"/usr/{program}", os.path.join(guest.BUILD, program), strip=True)
     files.add("/etc/systemd/system/drover.service", os.path.join(SOURCE, "packaging/drover.service"))
     files.add("/etc/drover.d/container.hcl", os.path.join(SOURCE, "packaging/container.hcl"))
