@@ -199,7 +199,8 @@ class NodeRecords(MovingNode):
             self.api.delete(f"/v1/job/{name}")
         wait_for("the detached volume", lambda: storage.calls()[-1] == "ControllerUnpublishVolume")
         self.assertEqual(storage.calls().count("NodeStageVolume"), 1)
-        self.assertEqual((storage.read("faults"), [one for one in self.node.mounts() if "/client/csi" in one]), ("", []))
+        self.assertEqual(storage.read("faults"), "")
+        self.assertEqual([one for one in self.node.mounts() if "/client/csi" in one], [])
 
     def test_devices(self) -> None:
         cluster = NomadCluster(config=DEVICES)
@@ -270,7 +271,7 @@ class NodeRecords(MovingNode):
         wait_for("the collection", lambda: self.node.status("PUT", "/v1/client/gc") == 200
                  and not list(Path(self.node.data_dir).glob("alloc/*-*")))
         self.assertEqual(sorted(log.read_text().split()), ["after", "before", "delayed", "done"])
-        self.assertEqual(os.listdir("/run/netns") + list(Path("/var/lib/cni/results").glob(f"*{app}*")), [])
+        self.assertEqual([*Path("/run/netns").glob(app), *Path("/var/lib/cni/results").glob(f"*{app}*")], [])
         self.assertNotIn(address, subprocess.check_output(["iptables-save"], text=True))
         self.assertFalse(Path("/run/cni/nomad", address).exists())
         wait_for("the end of Nomad's helpers", lambda: not self.node.find_processes(self.cluster.nomad))

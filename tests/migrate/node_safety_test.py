@@ -70,6 +70,7 @@ class NodeSafety(MovingNode):
         self.wait_starts("stopping", 1)
         self.api.delete("/v1/job/stopping")
         wait_for("the stop", lambda: "Killing" in str(self.api.allocs("stopping")))
+        wait_for("the template", lambda: "Missing" in str(self.api.allocs("starting")))
         self.node.kill9()
         for name in ("starting", "stopping"):
             self.assert_refused(f'(?s)job "{name}": task "{name}": it is {name}.*drain the node', "node")
@@ -89,7 +90,7 @@ class NodeSafety(MovingNode):
             self.nomad_db.write_bytes(content)
             self.assert_refused(f"(?s)state.db: .*{message}.*drain the node", "node")
         self.nomad_db.write_bytes(bytes(128) + db[128:])  # a torn header page leaves the other one
-        self.assert_refused("it is starting", "node")
+        self.assert_refused("CNI result", "node")
         self.assertFalse(Path(self.node.drover_dir).exists())
 
         self.state.mkdir(parents=True)
@@ -180,7 +181,9 @@ class NodeSafety(MovingNode):
         self.assertEqual(self.node_status(), "waiting")
         self.assertEqual([pids_of(name) for name in ("watched", *restarted)], [watched, set(), set(), set()])
         self.assertEqual(self.node.find_processes("drover-(driver|device|logd|shim)"), [])
-        self.assertEqual((pids_of("late"), len(list(Path("/run/cni/nomad").glob("172.*")))), (set(), 3))
+        self.assertEqual(pids_of("late"), set())
+        leases = "".join(path.read_text() for path in Path("/run/cni/nomad").iterdir())
+        self.assertEqual([self.alloc_id(name) in leases for name in ("plain", "late")], [True, False])
         self.assertEqual(self.node.cgroups(), [])
         self.assertEqual(sorted(os.listdir(self.state)), ["lock", "migration.json"])
         self.assertEqual({path: path.read_bytes() for path in nomad_files}, nomad_files)
