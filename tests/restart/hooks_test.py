@@ -258,6 +258,7 @@ plugin "mock" {{
             hooks = set(re.findall(r'(?m)^ *{(?:\.name = )?"(\w+)",', f.read()))
         hooks -= {"csi", "csi_plugin"}  # covered by tests/csi, since they need a CSI plugin
         hooks -= {"connect", "transparent_proxy"}  # covered by tests/e2e/mesh_test.py
+        hooks -= {"adoption"}  # covered by tests/migrate, since it needs Nomad
         walked = re.findall(r"(?m)^failpoint: hook (\w+) (.*)", agent.log())
         self.assertEqual({hook for hook, _ in walked}, hooks, "the job has to use every hook")
         turns = {"before prestart", "after prestart", "check", "running", "updated", "before_kill", "exited", "stop"}
