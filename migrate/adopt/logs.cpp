@@ -4,6 +4,8 @@
 #include <sys/file.h>
 #include <sys/wait.h>
 
+#include <algorithm>
+
 #include "base/clock.h"
 #include "base/directory.h"
 #include "base/launch.h"
@@ -13,7 +15,9 @@
 namespace drover::migrate {
 namespace {
 
-constexpr int64_t kEndOfOutputNs = 5 * kSecond;
+constexpr int64_t kEndOfOutputNs = 10 * kSecond;
+// docker_logger never closes the FIFOs, so half a second of silence has to count as the end.
+constexpr int kQuietChecks = 50, kCheckMs = 10;
 
 Result<Directory::Entry> find_nomad_fifo(const AdoptedTask& task, const LogFifo& fifo) {
     DROVER_TRY(const auto dir, Directory::open(task.alloc_dir()));
@@ -36,6 +40,11 @@ bool at_end_of_file(int fifo) {
     if (::pipe2(ends, O_CLOEXEC) != 0) return false;
     const UniqueFd read_end(ends[0]), write_end(ends[1]);
     return ::tee(fifo, write_end.get(), 1, SPLICE_F_NONBLOCK) == 0;
+}
+
+bool is_drained(int fifo) {
+    int waiting = 0;
+    return ::ioctl(fifo, FIONREAD, &waiting) != 0 || waiting == 0;
 }
 
 }  // namespace
@@ -81,10 +90,16 @@ int64_t last_output_ns(const AdoptedTask& task) {
 }
 
 void await_end_of_output(const AdoptedTask& task) {
-    const int64_t deadline = mono_now() + kEndOfOutputNs;
+    std::vector<UniqueFd> fifos;
     for (const auto& fifo : task.fifos())
-        if (const auto fd = open_nomad_fifo(task, fifo))
-            while (!at_end_of_file(fd->get()) && mono_now() < deadline) sys::nap_ms(10);
+        if (auto fd = open_nomad_fifo(task, fifo)) fifos.push_back(std::move(*fd));
+    const int64_t deadline = mono_now() + kEndOfOutputNs;
+    int64_t written = 0;
+    for (int quiet = 0; quiet < kQuietChecks && mono_now() < deadline; sys::nap_ms(kCheckMs)) {
+        if (std::ranges::all_of(fifos, at_end_of_file, &UniqueFd::get)) return;
+        const int64_t before = std::exchange(written, last_output_ns(task));
+        quiet = written == before && std::ranges::all_of(fifos, is_drained, &UniqueFd::get) ? quiet + 1 : 0;
+    }
 }
 
 Status remove_nomad_fifos(const AdoptedTask& task) {

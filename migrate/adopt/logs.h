@@ -17,7 +17,7 @@ Status start_log_relay(const AdoptedTask& task, const std::function<std::string(
 // Returns the Unix time of the last write to the task's FIFOs in nanoseconds, or 0 if they are gone.
 int64_t last_output_ns(const AdoptedTask& task);
 
-// Waits until all writers have closed the FIFOs and everything has been read, or for a few seconds.
+// Waits until the output of an exited task has been read, for at most ten seconds.
 void await_end_of_output(const AdoptedTask& task);
 
 // Removes the FIFOs, which ends the relay.

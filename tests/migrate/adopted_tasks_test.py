@@ -204,8 +204,11 @@ class AdoptedTasks(MovingNode):
         for name in names:
             wait_for(f"the signal in {name}", lambda: self.output(name) == ["hup"])
             self.assertTrue(all(map(runs, self.before[name])), name)
+            self.send(name, "trap '/bin/busybox seq 20000; exit 3' INT TERM")
+            self.echo(name, "0")
             self.restart(name)
             self.assert_replaced(name, 3)
+            self.assertTrue(self.output(name) == ["hup", *map(str, range(20001)), "own"], f"{name} has lost output")
         network = self.run_inside("exec-bridge", "/bin/busybox readlink /proc/self/ns/net").stdout
         self.assertEqual(self.node.cli("alloc", "exec", self.alloc_id("exec-bridge"), "/bin/busybox", "cat",
                                        stdin="input").stdout, "input")
@@ -216,12 +219,12 @@ class AdoptedTasks(MovingNode):
         self.echo("exec-bridge", "running")
         self.assertEqual({os.readlink(f"/proc/{pid}/ns/net") for pid in self.pids("exec-bridge")}, {network.strip()})
 
-    def test_reserved_cores_and_a_reboot(self) -> None:
+    def test_reserved_cores_a_script_check_and_a_reboot(self) -> None:
         require(len(os.sched_getaffinity(0)) > 1, "needs two cores")
         self.use(NomadCluster())
-        pinned = shell_job("exec", "pinned")
+        shared, pinned = shell_job("raw_exec", "shared"), shell_job("exec", "pinned")
         pinned["TaskGroups"][0]["Tasks"][0]["Resources"] = {"Cores": 1, "MemoryMB": 64}
-        self.start_jobs([shell_job("raw_exec", "shared"), pinned])
+        self.start_jobs([shared, pinned])
         self.migrate("node")
         self.start_drover()
 
@@ -236,6 +239,13 @@ class AdoptedTasks(MovingNode):
         self.api.delete("/v1/job/exec-pinned")
         wait_for("the freed core", lambda: reserved < cpus("raw_exec-shared"))
 
+        shared["TaskGroups"][0]["Tasks"][0]["Services"] = [{"Name": "shared", "Checks": [
+            {"Name": "script", "Type": "script", "Command": "/bin/busybox", "Args": ["touch", "local/checked"],
+             "Interval": 10**9, "Timeout": 30 * 10**9}]}]
+        checked = self.path("raw_exec-shared", "local/checked")
+        self.api.run_job(shared)
+        wait_for("the script check", checked.exists)
+
         # logmon stays, and stands for a process of the next boot that has the same PID and start time.
         self.node.kill9()
         [stranger] = self.helpers("raw_exec-shared", "logmon")
@@ -243,6 +253,10 @@ class AdoptedTasks(MovingNode):
         boot_id = Path(self.node.dir, "boot_id")
         boot_id.write_text(f"{uuid.uuid4()}\n")
         self.node.env["DROVER_BOOT_ID_FILE"] = str(boot_id)
+        self.node.env["DROVER_FAILPOINT"] = "hook/adoption:2"
+        self.node.start_drover()
+        wait_for("a crash during the cleanup", self.node.process.poll)
+        del self.node.env["DROVER_FAILPOINT"]
         self.node.start_drover()
         self.before["raw_exec-shared"].remove(stranger)
         self.assert_replaced("raw_exec-shared", None)
