@@ -8,6 +8,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "drivers/container/container_spec.h"
+#include "drivers/docker/docker_adopted.h"
 #include "drivers/docker/docker_driver.h"
 
 namespace drover::drivers {
@@ -149,6 +150,8 @@ int64_t DockerDriver::chores(Core& core) {
 // Nomad removes unknown containers that have its allocation label. Ours need that label for log shippers.
 void DockerDriver::warn_of_nomad(Core& core) {
     core.nomad_check_at = mono_now() + kNomadCheckNs;
+    for (const std::string& entry : list_dir(core.root + "/tasks").value_or(std::vector<std::string>()))
+        if (load_adopted(core.root + "/tasks/" + entry)) migrated_ = true;  // it may not be recovered yet
     if (migrated_) return;
     const auto containers = core.engine->list({kAllocLabel});
     if (!containers) return;

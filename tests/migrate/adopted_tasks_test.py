@@ -19,6 +19,7 @@ from drover import BUILD, job, stat_fields, task, wait_for  # noqa: E402
 from moving_node import BRIDGE, MovingNode  # noqa: E402
 from nomad_cluster import NomadCluster  # noqa: E402
 from require import require, require_program  # noqa: E402
+from scenario import NO_CONSUL  # noqa: E402
 
 DRIVERS = ("raw_exec", "exec", "docker", "script")
 SCRIPT_STATE = "/var/lib/drover-plugins/script"
@@ -208,7 +209,8 @@ class AdoptedTasks(MovingNode):
             self.echo(name, "0")
             self.restart(name)
             self.assert_replaced(name, 3)
-            self.assertTrue(self.output(name) == ["hup", *map(str, range(20001)), "own"], f"{name} has lost output")
+            lines = self.output(name)
+            self.assertTrue(lines == ["hup", *map(str, range(20001)), "own"], (name, len(lines), lines[-3:]))
         network = self.run_inside("exec-bridge", "/bin/busybox readlink /proc/self/ns/net").stdout
         self.assertEqual(self.node.cli("alloc", "exec", self.alloc_id("exec-bridge"), "/bin/busybox", "cat",
                                        stdin="input").stdout, "input")
@@ -225,6 +227,7 @@ class AdoptedTasks(MovingNode):
         shared, pinned = shell_job("raw_exec", "shared"), shell_job("exec", "pinned")
         pinned["TaskGroups"][0]["Tasks"][0]["Resources"] = {"Cores": 1, "MemoryMB": 64}
         self.start_jobs([shared, pinned])
+        self.node.replace_config(NO_CONSUL, "")  # script checks then use the built-in catalog
         self.migrate("node")
         self.start_drover()
 
