@@ -26,7 +26,10 @@ options = {{
 }}
 cni_path          = "/usr/lib/cni"
 network_interface = "eth0"
-chroot_env {{ "/bin/busybox" = "/bin/busybox" }}
+chroot_env {{
+  "/bin/busybox" = "/bin/busybox"
+  "/etc/passwd"  = "/etc/passwd"
+}}
 """
 
 
@@ -87,7 +90,7 @@ class NomadCluster(contextlib.ExitStack):
     """Entering it starts the cluster. Leaving it removes everything that either program started.
 
     `config` is added to every agent's file, and `client_config` to its client block. The root file system of an exec
-    task has only /bin/busybox.
+    task has only /bin/busybox and /etc/passwd.
     """
 
     def __init__(self, servers: int = 1, clients: int = 1, *, acl: bool = False, tls: bool = False,
