@@ -33,7 +33,8 @@ struct ConvertedAlloc {
 
 Result<ConvertedAlloc> convert_alloc(const NodeContext& node, const NomadAlloc& from);
 
-// Records what Nomad left for a task, and replaces the handle of a built-in driver. `out` is otherwise complete.
+// Records what Nomad left for a task, and replaces the handle of a built-in driver. `out` is otherwise
+// complete.
 Status convert_processes(const NodeContext& node, const NomadAlloc& alloc, const model::Task& task,
                          client::TaskRecord& out);
 

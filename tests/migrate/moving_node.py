@@ -16,7 +16,7 @@ def script(name: str, text: str = ":", driver: str = "raw_exec", **more: Any) ->
     """Returns a task that runs `text`, and then waits until its local directory has the file `exit`."""
     body = (f": task-{name}; trap exit TERM INT; cd $NOMAD_TASK_DIR; {text}; echo started >> starts; "
             "until [ -e exit ]; do /bin/busybox usleep 200000; done")
-    return task(name, driver, "/bin/busybox", ["sh", "-c", body], **{"Resources": {"CPU": 1, "MemoryMB": 64}, **more})
+    return task(name, driver, "/bin/busybox", ["sh", "-c", body], **{"Resources": {"CPU": 2, "MemoryMB": 64}, **more})
 
 
 class MovingNode(unittest.TestCase):
