@@ -11,7 +11,7 @@ import sys
 
 from first_light import Agent, cpu_seconds, job, median, task, wait_for
 
-ROUNDS, JOBS = 5, 10
+ROUNDS, JOBS = 9, 10
 
 
 def network(mode: str) -> list[dict[str, object]]:
