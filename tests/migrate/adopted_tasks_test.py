@@ -28,14 +28,15 @@ RESTART = {"Attempts": 5, "Delay": 10**7, "Interval": 10**12, "Mode": "fail"}
 SHELL = ("cd $NOMAD_TASK_DIR; trap 'exit 3' INT TERM; trap 'echo hup' HUP; /bin/busybox sleep 3600 & "
          "[ -p commands ] || /bin/busybox mkfifo commands; exec 3<>commands; echo started >> starts; "
          'while :; do read -t 1 line <&3 && eval "$line"; done')
-IDENTITY = ("/bin/busybox grep -E '^(Uid|Gid|Cap|NoNewPrivs)' /proc/self/status; /bin/busybox ls /; "
+IDENTITY = ("/bin/busybox grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs)' /proc/self/status; /bin/busybox ls /; "
             "/bin/busybox grep -v ^0: /proc/self/cgroup; echo $NOMAD_ALLOC_ID; "
             "for n in ipc mnt net pid; do /bin/busybox readlink /proc/self/ns/$n; done")
 
 
 def shell_job(driver: str, case: str, user: str = "", **group: Any) -> Any:
     name = f"{driver}-{case}"
-    one = task(name, driver, "/bin/busybox", ["sh", "-c", SHELL], Resources={"CPU": 1, "MemoryMB": 64}, User=user)
+    one = task(name, driver, "/bin/busybox", ["sh", "-c", SHELL], Resources={"CPU": 1, "MemoryMB": 64}, User=user,
+               KillTimeout=10**9 if case == "bridge" else 30 * 10**9)  # that one ignores its signal
     if driver == "docker":
         one["Config"] |= {"image": IMAGE, "network_mode": "none"}
     if driver == "script":
@@ -65,6 +66,8 @@ def kill(pids: set[int]) -> None:
 
 
 class AdoptedTasks(MovingNode):
+    maxDiff = None
+
     def pids(self, name: str) -> set[int]:
         return processes_with("environ", f"NOMAD_TASK_NAME={name}\0")
 
@@ -93,7 +96,8 @@ class AdoptedTasks(MovingNode):
             f"/v1/client/allocation/{self.alloc_id(name)}/stats")["ResourceUsage"]["MemoryStats"]["Usage"])
 
     def run_inside(self, name: str, text: str) -> Any:
-        return self.node.cli("alloc", "exec", "-i=false", self.alloc_id(name), "/bin/busybox", "sh", "-c", text, ok=False)
+        return self.node.cli("alloc", "exec", "-i=false", self.alloc_id(name),
+                             "/bin/busybox", "sh", "-c", text, ok=False)
 
     def assert_replaced(self, name: str, exit_code: int | None) -> None:
         self.wait_starts(name, 2)
@@ -131,8 +135,9 @@ class AdoptedTasks(MovingNode):
             }}""")
         cluster.clients[0].env["DROVER_CGROUP_PARENT"] = cluster.clients[0].cgroup
         self.use(cluster)
+        os.chmod(self.node.data_dir, 0o755)  # for the raw_exec task with a user
         self.start_jobs([shell_job(driver, case) for driver in DRIVERS for case in ("kept", "early", "orphan")] + [
-            shell_job("exec", "root", "root", Networks=BRIDGE), shell_job("raw_exec", "user", "nobody")])
+            shell_job("exec", "bridge", Networks=BRIDGE), shell_job("raw_exec", "user", "nobody")])
         self.assert_refused(f'set state_dir = "{SCRIPT_STATE}"', "node")
         self.node.replace_config(SCRIPT_PLUGIN, f'{SCRIPT_PLUGIN[:-1]}\nconfig {{ state_dir = "{SCRIPT_STATE}" }}\n}}')
         for driver in DRIVERS:
@@ -157,7 +162,7 @@ class AdoptedTasks(MovingNode):
         self.assertNotIn("Nomad uses this Docker daemon", self.node.log())
 
     def check_exec(self) -> None:
-        for name in ("raw_exec-kept", "raw_exec-user", "exec-kept", "exec-root", "docker-kept"):
+        for name in ("raw_exec-kept", "raw_exec-user", "exec-kept", "exec-bridge", "docker-kept"):
             self.wait_recovered(name)
             self.send(name, f"({IDENTITY}) > new; /bin/busybox mv new identity")
             expected = wait_for("the task's identity", self.path(name, "local/identity").read_text)
@@ -199,22 +204,27 @@ class AdoptedTasks(MovingNode):
         for name in names:
             wait_for(f"the signal in {name}", lambda: self.output(name) == ["hup"])
             self.assertTrue(all(map(runs, self.before[name])), name)
+            self.send(name, "trap '/bin/busybox seq 20000; exit 3' INT TERM")
+            self.echo(name, "0")
             self.restart(name)
             self.assert_replaced(name, 3)
-        network = self.run_inside("exec-root", "/bin/busybox readlink /proc/self/ns/net").stdout
-        self.send("exec-root", "trap '' INT TERM")
-        self.echo("exec-root", "deaf")
-        self.restart("exec-root")
-        self.assert_replaced("exec-root", 137)
-        self.echo("exec-root", "running")
-        self.assertEqual({os.readlink(f"/proc/{pid}/ns/net") for pid in self.pids("exec-root")}, {network.strip()})
+            self.assertTrue(self.output(name) == ["hup", *map(str, range(20001)), "own"], f"{name} has lost output")
+        network = self.run_inside("exec-bridge", "/bin/busybox readlink /proc/self/ns/net").stdout
+        self.assertEqual(self.node.cli("alloc", "exec", self.alloc_id("exec-bridge"), "/bin/busybox", "cat",
+                                       stdin="input").stdout, "input")
+        self.send("exec-bridge", "trap '' INT TERM")
+        self.echo("exec-bridge", "deaf")
+        self.restart("exec-bridge")
+        self.assert_replaced("exec-bridge", 137)
+        self.echo("exec-bridge", "running")
+        self.assertEqual({os.readlink(f"/proc/{pid}/ns/net") for pid in self.pids("exec-bridge")}, {network.strip()})
 
-    def test_reserved_cores_and_a_reboot(self) -> None:
+    def test_reserved_cores_a_script_check_and_a_reboot(self) -> None:
         require(len(os.sched_getaffinity(0)) > 1, "needs two cores")
         self.use(NomadCluster())
-        pinned = shell_job("exec", "pinned")
+        shared, pinned = shell_job("raw_exec", "shared"), shell_job("exec", "pinned")
         pinned["TaskGroups"][0]["Tasks"][0]["Resources"] = {"Cores": 1, "MemoryMB": 64}
-        self.start_jobs([shell_job("raw_exec", "shared"), pinned])
+        self.start_jobs([shared, pinned])
         self.migrate("node")
         self.start_drover()
 
@@ -229,6 +239,13 @@ class AdoptedTasks(MovingNode):
         self.api.delete("/v1/job/exec-pinned")
         wait_for("the freed core", lambda: reserved < cpus("raw_exec-shared"))
 
+        shared["TaskGroups"][0]["Tasks"][0]["Services"] = [{"Name": "shared", "Checks": [
+            {"Name": "script", "Type": "script", "Command": "/bin/busybox", "Args": ["touch", "local/checked"],
+             "Interval": 10**9, "Timeout": 30 * 10**9}]}]
+        checked = self.path("raw_exec-shared", "local/checked")
+        self.api.run_job(shared)
+        wait_for("the script check", checked.exists)
+
         # logmon stays, and stands for a process of the next boot that has the same PID and start time.
         self.node.kill9()
         [stranger] = self.helpers("raw_exec-shared", "logmon")
@@ -236,16 +253,42 @@ class AdoptedTasks(MovingNode):
         boot_id = Path(self.node.dir, "boot_id")
         boot_id.write_text(f"{uuid.uuid4()}\n")
         self.node.env["DROVER_BOOT_ID_FILE"] = str(boot_id)
+        self.node.env["DROVER_FAILPOINT"] = "hook/adoption:2"
+        self.node.start_drover()
+        wait_for("a crash during the cleanup", self.node.process.poll)
+        del self.node.env["DROVER_FAILPOINT"]
         self.node.start_drover()
         self.before["raw_exec-shared"].remove(stranger)
         self.assert_replaced("raw_exec-shared", None)
         self.assertTrue(runs(stranger))
 
+    def test_going_back_after_lost_processes(self) -> None:
+        self.use(NomadCluster(drivers="raw_exec"))
+        self.start_jobs([shell_job("raw_exec", kind) for kind in ("executor", "logmon")])
+        self.migrate("node")
+        self.start_drover()
+        for kind in ("executor", "logmon"):
+            self.wait_recovered(f"raw_exec-{kind}")
+            kill(self.helpers(f"raw_exec-{kind}", kind))
+        self.echo("raw_exec-logmon", "drover")
+        self.node.stop()
+        self.migrate("back")
+        self.assertEqual(self.pids("raw_exec-executor"), set())
+        self.send("raw_exec-logmon", "echo between")
+        self.cluster.stop_servers()
+        self.api.start_nomad()
+        self.cluster.wait_for_servers()
+        self.node.start_nomad()
+        self.wait_starts("raw_exec-executor", 2)
+        self.echo("raw_exec-logmon", "nomad")
+        self.assertEqual(self.output("raw_exec-logmon"), ["drover", "between", "nomad"])
+        self.assertEqual(self.starts("raw_exec-logmon"), 1)
+
     def test_java(self) -> None:
         home = Path(require_program("java")).resolve().parents[1]
         linked = subprocess.check_output(["ldd", home / "bin/java", home / "lib/server/libjvm.so"], text=True)
         paths = {str(Path(path).resolve()): path for path in re.findall(r"\s(/lib\S+) \(", linked)}
-        paths |= {path: path for path in (f"{home}/bin", f"{home}/conf", f"{home}/lib", *glob.glob("/etc/java-*"))}
+        paths |= {path: path for path in (f"{home}/bin", f"{home}/conf", f"{home}/lib", "/etc")}
         cluster = NomadCluster(drivers="java")
         chroot = "chroot_env {\n" + "".join(f'"{source}" = "{target}"\n' for source, target in paths.items()) + "}"
         cluster.clients[0].replace_config('chroot_env { "/bin/busybox" = "/bin/busybox" }', chroot)
@@ -265,6 +308,9 @@ class AdoptedTasks(MovingNode):
         self.assertEqual(self.exit_codes("jvm"), [143])
         wait_for("the new registry", lambda: socket.create_connection(("127.0.0.1", 1099))).close()
         self.assertFalse(runs(pid))
+        [pid] = self.pids("jvm")
+        mounts = Path(f"/proc/{pid}/mounts").read_text().splitlines()
+        self.assertLess(len(mounts), 100, "expected a mount per top-level directory of the chroot, not per file")
 
 
 if __name__ == "__main__":

@@ -70,6 +70,7 @@ class NodeSafety(MovingNode):
         self.wait_starts("stopping", 1)
         self.api.delete("/v1/job/stopping")
         wait_for("the stop", lambda: "Killing" in str(self.api.allocs("stopping")))
+        wait_for("the template", lambda: "Missing" in str(self.api.allocs("starting")))
         self.node.kill9()
         for name in ("starting", "stopping"):
             self.assert_refused(f'(?s)job "{name}": task "{name}": it is {name}.*drain the node', "node")
@@ -89,7 +90,7 @@ class NodeSafety(MovingNode):
             self.nomad_db.write_bytes(content)
             self.assert_refused(f"(?s)state.db: .*{message}.*drain the node", "node")
         self.nomad_db.write_bytes(bytes(128) + db[128:])  # a torn header page leaves the other one
-        self.assert_refused("it is starting", "node")
+        self.assert_refused("CNI result", "node")
         self.assertFalse(Path(self.node.drover_dir).exists())
 
         self.state.mkdir(parents=True)
@@ -149,8 +150,10 @@ class NodeSafety(MovingNode):
         for name in ("watched", "batch", *restarted):
             self.wait_starts(name, 1)
         watched = pids_of("watched")
-        self.move_server()
         self.node.stop()
+        self.api.run_job(job("late", [script("late", driver="exec")], Networks=BRIDGE))  # only the servers know it
+        self.alloc_id("late")
+        self.move_server()
         nomad_files = {path: path.read_bytes() for path in self.nomad_db.parent.iterdir() if path.is_file()}
         for step in range(1, 7):
             self.assertTrue(self.is_killed_at(step, "node"))
@@ -161,6 +164,7 @@ class NodeSafety(MovingNode):
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         for name in restarted:
             self.restart(name)
+        self.wait_starts("late", 1)
         self.assertIn("already moved", self.migrate("node").stdout)
         self.path("batch", "local/exit").touch()
         self.api.wait_status("batch", "complete")
@@ -177,6 +181,9 @@ class NodeSafety(MovingNode):
         self.assertEqual(self.node_status(), "waiting")
         self.assertEqual([pids_of(name) for name in ("watched", *restarted)], [watched, set(), set(), set()])
         self.assertEqual(self.node.find_processes("drover-(driver|device|logd|shim)"), [])
+        self.assertEqual(pids_of("late"), set())
+        leases = "".join(path.read_text() for path in Path("/run/cni/nomad").iterdir())
+        self.assertEqual([self.alloc_id(name) in leases for name in ("plain", "late")], [True, False])
         self.assertEqual(self.node.cgroups(), [])
         self.assertEqual(sorted(os.listdir(self.state)), ["lock", "migration.json"])
         self.assertEqual({path: path.read_bytes() for path in nomad_files}, nomad_files)
@@ -189,6 +196,7 @@ class NodeSafety(MovingNode):
         self.node.start_nomad()
         for name in restarted:
             self.wait_starts(name, 3)
+        self.wait_starts("late", 2)
         self.api.wait_status("batch", "complete")
         self.assertEqual((self.starts("batch"), pids_of("watched")), (1, watched))
 
