@@ -62,6 +62,7 @@ job "{name}" {{
       vault {{ role = "nomad-workloads" }}
       template {{
         destination = "local/index.html"
+        splay       = "1ms"
         data        = <<END
 {{{{ with secret "kv/page" }}}}{{{{ .Data.text }}}}{{{{ end }}}}
 {{{{ with nomadVar "nomad/jobs" }}}}{{{{ .text }}}}{{{{ end }}}}
