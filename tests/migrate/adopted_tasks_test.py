@@ -142,7 +142,8 @@ class AdoptedTasks(MovingNode):
         self.assert_refused(f'set state_dir = "{SCRIPT_STATE}"', "node")
         self.node.replace_config(SCRIPT_PLUGIN, f'{SCRIPT_PLUGIN[:-1]}\nconfig {{ state_dir = "{SCRIPT_STATE}" }}\n}}')
         for driver in DRIVERS:
-            self.send(f"{driver}-early", "echo last; exit 42")
+            self.echo(f"{driver}-early", "last")
+            self.send(f"{driver}-early", "exit 42")
         kill(self.helpers("raw_exec-orphan", "executor"))
         self.migrate("node")
         self.start_drover()
@@ -205,8 +206,12 @@ class AdoptedTasks(MovingNode):
         for name in names:
             wait_for(f"the signal in {name}", lambda: self.output(name) == ["hup"])
             self.assertTrue(all(map(runs, self.before[name])), name)
-            self.send(name, "trap '/bin/busybox seq 20000; exit 3' INT TERM")
-            self.echo(name, "0")
+            if name == "docker-kept":  # Nomad's docker_logger can miss output at the exit, also without drover
+                self.send(name, "/bin/busybox seq 0 19999")
+                self.echo(name, "20000")
+            else:
+                self.send(name, "trap '/bin/busybox seq 20000; exit 3' INT TERM")
+                self.echo(name, "0")
             self.restart(name)
             self.assert_replaced(name, 3)
             lines = self.output(name)
