@@ -298,8 +298,8 @@ class AdoptedTasks(MovingNode):
         paths = {str(Path(path).resolve()): path for path in re.findall(r"\s(/lib\S+) \(", linked)}
         paths |= {path: path for path in (f"{home}/bin", f"{home}/conf", f"{home}/lib", "/etc")}
         cluster = NomadCluster(drivers="java")
-        chroot = "chroot_env {\n" + "".join(f'"{source}" = "{target}"\n' for source, target in paths.items()) + "}"
-        cluster.clients[0].replace_config('chroot_env { "/bin/busybox" = "/bin/busybox" }', chroot)
+        chroot = "chroot_env {\n" + "".join(f'"{source}" = "{target}"\n' for source, target in paths.items())
+        cluster.clients[0].replace_config("chroot_env {", chroot)
         self.use(cluster)
         self.api.run_job(job("jvm", [task("jvm", "java", KillSignal="SIGTERM", Resources={"CPU": 100, "MemoryMB": 256},
                                           Config={"class": "sun.rmi.registry.RegistryImpl", "args": ["1099"]})]))
