@@ -36,7 +36,7 @@ IDENTITY = ("/bin/busybox grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs)' /proc/self/
 
 def shell_job(driver: str, case: str, user: str = "", **group: Any) -> Any:
     name = f"{driver}-{case}"
-    one = task(name, driver, "/bin/busybox", ["sh", "-c", SHELL], Resources={"CPU": 1, "MemoryMB": 64}, User=user,
+    one = task(name, driver, "/bin/busybox", ["sh", "-c", SHELL], Resources={"CPU": 10, "MemoryMB": 64}, User=user,
                KillTimeout=10**9 if case == "bridge" else 30 * 10**9)  # that one ignores its signal
     if driver == "docker":
         one["Config"] |= {"image": IMAGE, "network_mode": "none"}
