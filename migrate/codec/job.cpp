@@ -6,6 +6,7 @@
 
 #include "model/canonicalize.h"
 #include "model/connect.h"
+#include "model/status.h"
 #include "model/validate.h"
 #include "proto/model/job.pb.h"
 
@@ -69,7 +70,21 @@ void normalize_connect(model::Service& service) {
             });
 }
 
+// Nomad 1.9 gives every group an empty consul block, which in drover would give each task a Consul token.
+// Removes it unless Nomad gave them all one too.
+void remove_implied_consul(model::TaskGroup& group) {
+    const auto& consul = group.consul();
+    const auto has_token = [](const model::Task& task) {
+        return std::ranges::any_of(task.identities(),
+                                   [](const auto& one) { return one.name() == "consul_default"; });
+    };
+    if ((consul.cluster().empty() || consul.cluster() == "default") && consul.namespace_().empty() &&
+        consul.partition().empty() && !std::ranges::all_of(group.tasks(), has_token))
+        group.clear_consul();
+}
+
 void normalize_group(model::TaskGroup& group) {
+    remove_implied_consul(group);
     remove_implied_constraints(group);
     for (auto& service : *group.mutable_services())
         if (service.has_connect()) normalize_connect(service);
@@ -81,12 +96,21 @@ void normalize_group(model::TaskGroup& group) {
     }
 }
 
+// Removes the all-zero blocks that Nomad 1.9 stores in system and sysbatch jobs.
+void remove_zero_policies(model::Job& job) {
+    if (job.update().stagger() == 0 && job.update().max_parallel() == 0) job.clear_update();
+    for (auto& group : *job.mutable_task_groups())
+        if (group.reschedule_policy().attempts() == 0 && !group.reschedule_policy().unlimited())
+            group.clear_reschedule_policy();
+}
+
 }  // namespace
 
 Status normalize_job(model::Job& job) {
     DROVER_CHECK(model::check_size(job).context(fmt::format("job {:?}", job.id())));
     DROVER_CHECK(decompress_payload(job));
     for (auto& group : *job.mutable_task_groups()) normalize_group(group);
+    if (model::runs_on_every_node(job.type())) remove_zero_policies(job);
     model::canonicalize(job);
     return {};
 }

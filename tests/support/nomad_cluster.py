@@ -26,11 +26,14 @@ options = {{
 }}
 cni_path          = "/usr/lib/cni"
 network_interface = "eth0"
-chroot_env {{ "/bin/busybox" = "/bin/busybox" }}
+chroot_env {{
+  "/bin/busybox" = "/bin/busybox"
+  "/etc/passwd"  = "/etc/passwd"
+}}
 """
 
 
-class Member(TokenAgent):  # type: ignore[misc]
+class Member(TokenAgent):
     """An agent that runs Nomad or drover, with the same ports and configuration file. `cli` uses the same program."""
 
     def __init__(self, nomad: str, name: str, **options: Any) -> None:
@@ -87,7 +90,7 @@ class NomadCluster(contextlib.ExitStack):
     """Entering it starts the cluster. Leaving it removes everything that either program started.
 
     `config` is added to every agent's file, and `client_config` to its client block. The root file system of an exec
-    task has only /bin/busybox.
+    task has only /bin/busybox and /etc/passwd.
     """
 
     def __init__(self, servers: int = 1, clients: int = 1, *, acl: bool = False, tls: bool = False,
@@ -154,9 +157,10 @@ class NomadCluster(contextlib.ExitStack):
     def _clients_ready(self) -> bool:
         for client in self.clients:
             client.check_alive()
-        return len(self.clients) == sum(
+        ready: int = sum(
             node["Status"] == "ready" and all(Member.driver_healthy(node, name) for name in self._drivers)
             for node in self.api.get("/v1/nodes"))
+        return ready == len(self.clients)
 
     def wait_for_servers(self) -> None:
         """Waits until every server has a leader and the signing keys."""
