@@ -122,7 +122,7 @@ class DockerDriver final : public sdk::Driver {
     int64_t info_until_ = 0, refused_until_ = 0;
     bool was_healthy_ = false;
     std::atomic<bool> migrated_ = false;  // a task was adopted, so Nomad's containers are expected
-    std::atomic<bool> can_run_ = false;  // the daemon has shown that since it was last away
+    std::atomic<bool> can_run_ = false;   // the daemon has shown that since it was last away
     std::map<std::string, TaskPtr> tasks_;
     std::set<std::string> starting_;  // ids that are not in tasks_ yet; a pull may take long
     std::condition_variable start_over_;

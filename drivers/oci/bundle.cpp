@@ -124,14 +124,15 @@ json linux_part(const Bundle& bundle) {
                          {"minor", device.minor},
                          {"access", device.access}});
     }
-    json out = {{"namespaces", namespaces(bundle)},
-                {"devices", std::move(devices)},
-                {"resources", resources(bundle.visible_limits, std::move(rules))},
-                {"rootfsPropagation", bundle.root_propagation},
-                {"maskedPaths",
-                 {"/proc/acpi", "/proc/asound", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/timer_list",
-                  "/proc/timer_stats", "/proc/sched_debug", "/proc/scsi", "/sys/firmware"}},
-                {"readonlyPaths", {"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"}}};
+    json out = {
+        {"namespaces", namespaces(bundle)},
+        {"devices", std::move(devices)},
+        {"resources", resources(bundle.visible_limits, std::move(rules))},
+        {"rootfsPropagation", bundle.root_propagation},
+        {"maskedPaths",
+         {"/proc/acpi", "/proc/asound", "/proc/kcore", "/proc/keys", "/proc/latency_stats",
+          "/proc/timer_list", "/proc/timer_stats", "/proc/sched_debug", "/proc/scsi", "/sys/firmware"}},
+        {"readonlyPaths", {"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"}}};
     if (bundle.privileged) out["maskedPaths"] = out["readonlyPaths"] = json::array();
     if (!bundle.sysctls.empty()) out["sysctl"] = bundle.sysctls;
     for (const std::string& path : bundle.masked_paths) out["maskedPaths"].push_back(path);

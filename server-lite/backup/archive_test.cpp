@@ -6,8 +6,8 @@
 #include <archive_entry.h>
 #include <gtest/gtest.h>
 #include <sys/mman.h>
-#include <zlib.h>
 #include <unistd.h>
+#include <zlib.h>
 
 #include "base/fd.h"
 #include "base/files.h"

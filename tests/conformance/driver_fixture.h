@@ -95,8 +95,7 @@ class DriverTest : public ::testing::TestWithParam<DriverCase> {
             ASSERT_OK(make_dirs(alloc_ + sub, 0755));
             ASSERT_EQ(::chmod((alloc_ + sub).c_str(), 0777), 0);
         }
-        if (GetParam().task.contains("load"))
-            ASSERT_OK(write_test_image(alloc_ + "/web/local/image.tar"));
+        if (GetParam().task.contains("load")) ASSERT_OK(write_test_image(alloc_ + "/web/local/image.tar"));
         // As the agent has it: what is mounted for the task is closed to all others.
         if (GetParam().isolated) ASSERT_EQ(::chmod(alloc_.c_str(), 0700), 0);
         launch();

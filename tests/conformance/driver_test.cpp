@@ -58,7 +58,7 @@ TEST_P(ProtocolTest, RefusesABadConfigNamingThePlace) {
     static const std::map<std::string, std::pair<const char*, const char*>> kKeys = {
         {"mock_driver", {"healthy", "a boolean"}}, {"raw_exec", {"enabled", "a boolean"}},
         {"exec", {"no_pivot_root", "a boolean"}},  {"java", {"no_pivot_root", "a boolean"}},
-        {"qemu", {"image_paths", "a list"}},    {"docker", {"allow_privileged", "a boolean"}},
+        {"qemu", {"image_paths", "a list"}},       {"docker", {"allow_privileged", "a boolean"}},
         {"oci", {"allow_privileged", "a boolean"}}};
     auto [key, expected] = kKeys.at(GetParam().name);
     Status set = plugin_->set_config(sdk::msgpack_encode(Value::Map{{key, 7}}), std::nullopt);
