@@ -9,7 +9,7 @@ from pathlib import Path
 import cgroups
 import linux
 
-TEMPORARY_FILES = ("/tmp/*", "/var/tmp/*", "/dev/shm/*", "/run/drover*/*")
+TEMPORARY_FILES = ("/tmp/*", "/var/tmp/*", "/dev/shm/*", "/run/drover*/*", "/run/drover-net/*/veth*")
 NOT_LEAKS = (
     r"file /tmp/hsperfdata_",  # the JVM keeps one such directory per user
     r"file /run/drover-net/\d+$",  # describes the bridges, which outlive their allocations
