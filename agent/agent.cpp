@@ -269,7 +269,7 @@ Status ClientAgent::Impl::start_host() {
     host.plugin_dir = plugin_dir_or_default(options_.config->plugin_dir());
     host.blocks = options_.plugins;
     host.driver_allowlist = list_option(client_, "driver.allowlist");
-    host.driver_denylist = list_option(client_, "driver.denylist");
+    host.driver_denylist = denied_drivers(client_);
     host.cgroup_parent = client_.cgroup_parent();
     host.topology = std::shared_ptr<const model::NodeTopology>(
         options_.node, &options_.node->node_resources().processors().topology());

@@ -54,7 +54,6 @@ Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& laye
     unenforced = protection_problems(config, switches);
     jobspec::normalize_list_options(*config.mutable_client());
     jobspec::complete_plugin_blocks(config);
-    if (flags.dev) jobspec::inherit_docker_config(config);  // see dev_docker.h
     if (config.name().empty()) {
         char host[256] = "";
         ::gethostname(host, sizeof host - 1);

@@ -6,6 +6,7 @@
 
 #include <filesystem>
 
+#include "agent/common/client_config.h"
 #include "base/fd.h"
 #include "base/sys/unix_socket.h"
 #include "model/image_tasks.h"
@@ -37,6 +38,7 @@ std::string use_oci_without_daemon(agentconfig::AgentConfig& config) {
     if (config.client().has_docker_driver() || !endpoint.starts_with(kScheme) ||
         !nobody_listens(endpoint.substr(kScheme.size())))
         return "";
+    if (std::ranges::count(agent::denied_drivers(config.client()), model::kOciDriver) > 0) return "";
     config.mutable_client()->set_docker_driver(model::kOciDriver);
     return fmt::format("No Docker daemon at {}: the oci plugin runs tasks with driver = \"docker\"",
                        endpoint);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Helpers for the `client` configuration block: its free-form options and its directories.
 #pragma once
+#include <algorithm>
 #include "base/files.h"
 #include "base/strings.h"
 #include "oneshot/plugins.h"
@@ -15,6 +16,15 @@ inline std::vector<std::string> list_option(const agentconfig::Client& client, c
     if (found != client.options().end() && !found->second.empty())
         for (const auto& name : split(found->second, ',')) names.emplace_back(trim(name));
     return names;
+}
+
+// Returns driver.denylist. Denying docker also denies oci, unless the configuration asks for oci.
+inline std::vector<std::string> denied_drivers(const agentconfig::Client& client) {
+    auto denied = list_option(client, "driver.denylist");
+    if (std::ranges::count(denied, "docker") > 0 && client.docker_driver() != "oci" &&
+        std::ranges::count(list_option(client, "driver.allowlist"), "oci") == 0)
+        denied.emplace_back("oci");
+    return denied;
 }
 
 inline void complete_directories(agentconfig::Client& client, const std::string& data_dir) {

@@ -92,7 +92,7 @@ Result<PluginProbe> probe_plugins(const Host& host) {
     agent::PluginHostOptions options;
     options.bundled_plugin_dir = agent::bundled_plugin_dir_of_this_binary();
     options.driver_allowlist = agent::list_option(config.client(), "driver.allowlist");
-    options.driver_denylist = agent::list_option(config.client(), "driver.denylist");
+    options.driver_denylist = agent::denied_drivers(config.client());
     const auto blocks = plugin_blocks(config, host.config_files);
     auto plugin_dir = config.plugin_dir().empty() ? config.data_dir() + "/plugins" : config.plugin_dir();
     if (::access(plugin_dir.c_str(), R_OK) != 0) {

@@ -49,11 +49,8 @@ agentconfig::AgentConfig dev_agent_config();
 Status validate_agent_config(const agentconfig::AgentConfig& config, bool dev);
 
 // Copies `client.chroot_env` and the options of driver_options.h into the drivers' plugin blocks, unless
-// these set the same keys.
+// these set the same keys. The docker plugin's settings likewise become the oci plugin's defaults.
 void complete_plugin_blocks(agentconfig::AgentConfig& config);
-// Makes the docker plugin's settings the defaults of the oci plugin, so that docker tasks keep their
-// credentials and restrictions there. complete_plugin_blocks() calls it if client.docker_driver is "oci".
-void inherit_docker_config(agentconfig::AgentConfig& config);
 
 // Returns the unsupported keys of a merged configuration that differ from their defaults, for a warning.
 std::vector<std::string> idle_keys(const agentconfig::AgentConfig& config, bool dev);

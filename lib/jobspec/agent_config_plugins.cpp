@@ -47,6 +47,19 @@ model::Value driver_option_value(DriverOption::Type type, const std::string& tex
     return value;
 }
 
+// Without this, a job could evade the docker plugin's restrictions by naming the oci driver.
+void inherit_docker_config(AgentConfig& config) {
+    if (std::ranges::none_of(config.plugin(),
+                             [](const auto& block) { return configures(block.name(), "docker"); }))
+        return;
+    const Fields docker = config_of("docker", config);
+    for (const char* key : {"allow_caps", "allow_privileged", "allow_runtimes", "allowed_modes", "auth",
+                            "disable_log_collection", "gc", "image_pull_timeout", "oom_score_adj",
+                            "pids_limit", "pull_activity_timeout", "volumes"})
+        if (const auto found = docker.find(key); found != docker.end())
+            config_of("oci", config).insert({key, found->second});
+}
+
 }  // namespace
 
 void complete_plugin_blocks(AgentConfig& config) {
@@ -64,19 +77,7 @@ void complete_plugin_blocks(AgentConfig& config) {
         if (option.block) fields = block_in(*fields, option.block);
         if (fields) fields->insert({option.key, driver_option_value(option.type, found->second)});
     }
-    if (client.docker_driver() == "oci") inherit_docker_config(config);
-}
-
-void inherit_docker_config(AgentConfig& config) {
-    if (std::ranges::none_of(config.plugin(),
-                             [](const auto& block) { return configures(block.name(), "docker"); }))
-        return;
-    const Fields docker = config_of("docker", config);
-    for (const char* key : {"allow_caps", "allow_privileged", "allow_runtimes", "allowed_modes", "auth",
-                            "disable_log_collection", "gc", "image_pull_timeout", "oom_score_adj",
-                            "pids_limit", "pull_activity_timeout", "volumes"})
-        if (const auto found = docker.find(key); found != docker.end())
-            config_of("oci", config).insert({key, found->second});
+    inherit_docker_config(config);
 }
 
 }  // namespace drover::jobspec

@@ -123,5 +123,23 @@ class WithoutDocker(unittest.TestCase):
         self.assertIn('docker_driver: expected "docker" or "oci", found "runc"', done.stdout + done.stderr)
 
 
+class DockerRestrictions(unittest.TestCase):
+    """A configuration that predates the oci driver restricts it too."""
+
+    def test_denylist(self) -> None:
+        deny = 'client { options = { "driver.denylist" = "docker" } }\n'
+        for extra, dev, expected in [("", False, "driver.denylist"), ("", True, "driver.denylist"),
+                                     ('client { docker_driver = "oci" }', False, "'healthy'")]:
+            with self.subTest(extra=extra, dev=dev), Agent(deny + extra, dev=dev) as agent:
+                wait_for(expected, lambda: any(plugin["File"].endswith("-oci") and expected in str(plugin)
+                                               for plugin in agent.get("/v1/plugins")["Plugins"]))
+
+    def test_plugin_block(self) -> None:
+        with Agent('plugin "docker" {\n config { allow_caps = ["kill"] }\n}') as agent:
+            greedy = task(driver="oci", Config={"image": "127.0.0.1:1/absent:1", "cap_add": ["chown"]})
+            agent.run_job(job("greedy", [greedy], "batch", RestartPolicy={"Attempts": 0}))
+            self.assertIn("chown", str(agent.wait_status("greedy", "failed")[0]["TaskStates"]).lower())
+
+
 if __name__ == "__main__":
     unittest.main()
