@@ -61,6 +61,13 @@ void keep_service_defaults(const AgentConfig& config, const std::string& task, c
         *service.mutable_identity() = stored.identity();
 }
 
+// Without this setting Nomad adds no Consul identity to tasks, so a stored one came from the job file.
+bool configures_task_identity(const AgentConfig& config, const std::string& cluster) {
+    return std::ranges::any_of(config.consul(), [&](const auto& block) {
+        return block.has_task_identity() && (block.name().empty() ? "default" : block.name()) == cluster;
+    });
+}
+
 void keep_task_defaults(const AgentConfig& config, const model::TaskGroup& group, const model::Task& stored,
                         model::Task& task) {
     const auto& vault = task.vault().cluster();  // empty without a vault block
@@ -73,7 +80,7 @@ void keep_task_defaults(const AgentConfig& config, const model::TaskGroup& group
     keep_equivalent_list(stored.identities(), *task.mutable_identities(), [&](const WorkloadIdentity& one) {
         if (!vault.empty() && one.name() == "vault_" + vault)
             return is_default_identity(one, default_vault_identity(config, vault));
-        return !consul.empty() && one.name() == "consul_" + consul &&
+        return configures_task_identity(config, consul) && one.name() == "consul_" + consul &&
                is_default_identity(one, default_task_identity(config, consul));
     });
     // Nomad puts Consul constraints on the task, and drover on its group.
