@@ -13,13 +13,14 @@ drover_room(NAME migrate_codec ROOM migrate PCH FULL
 
 drover_room(NAME migrate_snapshot ROOM migrate PCH SERVER
   SRCS
+    snapshot/consul_blocks.cpp
     snapshot/data_dir.cpp
     snapshot/import.cpp
     snapshot/preflight.cpp
     snapshot/reader.cpp
     snapshot/secrets.cpp
     snapshot/volumes.cpp
-  DEPS acl base crypto jwt model proto server-lite
+  DEPS acl base crypto hcl jwt model proto server-lite
   SUBS migrate_codec
   LIBS re2)
 drover_fuzz(NAME nomad_snapshot PCH SERVER SRCS snapshot/import_fuzz.cpp DEPS migrate_snapshot

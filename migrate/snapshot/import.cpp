@@ -9,6 +9,7 @@
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "crypto/digest.h"
+#include "migrate/snapshot/consul_blocks.h"
 #include "migrate/snapshot/secrets.h"
 #include "migrate/snapshot/volumes.h"
 #include "model/equal.h"
@@ -283,6 +284,7 @@ Result<Import> Importer::finish(SnapshotId snapshot, const std::optional<ApiData
     state.cluster_id = new_uuid();
     import_.snapshot = std::move(snapshot);
 
+    restore_consul_blocks(state);
     name_token_roles(import_);
     DROVER_CHECK(import_root_keys(root_keys_, api, import_));
     for (auto& record : variables_) DROVER_CHECK(import_variable(record, import_));

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Jobs that a real Nomad stored are unchanged when they are submitted again to drover. No client runs them."""
+"""Jobs that a real Nomad stored are unchanged when they are submitted again to drover."""
 import json
 import sys
 import threading
@@ -11,6 +11,7 @@ from typing import Any, Iterator
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/support"))
 from api_samples import omit, sample  # noqa: E402
+from drover import wait_for  # noqa: E402
 from job_samples import FIELDS  # noqa: E402
 from nomad_cluster import NomadCluster  # noqa: E402
 
@@ -34,6 +35,37 @@ NOMAD_FIELDS = FIELDS | {name: FIELDS.get(name, {}) | omit(*fields) for name, fi
     "ChangeScript": ["RunOnFirstRender"], "Vault": ["Namespace"]}.items()}
 FILES = sorted(path for folder in ("examples", "tests/golden/nomad/job_output", "tests/migrate/jobs")
                for path in (ROOT / folder).glob("*.nomad.hcl"))
+RUNNING = """job "app" {
+  update { max_parallel = 0 }
+  group "with" {
+    consul {}
+    task "t" {
+      driver = "raw_exec"
+      config {
+        command = "/bin/sleep"
+        args    = ["3600"]
+      }
+      identity {
+        name = "short"
+        aud  = ["short"]
+        file = true
+        ttl  = "4s"
+      }
+    }
+  }
+  group "without" {
+    count = 0
+    task "t" {
+      driver = "external"
+      template {
+        data        = "text"
+        destination = "local/a"
+      }
+      %s
+    }
+  }
+}"""
+CONSUL_IDENTITY = 'identity {\nname = "consul_default"\naud = ["consul.io"]\nttl = "1h"\n}'
 
 
 def changes(diff: dict[str, Any], path: str = "") -> Iterator[str]:
@@ -92,6 +124,39 @@ class ImportedJobs(unittest.TestCase):
                 after = api.get(f"/v1/job/{name}")
                 self.assertEqual(after["TaskGroups"], before["TaskGroups"])
                 self.assertEqual(after["Version"], 0)
+
+    def test_a_running_job_without_default_consul_identities(self) -> None:
+        cluster = self.enterContext(NomadCluster(drivers="raw_exec"))
+        api, client = cluster.api, cluster.clients[0]
+        source = RUNNING % CONSUL_IDENTITY
+        cluster.run(source)
+        alloc_id = api.wait_running("app", 1)[0]["ID"]
+        api.drover("migrate", "state", "-snapshot", cluster.snapshot(), "-data-dir", api.drover_dir)
+        cluster.stop_servers()
+        api.start_drover()
+        cluster.wait_for_servers()
+        client.stop()
+        client.drover("migrate", "node", "-nomad-data-dir", client.data_dir,
+                      "-config", client.config, "-config", str(client.drover_config))
+        client.start_drover()
+
+        with self.subTest("identities are renewed on hold"):
+            file = Path(client.alloc_dir(alloc_id), "t/secrets/nomad_short.jwt")
+            for _ in range(2):
+                token = file.read_text()
+                wait_for("a new identity", lambda: file.read_text() not in ("", token))
+        with self.subTest("an empty consul block stays where it was written"):
+            plan = api.cli("job", "plan", "-", stdin=source, ok=False)
+            self.assertEqual(plan.returncode, 0, plan.stdout + plan.stderr)
+            self.assertNotIn("+/-", plan.stdout)
+            groups = api.get(f"/v1/allocation/{alloc_id}")["Job"]["TaskGroups"]
+            self.assertTrue(groups[0]["Consul"])
+        with self.subTest("removing a Consul identity is a change"):
+            api.cli("migrate", "release")
+            cluster.run(RUNNING % "")
+            group = api.get("/v1/job/app")["TaskGroups"][1]
+            self.assertFalse(group["Tasks"][0]["Identities"])
+            self.assertIsNone(group["Consul"])
 
 
 if __name__ == "__main__":
