@@ -20,8 +20,10 @@ Status check_nothing_repeats(const Journal& journal, const AgentState& state) {
     std::vector<std::string> finished;
     for (const auto& [id, stored] : state.allocs) {
         for (const auto& [name, record] : stored.tasks) {
+            // A task that drover started may have exited since the agent stopped.
+            const bool own = record->phase() == client::RUNNING && !agent::is_adopted(*record);
             const bool ended = record->phase() == client::DEAD ||
-                               (record->phase() == client::EXITED &&
+                               ((own || record->phase() == client::EXITED) &&
                                 model::runs_to_completion(stored.alloc->alloc().job().type()));
             if (!ended || record->state().started_at() == 0 || journal.finished.contains(join_path(id, name)))
                 continue;
@@ -31,7 +33,7 @@ Status check_nothing_repeats(const Journal& journal, const AgentState& state) {
     }
     if (finished.empty()) return {};
     return make_error(Code::FailedPrecondition,
-                      "these tasks have finished under drover, and Nomad would run them again:\n  {}\n"
+                      "these tasks may have finished under drover, and Nomad would run them again:\n  {}\n"
                       "Nothing was changed. Pass -force to go back anyway. If they must not run again, stop "
                       "their jobs in Nomad before you start Nomad on this node.",
                       join(finished, "\n  "));

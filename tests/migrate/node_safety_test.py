@@ -136,6 +136,22 @@ class NodeSafety(MovingNode):
         self.assert_refused("has been released", "back", "-offline", "-force")
         self.assertEqual(pids_of("web"), pids)
 
+    def test_batch_task_finishes_after_the_agent_stops(self) -> None:
+        self.use(NomadCluster(drivers="raw_exec"))
+        for name in ("adopted", "own"):
+            self.api.run_job(job(name, [script(name)], kind="batch"))
+            self.wait_starts(name, 1)
+        self.move_server()
+        self.node.stop()
+        self.migrate("node")
+        self.start_drover()
+        self.restart("own")
+        self.node.stop()
+        self.path("own", "local/exit").touch()
+        wait_for("the task's exit", lambda: not pids_of("own"))
+        self.assert_refused('run them again:\n  task "own".*\nNothing was changed', "back")
+        self.migrate("back", "-force")
+
     def test_killed_commands_go_there_and_back(self) -> None:
         require(not missing(), str(missing()))
         docker = self.enterContext(Dockerd())
