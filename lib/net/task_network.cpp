@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "net/task_network.h"
 
+#include <algorithm>
 #include <mutex>
 
 #include "base/files.h"
+#include "base/interfaces.h"
 #include "net/bridge.h"
 #include "net/host_ports.h"
+#include "net/ip.h"
 #include "net/netns.h"
 
 namespace drover::net {
@@ -18,10 +21,34 @@ std::string netns_path(const std::string& dir) {
     return join_path(dir, "netns");
 }
 
+// Refuses to give the bridge a subnet whose route would capture another interface's traffic.
+Status check_subnet_free(const Bridge& bridge) {
+    DROVER_CHECK(validate(bridge));
+    const auto subnet = Subnet::parse(bridge.subnet);
+    DROVER_TRY(const auto addresses, interface_addresses());
+    const auto is_gateway = [&](const InterfaceAddress& one) {
+        return one.interface == bridge.name && one.ip == subnet->gateway().text();
+    };
+    if (!subnet || std::ranges::any_of(addresses, is_gateway)) return {};
+    for (const auto& one : addresses) {
+        const auto cidr = fmt::format("{}/{}", one.ip, one.prefix);
+        const auto ip = Ip::parse(one.ip);
+        if (one.interface == bridge.name || !ip || ip->v6()) continue;
+        const auto other = Subnet::parse(cidr);
+        if (subnet->contains(*ip) || (other && other->contains(subnet->network)))
+            return make_error(
+                Code::FailedPrecondition,
+                "subnet {} overlaps {} on {}: set the plugin's bridge_subnet to an unused range",
+                bridge.subnet, cidr, one.interface);
+    }
+    return {};
+}
+
 Result<TaskNetwork> connect_task(const std::string& dir, const Endpoint& endpoint) {
     // Two tasks of a group can name the same port. Only one of them may find it free.
     static std::mutex mutex;
     const std::lock_guard lock(mutex);
+    DROVER_CHECK(check_subnet_free(endpoint.bridge));
     DROVER_TRY(const auto conflicts, find_port_conflicts(endpoint.ports));
     if (!conflicts.empty())
         return make_error(Code::AlreadyExists, "host port {} is in use by {}", conflicts[0].port,

@@ -101,6 +101,15 @@ TEST_F(TaskNetworkTest, RejectsBadInputAndLeavesNothing) {
     EXPECT_EQ(leftovers(), "");
 }
 
+TEST_F(TaskNetworkTest, RefusesTheSubnetOfAnotherInterface) {
+    for (const std::string cidr : {"10.5.9.1/16", "10.5.0.4/32"}) {
+        ASSERT_EQ(shell("ip link add lan0 up type bridge; ip address add " + cidr + " dev lan0"), "");
+        EXPECT_TRUE(create("a").starts_with("subnet 10.5.0.0/29 overlaps " + cidr + " on lan0"));
+        EXPECT_EQ(shell("ip link delete lan0; ip route"), "");
+    }
+    EXPECT_EQ(create("a"), "10.5.0.2");
+}
+
 TEST_F(TaskNetworkTest, MacAddressesAreUnique) {
     create("a", {}, "02:42:00:00:00:aa");
     EXPECT_EQ(shell("nsenter -n/run/a/netns ip link show eth0 | grep -c 02:42:00:00:00:aa"), "1\n");
