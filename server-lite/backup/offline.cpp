@@ -43,6 +43,8 @@ std::shared_ptr<const google::protobuf::Message> printable_row(const RowPtr<T>& 
         auto node = std::make_shared<model::Node>(*row);
         node->clear_secret_id();  // the secret would let a reader impersonate the node
         return node;
+    } else if constexpr (std::is_same_v<T, Prefetches>) {
+        return {row, &row->replacement()};  // the API's JSON codec does not support the request's enum
     } else {
         return row;
     }
@@ -50,7 +52,7 @@ std::shared_ptr<const google::protobuf::Message> printable_row(const RowPtr<T>& 
 
 template <class T>
 const google::protobuf::Descriptor* type_of() {
-    if constexpr (std::is_same_v<T, Allocs>)
+    if constexpr (std::is_same_v<T, Allocs> || std::is_same_v<T, Prefetches>)
         return model::Allocation::descriptor();
     else
         return T::Row::descriptor();
