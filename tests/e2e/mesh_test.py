@@ -127,6 +127,7 @@ consul {{
         os.chmod(f.name, 0o755)
         agent.env["PATH"] = f"{agent.dir}:{agent.env['PATH']}"
         agent.start()
+        self.addCleanup(agent.stop_jobs)
 
     def run_job(self, text: str, name: str = "api") -> Any:
         self.agent.cli("job", "run", self.agent.job_file(text))

@@ -47,13 +47,6 @@ def fetch(alloc: Any) -> str:
         return str(response.read().decode())
 
 
-def stop_jobs(agent: Agent) -> None:
-    for each in agent.get("/v1/jobs"):
-        agent.delete(f"/v1/job/{each['ID']}")
-    wait_for("the jobs' end", lambda: all(one["ClientStatus"] in ("complete", "failed")
-                                          for one in agent.get("/v1/allocations")))
-
-
 class SharedHost(unittest.TestCase):
     def start(self, agent: Agent) -> Agent:
         self.addCleanup(agent.destroy)
@@ -62,7 +55,7 @@ class SharedHost(unittest.TestCase):
         agent.env.update(TMPDIR=agent.dir, CHECKPOINT_DISABLE="1")
         agent.start(ready=False)
         wait_for("the node", lambda: [node["Status"] for node in agent.get("/v1/nodes")] == ["ready"])
-        self.addCleanup(stop_jobs, agent)
+        self.addCleanup(agent.stop_jobs)
         return agent
 
     def setUp(self) -> None:
@@ -87,7 +80,7 @@ class SharedHost(unittest.TestCase):
         allocs = [submit(agent, name, port) for (name, agent), port in zip(agents.items(), free_ports(3))]
         self.assertEqual(len({alloc["NetworkStatus"]["Address"] for alloc in allocs}), 3)
         self.assertEqual([fetch(alloc) for alloc in allocs], list(agents))
-        stop_jobs(self.drover)
+        self.drover.stop_jobs()
         self.assertEqual([fetch(alloc) for alloc in allocs[::2]], ["first", "third"])
 
     def test_leases_of_earlier_versions_are_respected(self) -> None:
@@ -100,7 +93,7 @@ class SharedHost(unittest.TestCase):
         self.assertTrue((earlier / "172.26.64.20").samefile(current / "172.26.64.20"))
         for lease in leases:
             lease.unlink()
-        stop_jobs(self.drover)
+        self.drover.stop_jobs()
         self.assertEqual([path for path in earlier.iterdir() if path.name == "172.26.64.20"], [])
         self.assertEqual([path for path in current.iterdir() if path.is_symlink()], [])
 

@@ -123,12 +123,6 @@ plugin "docker" {{
     }}
   }}
 }}
-plugin "oci" {{
-  config {{
-    allow_caps = []
-    allowed_modes {{ network = [] }}
-  }}
-}}
 plugin "qemu" {{
   config {{
     image_paths    = ["{self.guest}"]
@@ -141,6 +135,7 @@ plugin "qemu" {{
         wait_for("healthy drivers", lambda: any(
             all(agent.driver_healthy(node, driver) for driver in DRIVERS)
             for node in agent.get("/v1/nodes")), every=0.2)
+        stack.callback(agent.stop_jobs)
         self.red, self.blue = Team(agent, "red"), Team(agent, "blue")
 
     def script_task(self, driver: str, script: str, *templates: dict[str, Any], **config: Any) -> dict[str, Any]:

@@ -209,6 +209,14 @@ plugin "raw_exec" {{
         self.remove_run_dirs()
         shutil.rmtree(self.dir, ignore_errors=True)
 
+    def stop_jobs(self):
+        """Stops every job, and waits until its allocations have ended and their networks are removed."""
+        for each in self.get("/v1/jobs?namespace=*"):
+            self.delete(f"/v1/job/{each['ID']}?namespace={each['Namespace']}")
+        wait_for("the jobs' end", lambda: all(one["ClientStatus"] in ("complete", "failed")
+                                              for one in self.get("/v1/allocations?namespace=*")))
+        wait_for("the networks' removal", lambda: not [path for path in self.mounts() if "/netns" in path])
+
     def remove_run_dirs(self):
         """What tasks have below /run when nobody destroys them (drivers/common/run_dir.h)."""
         for link in glob.glob("/run/drover-*/*.owner"):
