@@ -26,34 +26,45 @@ class Sweep {
     Sweep(const Catalog& catalog, std::optional<int64_t> delay_ns, Collected& result)
         : catalog_(catalog), delay_ns_(delay_ns), result_(result) {}
 
-    // Returns whether it deleted an image because space is low.
+    // Returns whether it deleted an image or a pull because space is low.
     Result<bool> run() {
         DROVER_TRY(const auto lock, catalog_.lock(LOCK_EX));
-        DROVER_CHECK(sweep_pulls());
+        DROVER_CHECK(sweep_locks());
+        DROVER_CHECK(sweep_pulls(delay_ns_ == 0 ? 0 : kResumeNs));
         DROVER_CHECK(sweep_holds());
         DROVER_CHECK(sweep_records());
         DROVER_TRY(const auto layers, list_dir(catalog_.layer_path()));
         for (const std::string& layer : layers)
             if (!live_layers_.contains(layer)) DROVER_CHECK(discard(catalog_.layer_path(layer)));
+        // Interrupted pulls go last, because a large image may need several attempts.
+        if (low_space_ && !evicted_) return sweep_pulls(kRestartGraceNs);
         return evicted_;
     }
 
  private:
-    Status sweep_pulls() {
+    Status sweep_locks() {
         DROVER_TRY(const auto locks, list_dir(catalog_.lock_path()));
         // Taking and releasing a dead owner's lock deletes its file.
         for (const std::string& name : locks)
             static_cast<void>(WorkLock(catalog_.lock_path(name)).try_lock());
+        return {};
+    }
+
+    // Discards the pulls that have been interrupted for `grace_ns`, and returns whether there were any.
+    Result<bool> sweep_pulls(int64_t grace_ns) {
+        bool discarded = false;
         DROVER_TRY(const auto keys, list_dir(catalog_.pull_path()));
         for (const std::string& key : keys) {
             WorkLock lock(catalog_.lock_path(key));
-            const bool expired = low_space_ || delay_ns_ == 0 || age_ns(catalog_.pull_path(key)) >= kResumeNs;
-            if (expired && lock.try_lock().value_or(WorkLock::State::Busy) == WorkLock::State::Owned)
+            const bool expired = age_ns(catalog_.pull_path(key)) >= grace_ns;
+            if (expired && lock.try_lock().value_or(WorkLock::State::Busy) == WorkLock::State::Owned) {
                 DROVER_CHECK(discard(catalog_.pull_path(key)));
-            else
+                discarded = true;
+            } else {
                 revisit();
+            }
         }
-        return {};
+        return discarded;
     }
 
     Status sweep_holds() {

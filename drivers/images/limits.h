@@ -18,7 +18,7 @@ constexpr uint64_t kUnpackMemoryBytes = 1u << 30;
 constexpr int64_t kPrefetchHoldNs = 15 * kMinute;
 constexpr int64_t kResumeNs = 10 * kMinute;  // how long an interrupted pull's complete layers are kept
 constexpr int64_t kCollectIntervalNs = kMinute;
-// Low disk space spares an image for this long after its last use, so that a restarting task finds it.
+// Low disk space spares an image or a pull for this long after its last use, for a restarting task.
 constexpr int64_t kRestartGraceNs = kMinute;
 
 // An amount of free space: a share of the file system, capped for large ones.

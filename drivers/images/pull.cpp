@@ -13,6 +13,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "drivers/images/unpack_command.h"
 #include "drivers/images/work_lock.h"
 
 namespace drover::drivers::images {
@@ -114,7 +115,14 @@ class Puller {
             active_at_ = mono_now();
             return supervise("skopeo", argv, options, &Puller::watch_download);
         };
-        DROVER_TRY(digest_, copy_image(copy_, run_skopeo));
+        const auto copied = copy_image(copy_, run_skopeo);
+        if (!copied) {
+            // skopeo's error quotes the registry, so only the file system can confirm a full disk.
+            if (copied.error().message().find("no space left on device") != std::string::npos)
+                DROVER_CHECK(check_space());
+            return copied.error();
+        }
+        digest_ = *copied;
         DROVER_TRY(const auto text, read_file(blobs_ + digest_, kDocumentBytesMax).context("manifest"));
         DROVER_TRY(const Manifest manifest, parse_manifest(text));
         DROVER_TRY(record_.configuration,
@@ -148,8 +156,14 @@ class Puller {
         return watch();
     }
 
-    Status watch() {
+    Status check_space() const {
         if (catalog_.has_less_than(kReservedSpace)) return Error::from_errno(catalog_.dir(), ENOSPC);
+        return {};
+    }
+
+    Status watch() {
+        DROVER_CHECK(check_space());
+        ::utimensat(AT_FDCWD, dir_.c_str(), nullptr, 0);  // the collector's grace period starts here
         return pull_.tick(progress_);
     }
 
@@ -201,6 +215,7 @@ class Puller {
                    supervise("the unpacker", argv, {.environment = &environment, .inherited_fd = input},
                              &Puller::watch));
         if (result.exit_code == 0) return result.output;
+        if (result.exit_code == kDiskFullExitCode) return Error::from_errno(catalog_.dir(), ENOSPC);
         return Error(Code::DataLoss,
                      visible(replace_all(trim(result.error_output).substr(0, 1000), "\n", "; ")));
     }
@@ -221,8 +236,6 @@ class Puller {
         if (result->exit_code > 128)
             return make_error(Code::Aborted, "{} was killed by signal {}", name, result->exit_code - 128)
                 .with_retry(Retry::Yes);
-        if (to_lower(result->error_output).find("no space left on device") != std::string::npos)
-            return Error::from_errno(catalog_.dir(), ENOSPC);
         return result;
     }
 

@@ -3,6 +3,8 @@
 
 #include <sys/mman.h>
 
+#include <algorithm>
+
 #include "base/escape.h"
 #include "base/files.h"
 #include "base/search_path.h"
@@ -46,6 +48,24 @@ constexpr Cause kCauses[] = {
      "the registry is unavailable"},
 };
 
+constexpr Cause kUnknownCause{"", Code::Unavailable, "the copy failed"};
+
+const Cause& find_cause(std::string_view lower, std::string_view name) {
+    for (const Cause& cause : kCauses)
+        for (const std::string& phrase : split(cause.phrases, '|'))
+            if (lower.find(phrase) != lower.npos && name.find(phrase) == name.npos) return cause;
+    return kUnknownCause;
+}
+
+// Splits "(mirrors also failed: [A: ERROR]\n[B: ERROR]): REGISTRY: ERROR" by source. The registry is last.
+std::vector<std::string> split_attempts(const std::string& lower) {
+    const size_t end = lower.find("]): ", lower.find("(mirrors also failed: ["));
+    if (end == lower.npos) return {lower};
+    auto attempts = split(replace_all(lower.substr(0, end), "]\\n[", "\n"), '\n');
+    attempts.push_back(lower.substr(end));
+    return attempts;
+}
+
 // Extracts the message from a log line such as: time="..." level=fatal msg="text".
 std::string fatal_message(std::string_view output) {
     constexpr std::string_view kStart = "level=fatal msg=\"";
@@ -75,12 +95,16 @@ Error explain_skopeo_error(std::string_view output, std::string_view name) {
     std::string message = fatal_message(output);
     const std::string lower = to_lower(message);
     if (message.size() > kShownBytes) message.replace(0, message.size() - kShownBytes, "...");
-    for (const Cause& cause : kCauses)
-        for (const std::string& phrase : split(cause.phrases, '|'))
-            if (lower.find(phrase) != lower.npos && name.find(phrase) == name.npos)
-                return Error(cause.code, fmt::format("{} (skopeo: {})", cause.summary, visible(message)),
-                             Retry{cause.code == Code::Unavailable});
-    return Error(Code::Unavailable, "skopeo: " + visible(message), Retry::Yes);
+    const std::vector<std::string> attempts = split_attempts(lower);
+    const bool transient = std::any_of(attempts.begin(), attempts.end(), [&](const std::string& attempt) {
+        return find_cause(attempt, name).code == Code::Unavailable;
+    });
+    // While one source may recover, a mirror's refusal is not final, so the registry's own error counts.
+    const Cause& cause = find_cause(transient ? attempts.back() : lower, name);
+    std::string summary(cause.summary);
+    if (const Cause& mirror = find_cause(attempts.front(), name); &mirror != &cause)
+        summary += fmt::format("; mirror: {}", mirror.summary);
+    return Error(cause.code, fmt::format("{} (skopeo: {})", summary, visible(message)), Retry{transient});
 }
 
 Result<std::string> copy_image(const Copy& copy, const RunCommand& run) {

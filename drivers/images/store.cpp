@@ -60,8 +60,9 @@ class Acquisition {
         auto pulled = pull_with_space();
         if (pulled) return pulled;
         Error error = std::move(pulled).error();
-        // A refusal by the registry or the signature policy must take effect.
-        const bool tolerable = error.retry() == Retry::Yes || error.code() == Code::NotFound;
+        // A refusal by the registry or the signature policy must take effect, even while a mirror is down.
+        const bool refused = error.code() == Code::Unauthenticated || error.code() == Code::PermissionDenied;
+        const bool tolerable = !refused && (error.retry() == Retry::Yes || error.code() == Code::NotFound);
         if (!cached || task_.force_pull || !tolerable)
             return std::move(error).context(loads() ? "load " + task_.load : "pull " + shown_);
         report("Using the cached image, because the pull failed: " + error.message());

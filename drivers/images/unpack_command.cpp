@@ -30,8 +30,9 @@ constexpr uint32_t kFileCapabilities =
 
 // Skips exit handlers, which expect the host's file system.
 [[noreturn]] void exit_with(const Status& status) {
-    if (!status) static_cast<void>(write_all(STDERR_FILENO, status.error().message() + "\n"));
-    ::_exit(status ? 0 : 1);
+    if (status) ::_exit(0);
+    static_cast<void>(write_all(STDERR_FILENO, status.error().message() + "\n"));
+    ::_exit(status.error().system_errno() == ENOSPC ? kDiskFullExitCode : 1);
 }
 
 Status keep_capabilities(uint32_t kept) {
@@ -118,7 +119,7 @@ Status decompress_and_extract(crypto::Hasher& hasher) {
     if (::waitpid(child, &status, 0) < 0) return Error::from_errno("waitpid");
     if (WIFSIGNALED(status)) ::_exit(128 + WTERMSIG(status));
     if (status != 0 && (sent || sent.error().system_errno() == EPIPE))
-        ::_exit(1);  // it has printed its error
+        ::_exit(WEXITSTATUS(status));  // it has printed its error
     return sent;
 }
 

@@ -12,6 +12,9 @@
 
 namespace drover::drivers::images {
 
+// The exit code for ENOSPC. The error text cannot be trusted, because it quotes the image.
+constexpr int kDiskFullExitCode = 3;
+
 // Runs the command if the arguments name it, and otherwise returns nullopt. The result is an exit code. Every
 // program that has a Store calls this first in main().
 std::optional<int> run_unpack_command(int argc, char** argv);

@@ -266,6 +266,34 @@ class BadInput(unittest.TestCase):
         with ImageNode(registry.env, 'pull_activity_timeout = "200ms"') as own:
             self.assertIn("no data received within pull_activity_timeout", own.run(name).failure())
 
+    def test_an_outage_of_any_source_is_retried(self) -> None:
+        sources = ("origin", "mirror1", "mirror2")
+        with open(registry.containers / "registries.conf", "a") as conf:
+            for table, source in zip(("registry", "registry.mirror", "registry.mirror"), sources):
+                conf.write(f'[[{table}]]\nlocation = "{proxy.host}/{source}"\n')
+
+        def respond(*statuses: int) -> None:
+            proxy.faults.update({f"/{source}/": status for source, status in zip(sources, statuses)})
+        name = publish("origin/app:latest", named("origin"))
+        node.run(name).output()
+        respond(503, 404, 403)
+        self.assertEqual(node.run(name).output(), "origin")
+        self.refused(name, "the registry is unavailable; mirror: image not found", True, force_pull=True)
+        respond(403, 404, 503)
+        self.refused(name, "access denied", True)
+        respond(404, 404, 403)
+        self.refused(name, "access denied")
+
+    def test_error_text_cannot_fake_a_full_disk(self) -> None:
+        text = "no space left on device"
+        node.run(publish("app:bystander", named("bystander"))).output()
+        self.refused(publish("app:full", named("bad", file(f"../{text}"))), "the path leads outside")
+        manifest = registry.upload("app", named("bad"))
+        manifest["layers"][-1]["mediaType"] = text
+        proxy.faults["/manifests/full"] = json.dumps(manifest).encode()
+        self.assertIn(text, node.run(f"{proxy.host}/app:full").failure())
+        self.assertIn("bystander", node.cached())
+
     def test_wrong_names_digests_and_platforms(self) -> None:
         self.refused(f"{proxy.host}/App:1", "invalid image name")
         self.refused(f"{proxy.host}/app@{digest(b'missing')}", "image not found")
@@ -396,6 +424,28 @@ class Collection(unittest.TestCase):
         free = os.statvfs(own.store)
         (own.store / "filler").write_bytes(bytes(free.f_bavail * free.f_frsize - MIB // 2))
         self.assertEqual(own.run(latest).output(), "latest")
+
+    def test_low_space_spares_a_recently_interrupted_pull(self) -> None:
+        own = small_node(self, 'gc { image_delay = "1h" }')
+        own.run(publish("app:base", named("base"))).output()
+        image = named("resumed")
+        self.addCleanup(stall(image).set)
+        pulling = own.run(publish("app:resumed", image))
+        wait_for("the download", lambda: proxy.requests(top_blob(image)))
+        (pull,), (record,) = own.store.glob("pulls/*"), own.store.glob("records/*")
+        os.utime(pull, (0, 0))
+        wait_for("the pull to renew its time", lambda: pull.stat().st_mtime)
+        free = os.statvfs(own.store)
+        (own.store / "filler").write_bytes(bytes(free.f_bavail * free.f_frsize - 2 * MIB))
+        pulling.stop()
+
+        def expire(path: Path) -> None:
+            os.utime(path, (0, path.stat().st_mtime - 120))
+            own.run(f"{proxy.host}/app:missing").failure()  # triggers a collection
+            wait_for("the collection", lambda: not path.exists())
+        expire(record)
+        self.assertTrue(pull.exists())
+        expire(pull)
 
     def test_a_damaged_record_or_a_missing_layer_is_pulled_again(self) -> None:
         own, name = small_node(self, "gc { image = false }"), publish("app:base", named("base"))
