@@ -16,6 +16,9 @@
 namespace drover::agent {
 namespace {
 
+// Drivers keep a prefetched image for at least ten minutes, but a gang may wait longer for its last member.
+constexpr int64_t kPrefetchRenewal = 5 * kMinute;
+
 // Returns the text of the task event for the request's status, or "" if it needs none.
 std::string prefetch_message(const model::Prefetch& request) {
     const auto& node = request.replacement().node_name();
@@ -85,14 +88,15 @@ Done<void> Prefetcher::resume(const Entry& entry, std::function<void(Entry&, con
     return [way = way_back_, weak, then = std::move(then)](const Status& status) {
         way->run([weak, then, status] {
             if (const auto listed = weak.lock();
-                listed && listed->request.status() == model::Prefetch::PENDING)
+                listed && listed->request.status() != model::Prefetch::FAILED)
                 then(*listed, status);
         });
     };
 }
 
 void Prefetcher::retry(Entry& entry, Step step) {
-    entry.timer.expires_after(std::chrono::nanoseconds(entry.backoff.next()));
+    const bool renewal = entry.request.status() == model::Prefetch::READY && step == &Prefetcher::pull;
+    entry.timer.expires_after(std::chrono::nanoseconds(renewal ? kPrefetchRenewal : entry.backoff.next()));
     const auto again = resume(entry, [this, step](Entry& listed, const Status&) { (this->*step)(listed); });
     entry.timer.async_wait([again](const boost::system::error_code& cancelled) {
         if (!cancelled) again(Status());
@@ -119,8 +123,9 @@ void Prefetcher::pull(Entry& entry) {
 
 void Prefetcher::pulled(Entry& entry, const std::string& task, const Status& status) {
     if (!status && status.error().code() == Code::Unimplemented) {
-        show(entry.request, fmt::format("The new image of task {:?} is pulled only when it starts: {}", task,
-                                        status.error().message()));
+        if (entry.request.status() == model::Prefetch::PENDING)
+            show(entry.request, fmt::format("The new image of task {:?} is pulled only when it starts: {}",
+                                            task, status.error().message()));
     } else if (!status && entry.result.status() != model::Prefetch::FAILED) {
         const auto& error = status.error();
         const bool transient = error.retry() == Retry::Yes || plugin_lost(error);
@@ -132,6 +137,7 @@ void Prefetcher::pulled(Entry& entry, const std::string& task, const Status& sta
 }
 
 void Prefetcher::report(Entry& entry) {
+    if (entry.request.status() == model::Prefetch::READY) return retry(entry, &Prefetcher::pull);
     if (entry.result.status() == model::Prefetch::PENDING && entry.result.error() == entry.request.error())
         return retry(entry, &Prefetcher::pull);
     // Repeats until the servers no longer list the request as pending.

@@ -26,11 +26,15 @@ bool contains_any(const std::string& text, std::initializer_list<const char*> wo
     return false;
 }
 
+bool is_access_denied(const std::string& message) {
+    return contains_any(message, {"access denied", "unauthorized", "denied:", "authentication required",
+                                  "no basic auth credentials"});
+}
+
 // What the daemon says about an image that no second try will bring.
 bool is_final(const std::string& message) {
-    return contains_any(message, {"not found", "manifest unknown", "access denied", "unauthorized",
-                                  "denied:", "invalid reference format", "no matching manifest",
-                                  "authentication required", "no basic auth credentials"});
+    return is_access_denied(message) || contains_any(message, {"not found", "manifest unknown",
+                                                               "invalid reference format", "no matching manifest"});
 }
 
 int64_t pull_timeout(const DockerTaskConfig& config, const DockerPluginConfig& plugin) {
@@ -144,7 +148,11 @@ Status ImageStore::prefetch(const sdk::TaskConfig& task, const DockerTaskConfig&
         kept_until_[*id] = mono_now() + kKeepPrefetchedNs;
     }
     release(task.id, plugin);
-    return id ? Status() : Status(id.error());
+    if (id) return {};
+    const auto& error = id.error();
+    if (is_access_denied(error.message()) || contains_any(error.message(), {"401 Unauthorized", "403 Forbidden"}))
+        return Error(Code::Unauthenticated, error.message(), Retry::No);
+    return error;
 }
 
 Result<std::string> ImageStore::use(const std::string& reference, const std::string& task_id) {

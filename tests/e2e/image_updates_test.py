@@ -93,13 +93,19 @@ class ImageUpdates(unittest.TestCase):
         self.assertNotIn("Downloading", self.events(new["ID"]))
         return new
 
+    def assert_update_defers_the_pull(self, reason: str) -> None:
+        self.submit("2")
+        self.deployment(1, "successful")
+        self.wait_page("2")
+        self.assertRegex(self.events(self.old), f'"t" is pulled only when it starts: .*{reason}')
+
     def test_a_failed_pull_reverts_and_a_good_one_precedes_the_stop(self) -> None:
         for driver in "docker", "oci":
             with self.subTest(driver):
                 self.begin(f"web-{driver}", driver)
                 self.submit("typo")
                 self.assertRegex(self.deployment(1, "failed"),
-                                 'Failed to pull an image on node first: task "t": .*:typo.* rolling back')
+                                 'Failed to pull an image on node first: task "t": .*:typo.*drover_prefetch.* rolling back')
                 self.deployment(2, "successful")
                 self.assert_old_task_serves("This task keeps running, because the pull on node first failed: ")
                 self.submit("2")
@@ -127,9 +133,44 @@ class ImageUpdates(unittest.TestCase):
         server = self.job["TaskGroups"][0]["Tasks"][0]
         server["Templates"] = [{"DestPath": "secrets/env", "Envvars": True, "EmbeddedTmpl": f"P={AUTH['password']}"}]
         server["Config"]["auth"] = [AUTH | {"password": "${P}"}]
-        self.submit("2")
-        self.deployment(1, "successful")
-        self.assertIn("is pulled only when it starts", self.events(self.old))
+        self.assert_update_defers_the_pull("not known earlier")
+
+    def test_a_new_template_overrides_a_placeholder(self) -> None:
+        self.begin("placeholder", "oci", Env={"TAG": "unset"})
+        server = self.job["TaskGroups"][0]["Tasks"][0]
+        server["Templates"] = [{"DestPath": "local/env", "Envvars": True, "EmbeddedTmpl": "TAG=2"}]
+        server["Config"]["image"] = f"{self.registry.host}/placeholder:${{TAG}}"
+        self.assert_update_defers_the_pull("a template may change")
+
+    def test_an_expired_secret_defers_the_pull(self) -> None:
+        for driver in "docker", "oci":
+            with self.subTest(driver):
+                path = f"nomad/jobs/expired-{driver}"
+                self.agent.put(f"/v1/var/{path}", {"Items": {"password": "outdated"}})
+                self.begin(f"expired-{driver}", driver, Secrets=[{"Name": "login", "Provider": "nomad", "Path": path}])
+                self.agent.put(f"/v1/var/{path}", {"Items": AUTH})
+                config = self.job["TaskGroups"][0]["Tasks"][0]["Config"]
+                config["auth"] = [AUTH | {"password": "${secret.login.password}"}]
+                self.assert_update_defers_the_pull("may have expired")
+
+    def test_a_sibling_loads_the_image(self) -> None:
+        self.begin("loaded", "docker")
+        image, archive = f"{self.registry.host}/loaded:local", self.registry.dir / "image.tar"
+        archive.write_bytes(busybox_image().extend(file("www/index.html", "2")).archive(image))
+        tasks = self.job["TaskGroups"][0]["Tasks"]
+        tasks[0]["Config"]["image"] = image
+        tasks[0]["Lifecycle"] = {"Hook": "poststart", "Sidecar": True}
+        tasks += [task("copy", command="/usr/bin/install", Lifecycle={"Hook": "prestart"},
+                       args=["-D", str(archive), "${NOMAD_ALLOC_DIR}/../loader/local/image.tar"]),
+                  task("loader", "docker", KillSignal="SIGKILL")]
+        tasks[-1]["Config"] |= {"image": image, "load": "image.tar", "network_mode": "host"}
+        self.assert_update_defers_the_pull('task "loader" may load it')
+
+    def test_meta_opts_out(self) -> None:
+        self.begin("built", "oci")
+        self.job["TaskGroups"][0]["Meta"] = {"drover_prefetch": "false"}
+        self.assert_update_defers_the_pull("drover_prefetch is false")
+        self.assertEqual(self.events(self.old).count("Downloading"), 1)
 
     def test_the_replacement_lands_on_another_node(self) -> None:
         self.begin("moving", "oci")
