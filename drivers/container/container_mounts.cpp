@@ -109,6 +109,19 @@ Result<std::string> bind_source(const std::string& path, const ContainerFacts& f
     return facts.pins->add(std::move(file));
 }
 
+// Shared propagation copies a container's mounts to the host, where read-only ones arrive writable.
+Status check_propagation(const std::string& target, const std::string& options,
+                         const DockerTaskConfig& config, const DockerPluginConfig& plugin) {
+    if (config.privileged || plugin.volumes_enabled()) return {};
+    for (const std::string& option : split(options, ','))
+        if (option.ends_with("shared"))
+            return make_error(
+                Code::PermissionDenied,
+                "mount {}: {:?} propagation needs a privileged task, or volumes.enabled on this agent",
+                target, option);
+    return {};
+}
+
 // "host:container[:options]"
 Status add_volume(const sdk::TaskConfig& task, const std::string& text, const DockerTaskConfig& config,
                   const DockerPluginConfig& plugin, const ContainerFacts& facts, json& host) {
@@ -119,6 +132,7 @@ Status add_volume(const sdk::TaskConfig& task, const std::string& text, const Do
     if (parts[1][0] != '/')
         return invalid(fmt::format("volumes: \"{}\" in \"{}\" is no absolute path", parts[1], text));
     const std::string options = labelled(parts.size() == 3 ? parts[2] : "", plugin);
+    DROVER_CHECK(check_propagation(parts[1], options, config, plugin));
     if (!config.volume_driver.empty()) {
         if (!plugin.volumes_enabled())
             return Error(
@@ -285,6 +299,8 @@ Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
 
     for (const auto* list : {&config.mount, &config.mounts}) {
         for (const DockerMount& mount : *list) {
+            if (mount.bind_options)
+                DROVER_CHECK(check_propagation(mount.target, mount.bind_options->propagation, config, plugin));
             DROVER_TRY(json made, job_mount(task, mount, plugin, facts));
             host["Mounts"].push_back(std::move(made));
         }

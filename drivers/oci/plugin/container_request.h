@@ -33,6 +33,9 @@ std::string node_hostname();
 
 // Sets the capabilities, seccomp profile, namespaces, host name, rlimits and devices.
 Status set_isolation(const ContainerRequest& request, Bundle& bundle);
+// Replaces what the image, mounted at `path`, has at the runtime's mount points, like Docker's init layer.
+// runc writes there before it changes its root, so a symlink would lead it to the host's files.
+Status prepare_image_root(const std::string& path);
 // Sets the user, command line, environment and working directory. The image must be mounted at bundle.root.
 Status set_process(const ContainerRequest& request, const images::ImageConfig& image, Bundle& bundle);
 // Creates or joins a network, and writes the hosts, hostname and resolv.conf files. Returns the task's

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Converts a request's mounts and the image's volumes to mounts of the bundle.
 #include <algorithm>
+#include <array>
 #include <filesystem>
 
 #include "base/files.h"
@@ -14,6 +15,7 @@ namespace drover::drivers::oci {
 namespace {
 
 constexpr size_t kImageVolumesMax = 256;
+constexpr std::array kKernelDirs{"/dev", "/proc", "/sys"};
 
 std::string mount_target(const std::string& path) {
     // trusted path: no file access
@@ -85,7 +87,33 @@ Result<std::string> volume_source(const std::string& root, const std::string& ta
     return join_path(dir, name);
 }
 
+// A volume there would let the image supply files that the runtime trusts, such as /dev/null.
+bool covers_kernel_files(const std::string& root, const std::string& target) {
+    const std::string resolved = host_path(target, {{"/", root}});
+    if (resolved.empty() || resolved == root + "/") return true;  // empty: too many symlinks to tell
+    return std::ranges::any_of(
+        kKernelDirs, [&](const char* dir) { return (resolved + "/").starts_with(root + dir + "/"); });
+}
+
 }  // namespace
+
+Status prepare_image_root(const std::string& path) {
+    DROVER_TRY(const auto root, Directory::open(path));
+    // Emptied too, so that paths do not resolve through symlinks that the runtime's mounts will hide.
+    for (const char* dir : kKernelDirs) {
+        DROVER_CHECK(root.remove_all(dir));
+        DROVER_CHECK(root.ensure_dir(dir, {.mode = 0755}));
+    }
+    if (!root.subdir("etc")) DROVER_CHECK(root.remove("etc"));
+    DROVER_CHECK(root.ensure_dir("etc", {.mode = 0755}));
+    for (const char* file : {".dockerenv", "etc/hostname", "etc/hosts", "etc/resolv.conf"}) {
+        if (const auto found = root.find(file); found && S_ISREG(found->mode)) continue;
+        DROVER_CHECK(root.remove_all(file));
+        DROVER_CHECK(root.create(file, {.mode = 0644}));
+    }
+    DROVER_CHECK(root.remove_all("etc/mtab"));
+    return root.symlink("/proc/mounts", "etc/mtab");
+}
 
 Status set_mounts(const ContainerRequest& request, const images::ImageConfig& image, const std::string& dir,
                   PinnedFiles& pins, Bundle& bundle) {
@@ -114,7 +142,7 @@ Status set_mounts(const ContainerRequest& request, const images::ImageConfig& im
                                    image.volumes.size()));
     for (const std::string& path : image.volumes) {
         const std::string target = mount_target(path), name = fmt::format("volume-{}", mounts.size());
-        if (target == "/" || mounts_at(target) > 0) continue;
+        if (mounts_at(target) > 0 || covers_kernel_files(bundle.root, target)) continue;
         DROVER_TRY(
             auto source,
             volume_source(bundle.root, target, dir, name, pins).context("the image's volume " + target));

@@ -76,19 +76,19 @@ sdk::Fingerprint OciDriver::fingerprint() {
 }
 
 Status OciDriver::recover_task(const sdk::TaskHandle& handle) {
-    cancel_pull(handle.config.id);  // a restarted agent must not wait for it, and will start the task again
+    cancel_start(handle.config.id);  // a restarted agent must not wait for it, and will start the task again
     return ProcessDriver::recover_task(handle);
 }
 
 Status OciDriver::stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) {
-    cancel_pull(task_id);
+    cancel_start(task_id);
     const std::string chosen =
         signal.empty() ? Record::read(bundle_dir(task_id)).value_or(Record()).stop_signal : signal;
     return ProcessDriver::stop_task(task_id, timeout_ns, chosen.empty() ? "SIGTERM" : chosen);
 }
 
 Status OciDriver::destroy_task(const std::string& task_id, sdk::Force force) {
-    cancel_pull(task_id);
+    cancel_start(task_id);
     return ProcessDriver::destroy_task(task_id, force);
 }
 

@@ -73,8 +73,8 @@ class OciDriver : public ProcessDriver {
     Status build_bundle(const sdk::TaskConfig& task, const images::Image& image, const cdi::Edits& edits,
                         Bundle bundle, Record& record);
     std::shared_ptr<Start> find_start(const std::string& task_id) const;
-    void await_launch_slot(const std::string& task_id);
-    void cancel_pull(const std::string& task_id);
+    Status await_launch_slot(const std::string& task_id);
+    void cancel_start(const std::string& task_id);
 
     // Returns the tasks on disk whose IDs have this prefix, and that the agent has not started or recovered.
     std::vector<Record> unclaimed_tasks(const std::string& id_prefix);

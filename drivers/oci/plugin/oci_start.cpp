@@ -59,15 +59,22 @@ std::shared_ptr<OciDriver::Start> OciDriver::find_start(const std::string& task_
     return found == starts_.end() ? nullptr : found->second;
 }
 
-void OciDriver::await_launch_slot(const std::string& task_id) {
+Status OciDriver::await_launch_slot(const std::string& task_id) {
     std::unique_lock lock(mutex_);
-    slot_freed_.wait(lock, [&] { return free_slots_ > 0; });
+    Start& start = *starts_.at(task_id);
+    slot_freed_.wait(lock, [&] { return free_slots_ > 0 || start.cancelled; });
+    if (start.cancelled) return make_error(Code::Cancelled, "cancelled, because the task is stopping");
     --free_slots_;
-    starts_.at(task_id)->has_slot = true;
+    start.has_slot = true;
+    return {};
 }
 
-void OciDriver::cancel_pull(const std::string& task_id) {
-    if (const auto start = find_start(task_id)) start->cancelled = true;
+void OciDriver::cancel_start(const std::string& task_id) {
+    const auto start = find_start(task_id);
+    if (!start) return;
+    std::lock_guard lock(mutex_);  // so that await_launch_slot() cannot miss the wakeup
+    start->cancelled = true;
+    slot_freed_.notify_all();
 }
 
 images::Request OciDriver::image_request(const sdk::TaskConfig& task) const {
@@ -132,6 +139,11 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     const int64_t score = int_at(request.host(), "OomScoreAdj");
     if (score < -1000 || score > 1000)
         return invalid(fmt::format("oom_score_adj: expected -1000 to 1000, found {}", score));
+    if (score < plugin.docker.oom_score_adj && !plugin.docker.allow_privileged)
+        return make_error(Code::PermissionDenied,
+                          "oom_score_adj: expected at least {}, found {}; a lower score needs "
+                          "allow_privileged in the agent's oci plugin",
+                          plugin.docker.oom_score_adj, score);
     if (score != 0) spec.oom_score_adj = static_cast<int>(score);
 
     // If the plugin dies during a start, the agent repeats it. The container may be running by now.
@@ -155,7 +167,7 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     DROVER_CHECK(make_dirs(dir, 0700));
     DROVER_CHECK(record.write(dir));
     DROVER_TRY(const auto image, acquire_image(task, request.config));
-    await_launch_slot(task.id);
+    DROVER_CHECK(await_launch_slot(task.id));
     DROVER_CHECK(build_bundle(task, image, edits, std::move(bundle), record));
     record.prepared = true;
     DROVER_CHECK(record.write(dir));
@@ -180,6 +192,7 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
 
     DROVER_TRY(const std::string root, images::mount_root(image, dir));
     DROVER_TRY(bundle.root, real_path(root));  // runc refuses symlinks in it
+    DROVER_CHECK(prepare_image_root(bundle.root));
     DROVER_CHECK(set_process(request, image.config, bundle));
     DROVER_TRY(record.address, set_network(request, plugin.bridge(), dir, bundle));
     DROVER_CHECK(set_mounts(request, image.config, dir, pins, bundle));
