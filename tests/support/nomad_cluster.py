@@ -198,6 +198,9 @@ class NomadCluster(contextlib.ExitStack):
             for pid in pids:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
+            # An executor that is killed while it empties its cgroup leaves it frozen, which blocks SIGKILL.
+            for state in Path("/sys/fs/cgroup/freezer/nomad").rglob("freezer.state"):
+                state.write_text("THAWED")
             return not pids
         wait_for("the end of Nomad's tasks", kill_tasks)
         remove_nomad_cgroups(set())
