@@ -300,7 +300,8 @@ Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
     for (const auto* list : {&config.mount, &config.mounts}) {
         for (const DockerMount& mount : *list) {
             if (mount.bind_options)
-                DROVER_CHECK(check_propagation(mount.target, mount.bind_options->propagation, config, plugin));
+                DROVER_CHECK(
+                    check_propagation(mount.target, mount.bind_options->propagation, config, plugin));
             DROVER_TRY(json made, job_mount(task, mount, plugin, facts));
             host["Mounts"].push_back(std::move(made));
         }

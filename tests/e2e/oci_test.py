@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the same jobs under the oci driver and a real Docker daemon, with images from a private registry."""
+import fcntl
 import os
 import re
 import socket
 import subprocess
 import sys
+import tempfile
 import unittest
 import urllib.error
 import urllib.request
@@ -18,7 +20,7 @@ from drover import Agent, job, stat_fields, task, wait_for  # noqa: E402
 from image_builder import busybox_image, directory, file, nginx_image, redis_image, symlink  # noqa: E402
 from image_registry import ImageRegistry  # noqa: E402
 from network_test import ONCE, config, setUpModule, tearDownModule  # noqa: E402, F401
-from require import require  # noqa: E402
+from require import require, require_program  # noqa: E402
 
 DRIVERS = ("oci", "docker")
 SERVICE = """
@@ -48,6 +50,7 @@ for path in /new /etc/hosts /tmp/new /local/new /alloc/logs/new /empty/new /fill
 done
 stat -c '%n %u %g %a' / /empty /filled /filled/seed /tmp
 awk '$2 == "/sys" || $2 == "/proc/sys" { print $2, substr($4, 1, 2) }' /proc/mounts
+readlink /etc/mtab; ls /.dockerenv
 df /dev/shm; ls /sys/class/net; cat /proc/sys/net/ipv4/ip_unprivileged_port_start /proc/self/oom_score_adj
 [ $HOSTNAME = $(hostname) ] && [ $HOSTNAME = $(cat /etc/hostname) ] && echo named
 cd /sys/fs/cgroup
@@ -55,29 +58,11 @@ cat memory.max pids.max cpu.max memory/memory.limit_in_bytes pids/pids.max cpu/c
 """
 
 
-class Images(unittest.TestCase):
+class ImageTest(unittest.TestCase):
     agent: Any
     registry: Any
     image: str
     maxDiff = None
-
-    @classmethod
-    def setUpClass(cls) -> None:
-        require(not dockerd.missing(), str(dockerd.missing()))
-        cls.registry = cls.enterClassContext(ImageRegistry())
-        daemon = cls.enterClassContext(dockerd.Dockerd(bridge="172.29.0.1/16"))
-        shared = (f'auth {{ config = "{cls.registry.auth_file}" }}\nallow_privileged = true\nallow_caps = ["all"]\n'
-                  "volumes { enabled = true }\n")
-        cls.agent = cls.enterClassContext(Agent(
-            f'{config()}\nplugin "oci" {{\nconfig {{\n{shared}}}\n}}\n'
-            f'plugin "docker" {{\nconfig {{\n{shared}endpoint = "unix://{daemon.socket}"\n}}\n}}\n',
-            env=cls.registry.env))
-        cls.image = cls.registry.push("report:1", busybox_image().extend(
-            directory("empty", 0o750, uid=999, gid=7), directory("filled", uid=999), file("filled/seed", "x"),
-            file("groups", "root:x:0:\nredis:x:999:\nstaff:x:50:nginx,redis\nvideo:x:44:\n"),
-            symlink("etc/group", "/groups"),
-            User="redis", WorkingDir="/missing", Env=["KEPT=image", "REPLACED=image"],
-            Volumes={"/empty": {}, "/filled/": {}}, Entrypoint=["echo", "entrypoint"], Cmd=["cmd"]))
 
     def submit(self, driver: str, user: str = "", **options: Any) -> str:
         name = uuid.uuid4().hex
@@ -96,6 +81,26 @@ class Images(unittest.TestCase):
         if alloc["ClientStatus"] == "failed":
             return "\n".join([name, *(event["DisplayMessage"] for event in alloc["TaskStates"]["t"]["Events"])])
         return str(wait_for("its output", lambda: self.logs(alloc)))
+
+
+class Images(ImageTest):
+    @classmethod
+    def setUpClass(cls) -> None:
+        require(not dockerd.missing(), str(dockerd.missing()))
+        cls.registry = cls.enterClassContext(ImageRegistry())
+        daemon = cls.enterClassContext(dockerd.Dockerd(bridge="172.29.0.1/16"))
+        shared = (f'auth {{ config = "{cls.registry.auth_file}" }}\nallow_privileged = true\nallow_caps = ["all"]\n'
+                  "volumes { enabled = true }\n")
+        cls.agent = cls.enterClassContext(Agent(
+            f'{config()}\nplugin "oci" {{\nconfig {{\n{shared}}}\n}}\n'
+            f'plugin "docker" {{\nconfig {{\n{shared}endpoint = "unix://{daemon.socket}"\n}}\n}}\n',
+            env=cls.registry.env))
+        cls.image = cls.registry.push("report:1", busybox_image().extend(
+            directory("empty", 0o750, uid=999, gid=7), directory("filled", uid=999), file("filled/seed", "x"),
+            file("groups", "root:x:0:\nredis:x:999:\nstaff:x:50:nginx,redis\nvideo:x:44:\n"),
+            symlink("etc/group", "/groups"),
+            User="redis", WorkingDir="/missing", Env=["KEPT=image", "REPLACED=image"],
+            Volumes={"/empty": {}, "/filled/": {}}, Entrypoint=["echo", "entrypoint"], Cmd=["cmd"]))
 
     def alike(self, **options: Any) -> str:
         oci, docker = map(self.result, [self.submit(driver, **options) for driver in DRIVERS])
@@ -217,6 +222,67 @@ class Images(unittest.TestCase):
                 wait_for("the access log", lambda: "GET /deleted.html" in self.logs(alloc))
                 self.agent.delete(f"/v1/job/{alloc['JobID']}")
                 wait_for("the image's stop signal", lambda: "(SIGQUIT) received" in self.logs(alloc, "stderr"))
+
+
+class DefaultPermissions(ImageTest):
+    runtime: Path  # runs runc, but holds up launches while this file is locked
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        require(not dockerd.missing(), str(dockerd.missing()))
+        cls.registry = cls.enterClassContext(ImageRegistry())
+        daemon = cls.enterClassContext(dockerd.Dockerd())
+        cls.runtime = Path(cls.enterClassContext(tempfile.TemporaryDirectory()), "runc")
+        cls.runtime.write_text('#!/bin/sh\ncase "$*" in *--bundle*) flock -s "$0" true; esac\n'
+                               f'exec {require_program("runc")} "$@"\n')
+        cls.runtime.chmod(0o755)
+        auth = f'auth {{ config = "{cls.registry.auth_file}" }}\n'
+        cls.agent = cls.enterClassContext(Agent(
+            f'plugin "oci" {{\nconfig {{\n{auth}runtime = "{cls.runtime}"\n}}\n}}\n'
+            f'plugin "docker" {{\nconfig {{\n{auth}endpoint = "unix://{daemon.socket}"\n}}\n}}\n',
+            env=cls.registry.env))
+        cls.image = cls.registry.push("plain:1", busybox_image().extend(Cmd=["echo", "ran"]))
+
+    def test_symlinks_at_mount_points_are_replaced(self) -> None:
+        host = self.enterContext(tempfile.TemporaryDirectory())
+        for paths in (["dev"], ["proc", "sys", "etc"], ["etc/hosts", "etc/hostname", "etc/resolv.conf"]):
+            image = self.registry.push(
+                f"{paths[0]}:1", busybox_image().extend(*(symlink(path, host) for path in paths)))
+            output = self.result(self.submit("oci", image=image, args=["stat", "-c", "%F", *paths]))
+            self.assertEqual(os.listdir(host), [])
+            self.assertRegex(output, r"^((directory|regular.*)\n)+$")
+
+    def test_volumes_over_kernel_files_are_ignored(self) -> None:
+        image = self.registry.push("volumes:1", busybox_image().extend(
+            directory("dev"), file("dev/null"), symlink("alias", "/dev"),
+            Volumes={path: {} for path in ("/dev", "/alias/new", "/proc/sys", "/sys", "/devices")}))
+        script = "[ -c /dev/null ]; [ ! -e /dev/new ]; [ -d /sys/class ]; ls -d /devices"
+        self.assertEqual(self.result(self.submit("oci", image=image, args=["sh", "-ec", script])), "/devices\n")
+
+    def test_shared_propagation_is_refused(self) -> None:
+        mount = {"type": "bind", "source": "local", "target": "/x", "bind_options": [{"propagation": "shared"}]}
+        for driver in DRIVERS:
+            for name in (self.submit(driver, volumes=["local:/x:ro,rshared"]), self.submit(driver, mount=[mount])):
+                self.assertIn("propagation needs a privileged task", self.result(name))
+
+    def test_the_oom_score_can_only_be_raised(self) -> None:
+        self.assertIn("expected at least 0, found -1", self.result(self.submit("oci", oom_score_adj=-1)))
+        self.assertEqual(self.result(self.submit("oci", oom_score_adj=500)), "ran\n")
+
+    def test_a_stop_ends_the_wait_for_a_launch_slot(self) -> None:
+        slots = max(16, 4 * (os.cpu_count() or 1))  # ProcessDriver::starts_at_once()
+        tasks = [task(driver="oci", Config={"image": self.image, "network_mode": "none"},
+                      Resources={"CPU": 1, "MemoryMB": 32}) | {"Name": f"t{number}"} for number in range(slots)]
+        with self.runtime.open() as gate:
+            fcntl.flock(gate, fcntl.LOCK_EX)
+            self.agent.run_job(job("slots", tasks, kind="batch", **ONCE))
+            self.agent.wait_processes("^flock", slots)
+            name = self.submit("oci", image=self.registry.push("queued:1", busybox_image().extend(file("new"))))
+            wait_for("the pull", lambda: "pulled in" in str(self.agent.allocs(name)))
+            self.agent.delete(f"/v1/job/{name}")
+            wait_for("the stop", lambda: self.agent.allocs(name)[0]["ClientStatus"] == "complete")
+            self.agent.wait_processes("^flock", slots)
+        wait_for("the other tasks", lambda: self.agent.allocs("slots")[0]["ClientStatus"] == "complete")
 
 
 if __name__ == "__main__":
