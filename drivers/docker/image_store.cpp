@@ -33,8 +33,9 @@ bool is_access_denied(const std::string& message) {
 
 // What the daemon says about an image that no second try will bring.
 bool is_final(const std::string& message) {
-    return is_access_denied(message) || contains_any(message, {"not found", "manifest unknown",
-                                                               "invalid reference format", "no matching manifest"});
+    return is_access_denied(message) ||
+           contains_any(message, {"not found", "manifest unknown", "invalid reference format",
+                                  "no matching manifest"});
 }
 
 int64_t pull_timeout(const DockerTaskConfig& config, const DockerPluginConfig& plugin) {
@@ -150,7 +151,8 @@ Status ImageStore::prefetch(const sdk::TaskConfig& task, const DockerTaskConfig&
     release(task.id, plugin);
     if (id) return {};
     const auto& error = id.error();
-    if (is_access_denied(error.message()) || contains_any(error.message(), {"401 Unauthorized", "403 Forbidden"}))
+    if (is_access_denied(error.message()) ||
+        contains_any(error.message(), {"401 Unauthorized", "403 Forbidden"}))
         return Error(Code::Unauthenticated, error.message(), Retry::No);
     return error;
 }

@@ -259,6 +259,12 @@ class DefaultPermissions(ImageTest):
         script = "[ -c /dev/null ]; [ ! -e /dev/new ]; [ -d /sys/class ]; ls -d /devices"
         self.assertEqual(self.result(self.submit("oci", image=image, args=["sh", "-ec", script])), "/devices\n")
 
+    def test_task_files_cannot_replace_devices(self) -> None:
+        image = self.registry.push("alias:1", busybox_image().extend(symlink("alias", "/dev")))
+        for target in ("/dev", "/alias", "/alias/pts"):
+            name = self.submit("oci", image=image, volumes=[f"local:{target}"])
+            self.assertIn("cannot replace the standard devices", self.result(name))
+
     def test_shared_propagation_is_refused(self) -> None:
         mount = {"type": "bind", "source": "local", "target": "/x", "bind_options": [{"propagation": "shared"}]}
         for driver in DRIVERS:

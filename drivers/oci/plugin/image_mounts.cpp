@@ -95,6 +95,13 @@ bool covers_kernel_files(const std::string& root, const std::string& target) {
         kKernelDirs, [&](const char* dir) { return (resolved + "/").starts_with(root + dir + "/"); });
 }
 
+// The runtime mounts these paths elsewhere as root, without checking what they are.
+bool replaces_runtime_devices(const std::string& root, const std::string& target) {
+    const std::string resolved = host_path(target, {{"/", root}});
+    return !resolved.starts_with(root) ||
+           matches_any({"/", "/dev", "/dev/null", "/dev/pts"}, mount_target(resolved.substr(root.size())));
+}
+
 }  // namespace
 
 Status prepare_image_root(const std::string& path) {
@@ -125,6 +132,10 @@ Status set_mounts(const ContainerRequest& request, const images::ImageConfig& im
         if (mount.destination == "/") return invalid("mount: the target cannot be \"/\"");
         if (mounts_at(mount.destination) > 1)
             return invalid(fmt::format("mount {}: two mounts have this target", mount.destination));
+        if (!bundle.privileged && mount.source.starts_with(dir + "/") &&
+            replaces_runtime_devices(bundle.root, mount.destination))
+            return invalid(fmt::format("mount {}: a task's files cannot replace the standard devices",
+                                       mount.destination));
         if (mount.options[0].ends_with("shared")) bundle.root_propagation = "rshared";
         if (!mount.type.empty() || mount.source.starts_with(dir + "/")) continue;
         // trusted path: a source that is not pinned is the agent's, or jobs may mount any host path
