@@ -21,6 +21,7 @@ from dockerd import Dockerd
 from drover import DROVER, Agent, job, task, wait_for
 from image_builder import busybox_image
 from image_registry import ImageRegistry
+from nomad_cluster import remove_nomad_cgroups
 from require import require_program
 
 STARTS, RESIDENT_TASKS = 10, 50
@@ -55,6 +56,7 @@ plugin "docker" {{
 @contextlib.contextmanager
 def running_agent(program: str, driver: str, registry: ImageRegistry, image: str) -> Iterator[Agent]:
     with contextlib.ExitStack() as stack:
+        stack.callback(remove_nomad_cgroups, set())
         config = CONFIG
         if driver == "docker":
             config += DOCKER.format(socket=stack.enter_context(Dockerd(bridge="172.29.0.1/16")).socket, image=image)
@@ -96,16 +98,16 @@ def cpu_per_start(agent: Agent, driver: str, image: str, network: str) -> float:
 
 def overhead_per_task(agent: Agent, image: str) -> tuple[float, float]:
     """Returns the PSS in KB and the threads that a running oci task adds to all of drover's processes."""
-    def usage_after(name: str, count: int) -> tuple[int, int]:
+    def usage_after(name: str) -> tuple[int, int]:
         tasks = [task(driver="oci", Config={"image": image, "ports": ["http"]})]
-        agent.run_job(job(name, tasks, count=count, Networks=[PORTS]))
-        agent.wait_running(name, count)
+        agent.run_job(job(name, tasks, count=RESIDENT_TASKS, Networks=[PORTS]))
+        agent.wait_running(name, RESIDENT_TASKS)
         time.sleep(15)  # idle worker threads exit
         pids = [pid for pid in (agent.process.pid, *agent.processes())
                 if Path(f"/proc/{pid}/comm").read_text() != "sleep\n"]
         return first_light.pss_kb(pids), sum(map(first_light.threads, pids))
 
-    before, after = usage_after("first", 1), usage_after("rest", RESIDENT_TASKS)
+    before, after = usage_after("first"), usage_after("rest")  # the first job fills the bounded thread pools
     for name in ("first", "rest"):
         agent.delete(f"/v1/job/{name}")
     wait_for("the tasks' end", lambda: all(a["ClientStatus"] == "complete" for a in agent.get("/v1/allocations")))
