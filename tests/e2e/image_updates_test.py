@@ -105,7 +105,8 @@ class ImageUpdates(unittest.TestCase):
                 self.begin(f"web-{driver}", driver)
                 self.submit("typo")
                 self.assertRegex(self.deployment(1, "failed"),
-                                 'Failed to pull an image on node first: task "t": .*:typo.*drover_prefetch.* rolling back')
+                                 'Failed to pull an image on node first: task "t": '
+                                 '.*:typo.*drover_prefetch.* rolling back')
                 self.deployment(2, "successful")
                 self.assert_old_task_serves("This task keeps running, because the pull on node first failed: ")
                 self.submit("2")
