@@ -23,9 +23,9 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
     const TaskSources sources{credentials, agent.consuls, agent.vaults};
     const ConnectDeps connect{agent.pool, agent.services, agent.tokens, agent.consuls, agent.node};
     return {
-        {.name = "adoption", .make = inject(make_adoption_hook, std::ref(agent.end_pool))},
         {.name = "env", .run = env_hook, .again_to_recover = true},
         {.name = "validate", .run = validate_hook, .failure = HookFailure::Validation},
+        {.name = "adoption", .make = inject(make_adoption_hook, std::ref(agent.end_pool))},
         {.name = "task_dir", .run = task_dir_hook},
         {.name = "api_socket", .run = inject(api_socket_hook, std::ref(agent.sockets))},
         {.name = "isolation", .run = isolation_hook},
