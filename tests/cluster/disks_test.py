@@ -10,9 +10,8 @@ import sys
 import unittest
 from typing import Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import job, task, wait_for  # noqa: E402
-from servers import Server, agree, health, wait_voters  # noqa: E402
+from drover import job, task, wait_for
+from servers import Server, agree, health, wait_voters
 
 
 class Disk:

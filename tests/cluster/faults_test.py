@@ -20,13 +20,11 @@ import tempfile
 import unittest
 from typing import Any, Callable, Iterator, Optional
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "support"))
-from clients import Client, History, Load  # noqa: E402
-from drover import DROVER, Agent, job, process_start, task, wait_for  # noqa: E402
-from network import Host, Network, partitioned, run  # noqa: E402
-from require import require, require_prepared  # noqa: E402
-from servers import Server, agree, wait_voters  # noqa: E402
+from clients import Client, History, Load
+from drover import DROVER, Agent, job, process_start, task, wait_for
+from network import Host, Network, partitioned, run
+from require import require, require_prepared
+from servers import Server, agree, wait_voters
 
 SERVERS = 5
 WRITERS = 4

@@ -2,16 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """The history checker (history/main.go) accepts linearizable histories, and rejects lost or invented writes."""
 import json
-import os
 import subprocess
-import sys
 import tempfile
 import unittest
 from typing import Any
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "support"))
-from require import require_prepared  # noqa: E402
+from require import require_prepared
 
 
 def put(value: str, begin: int, end: int = 0) -> dict[str, Any]:

@@ -3,15 +3,13 @@
 """A server that is cut off from the other servers reports it, and its clients move to another one."""
 import contextlib
 import os
-import sys
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
-from network import Network, partitioned  # noqa: E402
-from require import require  # noqa: E402
-from servers import Server, agree, health, wait_voters  # noqa: E402
+from drover import Agent, job, task, wait_for
+from network import Network, partitioned
+from require import require
+from servers import Server, agree, health, wait_voters
 
 
 class IsolatedServer(unittest.TestCase):

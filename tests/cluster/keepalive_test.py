@@ -4,14 +4,12 @@
 not wait for TCP's retransmission backoff."""
 import os
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import job, task, wait_for  # noqa: E402
-from network import Network, partitioned  # noqa: E402
-from require import require  # noqa: E402
-from servers import Server, agree, wait_voters  # noqa: E402
+from drover import job, task, wait_for
+from network import Network, partitioned
+from require import require
+from servers import Server, agree, wait_voters
 
 
 def send_queues(server: Server, selector: str) -> list[int]:

@@ -8,15 +8,13 @@ import shlex
 import shutil
 import signal
 import subprocess
-import sys
 import unittest
 from pathlib import Path
 from typing import Any, Callable
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import drover  # noqa: E402
-from network import Host, Network  # noqa: E402
-from require import BUILD, SOURCE, require, require_program  # noqa: E402
+import drover
+from network import Host, Network
+from require import BUILD, SOURCE, require, require_program
 
 wait_for: Callable[..., Any] = drover.wait_for
 make_agent: Callable[..., Any] = drover.Agent

@@ -5,16 +5,14 @@ import json
 import os
 import re
 import shutil
-import sys
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import wait_for  # noqa: E402
-from ports import free_ports  # noqa: E402
-from require import require  # noqa: E402
-from secure_cluster import VARIABLE, SecureServer, secure_cluster  # noqa: E402
-from servers import health, wait_voters  # noqa: E402
+from drover import wait_for
+from ports import free_ports
+from require import require
+from secure_cluster import VARIABLE, SecureServer, secure_cluster
+from servers import health, wait_voters
 
 STALE_READ = f"/v1/var/{VARIABLE}?stale"
 

@@ -2,17 +2,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Scheduler workers on the followers of real clusters, with both log engines."""
 import contextlib
-import os
 import signal
-import sys
 import unittest
 from typing import Sequence
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import ApiError, job, task, wait_for  # noqa: E402
-from etcd_server import Etcd  # noqa: E402
-from secure_cluster import secure_cluster  # noqa: E402
-from servers import Server, agree  # noqa: E402
+from drover import ApiError, job, task, wait_for
+from etcd_server import Etcd
+from secure_cluster import secure_cluster
+from servers import Server, agree
 
 CONFIG = "/v1/agent/schedulers/config"
 NO_BATCH = 'num_schedulers = 3\nenabled_schedulers = ["service", "_core"]\n'

@@ -13,7 +13,7 @@ from io import BytesIO
 from typing import Any, Callable
 from urllib.request import urlopen
 
-from storage import Storage, program, user, volume_file  # imported first because it sets sys.path
+from storage import Storage, program, user, volume_file
 from dockerd import Dockerd, busybox_root, missing
 from drover import Agent, ApiError, Failure, wait_for
 from require import require

@@ -2,14 +2,11 @@
 """Helpers for the test CSI plugin: its storage directory, plugin jobs, volume specs and jobs that mount volumes."""
 import os
 import shutil
-import sys
 import tempfile
 from typing import Any
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "support"))
-from drover import job, task, wait_for  # noqa: E402
-from require import require_prepared  # noqa: E402
+from drover import job, task, wait_for
+from require import require_prepared
 
 ALONE = "single-node-writer"
 VOLUME = """

@@ -12,10 +12,8 @@ import unittest
 import urllib.request
 from typing import Any, Dict, List, Set
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "support"))
-from drover import Agent, free_ports, wait_for  # noqa: E402
-from require import require_prepared, require_program  # noqa: E402
+from drover import Agent, free_ports, wait_for
+from require import require_prepared, require_program
 
 # Resolvers require port 53, so the DNS server gets an otherwise unused loopback address.
 NAME_SERVER = "127.53.77.1"

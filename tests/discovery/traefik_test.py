@@ -1,15 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """The real Traefik routes to a job's instances and follows changes, through drover's Nomad and Consul APIs."""
 import os
-import sys
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
-from external_server import ExternalServer  # noqa: E402
-from ports import free_ports  # noqa: E402
+from drover import Agent, job, task, wait_for
+from external_server import ExternalServer
+from ports import free_ports
 
 # An HTTP server that responds with the ID of the allocation in which it runs.
 SERVER = """

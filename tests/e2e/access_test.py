@@ -2,14 +2,12 @@
 """ACLs on a real agent: anonymous requests are denied, and tokens grant what their policies allow."""
 import json
 import os
-import sys
 import unittest
 from typing import Any
 from urllib.parse import quote
 from urllib.request import Request, urlopen
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
+from drover import Agent, job, task, wait_for
 
 READER = """
 namespace "default" {

@@ -2,16 +2,14 @@
 """Tests admission policies on two federated servers: levels, ACLs, every way to change a job, and the examples."""
 import json
 import re
-import sys
 import unittest
 from pathlib import Path
 from typing import Any, Optional
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/support"))
-from drover import ApiError, job, task, wait_for  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import ApiError, job, task, wait_for
+from token_agent import TokenAgent
 
+ROOT = Path(__file__).resolve().parents[2]
 SECRET = "5b2f9d0e-2222-4000-8000-0123456789ab"
 HOUR = 3600 * 10**9
 WRITE = 'namespace "default" { policy = "write" }'

@@ -5,17 +5,15 @@ import concurrent.futures
 import contextlib
 import os
 import subprocess
-import sys
 import threading
 import unittest
 from pathlib import Path
 from typing import Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, ApiError, wait_for  # noqa: E402
-from require import require, require_program  # noqa: E402
-from servers import Server, agree, health, wait_configured, wait_voters  # noqa: E402
-from servers_in_etcd_test import cluster, use_etcd  # noqa: E402
+from drover import Agent, ApiError, wait_for
+from require import require, require_program
+from servers import Server, agree, health, wait_configured, wait_voters
+from servers_in_etcd_test import cluster, use_etcd
 
 OK = (200, "ok")
 AUTOPILOT = "/v1/operator/autopilot"

@@ -1,16 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Downloads from a real S3 server with the job's credentials, the node's, and none."""
 import hashlib
-import os
-import sys
 import unittest
 import uuid
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
-from fake_cloud import ROLE_KEY, ROLE_SECRET, FakeCloud  # noqa: E402
-from seaweedfs import SeaweedFS  # noqa: E402
+from drover import Agent, job, task, wait_for
+from fake_cloud import ROLE_KEY, ROLE_SECRET, FakeCloud
+from seaweedfs import SeaweedFS
 
 PAGED = {f"bucket/many/{number}": b"x" for number in range(1001)}  # a page holds 1,000 objects
 

@@ -6,14 +6,12 @@ import http.server
 import io
 import os
 import re
-import sys
 import tarfile
 import threading
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
+from drover import Agent, job, task, wait_for
 
 PROGRAM = b"#!/bin/sh\ncat local/app/conf/greeting; exec sleep 3600\n"
 LARGE = os.urandom(1 << 20) * 8

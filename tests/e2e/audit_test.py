@@ -9,8 +9,7 @@ import sys
 import unittest
 from typing import Any, Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, ApiError, job, task, wait_for  # noqa: E402
+from drover import Agent, ApiError, job, task, wait_for
 
 SECRETS = ("hunter2", "open-sesame")
 REFUSED = "the audit trail cannot be written"

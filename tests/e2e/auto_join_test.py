@@ -3,14 +3,12 @@
 """Cloud auto-join against a fake cloud, and `config validate`. tests/compat covers Consul and exec=."""
 import contextlib
 import os
-import sys
 import unittest
 from types import SimpleNamespace
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, wait_for  # noqa: E402
-from fake_cloud import QUERIES, FakeCloud  # noqa: E402
-from require import require  # noqa: E402
+from drover import Agent, wait_for
+from fake_cloud import QUERIES, FakeCloud
+from require import require
 
 
 class AutoJoin(unittest.TestCase):

@@ -5,20 +5,18 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import tarfile
 import tempfile
 import unittest
 from pathlib import Path
 from typing import Optional
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import job, task, wait_for  # noqa: E402
-from etcd_server import Etcd  # noqa: E402
-from require import require  # noqa: E402
-from secure_cluster import JOB, VARIABLE, SecureCluster, secure_cluster  # noqa: E402
-from servers import Server  # noqa: E402
-from vault import Vault  # noqa: E402
+from drover import job, task, wait_for
+from etcd_server import Etcd
+from require import require
+from secure_cluster import JOB, VARIABLE, SecureCluster, secure_cluster
+from servers import Server
+from vault import Vault
 
 
 def snapshot(server: Server, *args: object) -> str:

@@ -3,15 +3,13 @@
 """Tests when a server bootstraps a cluster, joins one, or abandons its own cluster on `server join`."""
 import contextlib
 import os
-import sys
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
-from require import require, require_program  # noqa: E402
-from servers import Server, agree, health, wait_configured, wait_voters  # noqa: E402
-from servers_in_etcd_test import Etcd, use_etcd  # noqa: E402
+from drover import Agent, job, task, wait_for
+from require import require, require_program
+from servers import Server, agree, health, wait_configured, wait_voters
+from servers_in_etcd_test import Etcd, use_etcd
 
 KEY = "r2hx145VXgE2Hltf86XTI2/QIi8qXuj2nFpo/ryXOcw="
 

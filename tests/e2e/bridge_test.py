@@ -8,15 +8,13 @@ import os
 import select
 import socket
 import subprocess
-import sys
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parent.parent / name) for name in ("support", "launcher")]
-import linux  # noqa: E402
-from drover import Agent, job, task, wait_for  # noqa: E402
-from require import require  # noqa: E402
+import linux
+from drover import Agent, job, task, wait_for
+from require import require
 
 HOST, PEER = "/proc/self/ns/net", "/run/netns/peer"
 CONFIG = """client {

@@ -4,16 +4,14 @@ import os
 import re
 import signal
 import subprocess
-import sys
 import time
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from certificates import certificates, configure, tls  # noqa: E402
-from drover import Agent, wait_for  # noqa: E402
-from require import require, require_program  # noqa: E402
+from certificates import certificates, configure, tls
+from drover import Agent, wait_for
+from require import require, require_program
 
 HOUR, DAY = 3600, 86400
 CA, SERVER = "nomad-agent-ca", "global-server-nomad"

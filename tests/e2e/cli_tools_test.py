@@ -17,8 +17,7 @@ import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import BUILD, DROVER, Agent, job, task, wait_for  # noqa: E402
+from drover import BUILD, DROVER, Agent, job, task, wait_for
 
 UNTIDY, TIDY = 'job "x"{\nid=1 # c\n   count=2\n}\n', 'job "x" {\n  id    = 1 # c\n  count = 2\n}\n'
 ODD_JOB = "odd;name$(true)"  # completion must quote the shell metacharacters

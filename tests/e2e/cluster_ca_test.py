@@ -2,15 +2,13 @@
 """Tests the cluster CA's commands, rotation and backups on a real server, and verifies certificates with openssl."""
 import base64
 import subprocess
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import wait_for  # noqa: E402
-from enrollment import new_ca, new_machine, openssl  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import wait_for
+from enrollment import new_ca, new_machine, openssl
+from token_agent import TokenAgent
 
 FIRST_GOSSIP_KEY, NEXT_GOSSIP_KEY = (base64.b64encode(bytes([n]) * 32).decode() for n in (1, 2))
 

@@ -5,8 +5,7 @@ import re
 import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from checkout import SOURCE, Checkout  # noqa: E402
+from checkout import SOURCE, Checkout
 
 # Finds the task's shell. --oldest excludes its children, which have the same command line between fork and exec.
 TASK = "pgrep --oldest -f 'hello [$]i'"

@@ -3,17 +3,15 @@
 import json
 import os
 import signal
-import sys
 import unittest
 import urllib.request
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from consul import VERSION_CONSTRAINT, Consul  # noqa: E402
-from drover import Agent, wait_for  # noqa: E402
-from fake_consul_proxy import REGISTER, FakeConsulProxy  # noqa: E402
-from ports import free_ports  # noqa: E402
-from web_job import web_job  # noqa: E402
+from consul import VERSION_CONSTRAINT, Consul
+from drover import Agent, wait_for
+from fake_consul_proxy import REGISTER, FakeConsulProxy
+from ports import free_ports
+from web_job import web_job
 
 READER = """
 job "reader" {

@@ -4,16 +4,14 @@
 import contextlib
 import os
 import subprocess
-import sys
 import unittest
 import uuid
 from pathlib import Path
 from types import SimpleNamespace
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
-from require import require  # noqa: E402
-from servers import Server, health  # noqa: E402
+from drover import Agent, job, task, wait_for
+from require import require
+from servers import Server, health
 
 TASK = "^/bin/sleep 3600"
 

@@ -3,17 +3,15 @@
 import contextlib
 import json
 import os
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from consul import Consul  # noqa: E402
-from drover import Agent, job, task, wait_for  # noqa: E402
-from external_server import ExternalServer  # noqa: E402
-from ports import free_ports  # noqa: E402
-from template_jobs import NO_RETRY, RunningJob, recorder, template  # noqa: E402
-from vault import POLICY, Vault  # noqa: E402
+from consul import Consul
+from drover import Agent, job, task, wait_for
+from external_server import ExternalServer
+from ports import free_ports
+from template_jobs import NO_RETRY, RunningJob, recorder, template
+from vault import POLICY, Vault
 
 ROLE = {"Role": "nomad-workloads"}
 LEASE = "{{ with secret `consul/creds/app` }}{{ .LeaseID }}{{ end }}"

@@ -3,12 +3,10 @@
 import os
 import signal
 import stat
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, ApiError, job, task, wait_for  # noqa: E402
+from drover import Agent, ApiError, job, task, wait_for
 
 VOLUME = """
 type = "host"

@@ -4,16 +4,14 @@ import glob
 import os
 import socket
 import subprocess
-import sys
 import types
 import unittest
 from pathlib import Path
 from typing import Any, Sequence
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from certificates import certificates, configure  # noqa: E402
-from drover import BUILD, DROVER, Agent, free_ports, job, task, wait_for  # noqa: E402
-from require import require, require_program  # noqa: E402
+from certificates import certificates, configure
+from drover import BUILD, DROVER, Agent, free_ports, job, task, wait_for
+from require import require, require_program
 
 NOBODY = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
 

@@ -3,15 +3,12 @@
 """The etcd engine with stopped servers, a small quota, and an etcd that was rolled back."""
 import contextlib
 import json
-import os
-import sys
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import DEADLINE, ApiError, wait_for  # noqa: E402
-from etcd_server import Etcd  # noqa: E402
-from servers import Server, agree, wait_voters  # noqa: E402
+from drover import DEADLINE, ApiError, wait_for
+from etcd_server import Etcd
+from servers import Server, agree, wait_voters
 
 LARGE = "x" * 60_000
 

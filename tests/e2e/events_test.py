@@ -8,8 +8,7 @@ import unittest
 import urllib.request
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task  # noqa: E402
+from drover import Agent, job, task
 
 
 def read_until(stream: Any, kind: str, status: str) -> list[tuple[str, str]]:

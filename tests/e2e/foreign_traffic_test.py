@@ -7,10 +7,9 @@ import socket
 import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from cluster_test import cluster  # noqa: E402
-from drover import Agent, job, task, wait_for  # noqa: E402
-from servers import Server, agree, wait_voters  # noqa: E402
+from cluster_test import cluster
+from drover import Agent, job, task, wait_for
+from servers import Server, agree, wait_voters
 
 NOISE = bytes(range(256)) * 40
 HTTP2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"

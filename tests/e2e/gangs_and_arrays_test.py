@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Gangs and arrays on a real agent: job files, validation, and what the CLI explains."""
 import os
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, wait_for  # noqa: E402
+from drover import Agent, wait_for
 
 # Each task runs until the test writes its exit code to a file.
 JOB = """

@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A replacement allocation on another node waits for the previous allocation, and receives its ephemeral disk."""
 import signal
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
+from drover import Agent, job, task, wait_for
 
 HOUR = 3600 * 10**9
 MIGRATING = {"SizeMB": 110, "Sticky": True, "Migrate": True}

@@ -12,10 +12,9 @@ import unittest
 import urllib.request
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from certificates import certificates, configure, tls  # noqa: E402
-from drover import DROVER, Agent, job, task, wait_for  # noqa: E402
-from servers import Server  # noqa: E402
+from certificates import certificates, configure, tls
+from drover import DROVER, Agent, job, task, wait_for
+from servers import Server
 
 PORT = "http = true\n  rpc = true\n  verify_https_client = true"
 COUNT = "i=0; while :; do echo line $i; i=$((i+1)); sleep 0.05; done"

@@ -5,12 +5,10 @@ import hashlib
 import json
 import os
 import subprocess
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, ApiError, job, task, wait_for  # noqa: E402
+from drover import Agent, ApiError, job, task, wait_for
 
 ISSUER = "https://drover.example"
 BANK = "bank.example"

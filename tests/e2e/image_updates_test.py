@@ -2,19 +2,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Updates pull their image before the old task stops. Uses a real registry and dockerd, and both image drivers."""
 import contextlib
-import sys
 import unittest
 import urllib.request
-from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from dockerd import Dockerd, missing  # noqa: E402
-from drover import Agent, job, task, wait_for  # noqa: E402
-from image_builder import busybox_image, file  # noqa: E402
-from image_registry import AUTH, ImageRegistry  # noqa: E402
-from ports import free_ports  # noqa: E402
-from require import require  # noqa: E402
+from dockerd import Dockerd, missing
+from drover import Agent, job, task, wait_for
+from image_builder import busybox_image, file
+from image_registry import AUTH, ImageRegistry
+from ports import free_ports
+from require import require
 
 Json = dict[str, Any]
 

@@ -5,7 +5,6 @@ import os
 import signal
 import struct
 import subprocess
-import sys
 import tarfile
 import tempfile
 import threading
@@ -13,14 +12,13 @@ import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
-from drover import task, wait_for  # noqa: E402
-from image_builder import Entry, Image, busybox_image, compress, digest, directory, file, layer, symlink  # noqa: E402
-from image_node import ImageJob, ImageNode  # noqa: E402
-from image_registry import AUTH, OTHER_AUTH, ImageRegistry  # noqa: E402
-from ports import free_ports  # noqa: E402
-from registry_proxy import RegistryProxy  # noqa: E402
-from require import BUILD, require, require_program  # noqa: E402
+from drover import task, wait_for
+from image_builder import Entry, Image, busybox_image, compress, digest, directory, file, layer, symlink
+from image_node import ImageJob, ImageNode
+from image_registry import AUTH, OTHER_AUTH, ImageRegistry
+from ports import free_ports
+from registry_proxy import RegistryProxy
+from require import BUILD, require, require_program
 
 require(os.geteuid() == 0, "needs root")
 require_program("skopeo")

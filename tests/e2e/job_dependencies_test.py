@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Dependencies between jobs, with real tasks and the CLI. tests/sim/cluster/dependencies_test.cpp covers faults."""
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import Agent, ApiError, job, task, wait_for  # noqa: E402
+from drover import Agent, ApiError, job, task, wait_for
 
 JOB_FILE = """
 job "%s" {

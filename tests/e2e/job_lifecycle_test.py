@@ -3,13 +3,11 @@
 (preemption, the batch queue, gangs)."""
 import json
 import os
-import sys
 import time
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
+from drover import Agent, job, task, wait_for
 
 WEB = """
 job "web" {

@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Checks that the programs are linked as the packages require. tests/long/distributions.py tests the packages."""
-import sys
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
-from linkage import dynamic_entries, libraries_beyond_glibc  # noqa: E402
-from require import BUILD  # noqa: E402
+from linkage import dynamic_entries, libraries_beyond_glibc
+from require import BUILD
 
 PLUGINS = list(Path(BUILD, "lib/drover/plugins").iterdir())
 DROVER = Path(BUILD, "bin/drover")

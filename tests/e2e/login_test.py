@@ -5,10 +5,8 @@ import hashlib
 import hmac
 import http.client
 import json
-import os
 import ssl
 import subprocess
-import sys
 import time
 import unittest
 import urllib.parse
@@ -16,9 +14,8 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, free_ports, wait_for  # noqa: E402
-from oidc import Provider, SigningKey, decoded, encoded  # noqa: E402
+from drover import Agent, free_ports, wait_for
+from oidc import Provider, SigningKey, decoded, encoded
 
 
 class Login(unittest.TestCase):

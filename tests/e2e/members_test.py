@@ -6,8 +6,7 @@ import signal
 import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, wait_for  # noqa: E402
+from drover import Agent, wait_for
 
 KEY = "r2hx145VXgE2Hltf86XTI2/QIi8qXuj2nFpo/ryXOcw="
 

@@ -16,10 +16,9 @@ from typing import Any
 import network_test
 from network_test import setUpModule, tearDownModule  # noqa: F401
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from consul import VERSION_CONSTRAINT, Consul  # noqa: E402
-from drover import Agent, wait_for  # noqa: E402
-from fake_consul_proxy import ENVOY_VERSION, REGISTER, FakeConsulProxy  # noqa: E402
+from consul import VERSION_CONSTRAINT, Consul
+from drover import Agent, wait_for
+from fake_consul_proxy import ENVOY_VERSION, REGISTER, FakeConsulProxy
 
 # A fake `consul connect envoy -bootstrap` that prints its flags and environment.
 CONSUL_PROGRAM = """

@@ -2,14 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Namespace quotas block and unblock placements. Also tests job statuses and node pool lists across namespaces."""
 import json
-import os
-import sys
 import unittest
 import urllib.parse
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, ApiError, job, task, wait_for  # noqa: E402
+from drover import Agent, ApiError, job, task, wait_for
 
 NAMESPACE = """
 name  = "team"

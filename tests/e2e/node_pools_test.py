@@ -1,14 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Node pools, dynamic metadata and host volumes of clients that join, restart and leave."""
-import os
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import ApiError, job, task, wait_for  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import ApiError, job, task, wait_for
+from token_agent import TokenAgent
 
 POOL = """node_pool "gpu" {
   scheduler_config {

@@ -3,14 +3,12 @@
 """Tests that drover refuses to start on a real Nomad's data directory, and leaves it unchanged and usable by Nomad."""
 import contextlib
 import os
-import sys
 import unittest
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parent.parent / name) for name in ("support", "compat")]
-from drover import DROVER, Agent, wait_for  # noqa: E402
-from require import require, require_program  # noqa: E402
-from scenario import NO_CONSUL, nomad_cgroups, remove_nomad_cgroups  # noqa: E402
+from drover import DROVER, Agent, wait_for
+from require import require, require_program
+from scenario import NO_CONSUL, nomad_cgroups, remove_nomad_cgroups
 
 
 def contents(directory: str) -> dict[Path, tuple[int, int]]:

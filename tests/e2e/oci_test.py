@@ -5,7 +5,6 @@ import os
 import re
 import socket
 import subprocess
-import sys
 import tempfile
 import unittest
 import urllib.error
@@ -14,13 +13,12 @@ import uuid
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
-import dockerd  # noqa: E402
-from drover import Agent, job, stat_fields, task, wait_for  # noqa: E402
-from image_builder import busybox_image, directory, file, nginx_image, redis_image, symlink  # noqa: E402
-from image_registry import ImageRegistry  # noqa: E402
-from network_test import ONCE, config, setUpModule, tearDownModule  # noqa: E402, F401
-from require import require, require_program  # noqa: E402
+import dockerd
+from drover import Agent, job, stat_fields, task, wait_for
+from image_builder import busybox_image, directory, file, nginx_image, redis_image, symlink
+from image_registry import ImageRegistry
+from network_test import ONCE, config, setUpModule, tearDownModule  # noqa: F401
+from require import require, require_program
 
 DRIVERS = ("oci", "docker")
 SERVICE = """

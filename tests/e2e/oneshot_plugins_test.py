@@ -2,12 +2,10 @@
 """Plugins for secrets and for host volumes: shell scripts in the folders of a real agent."""
 import os
 import signal
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
+from drover import Agent, job, task, wait_for
 
 SECRETS = """
 case "$1 $2" in

@@ -6,7 +6,6 @@ import http.client
 import json
 import os
 import shutil
-import sys
 import unittest
 import urllib.parse
 from collections.abc import Iterator
@@ -15,14 +14,13 @@ from typing import Any
 
 import jsonschema  # type: ignore[import]
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("support", "csi")]
-from drover import BUILD, job, task, wait_for  # noqa: E402
-from enrollment import new_ca, new_machine  # noqa: E402
-from oidc import Provider  # noqa: E402
-from openapi_client import DOCUMENT, OPERATIONS, OpenApiClient, schema_errors  # noqa: E402
-from require import require  # noqa: E402
-from storage import Storage  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import BUILD, job, task, wait_for
+from enrollment import new_ca, new_machine
+from oidc import Provider
+from openapi_client import DOCUMENT, OPERATIONS, OpenApiClient, schema_errors
+from require import require
+from storage import Storage
+from token_agent import TokenAgent
 
 OPENAPI_SCHEMA = Path("/usr/share/openapi-specification/schemas/v3.0/schema.json")
 # Operations that no test calls, because they succeed only with a second, a failed or an imported agent.

@@ -2,15 +2,13 @@
 """Offline tools, files from other editors, and task files that share directories with the host."""
 import json
 import os
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import job, task, wait_for  # noqa: E402
-from require import require  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import job, task, wait_for
+from require import require
+from token_agent import TokenAgent
 
 SECRET = "2b778dd9-f5f1-6f29-b4b4-9a5fa948757a"
 CONFIG = 'acl { enabled = true }\nplugin "exec" {\n config { userns_host_ids = "100000-165535" }\n}\n'

@@ -7,15 +7,13 @@ import re
 import resource
 import signal
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import BUILD, DEADLINE, DROVER, Agent, job, task, wait_for  # noqa: E402
-from require import require, require_program  # noqa: E402
+from drover import BUILD, DEADLINE, DROVER, Agent, job, task, wait_for
+from require import require, require_program
 
 PLUGIN = os.path.abspath(os.path.join(BUILD, "tests", "e2e", "buggy_plugin"))
 THROWN = "threw std::runtime_error: private text"

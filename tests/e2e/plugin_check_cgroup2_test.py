@@ -1,14 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the cgroup rules of `drover plugin check` against the faulty driver, in a guest with cgroup v2."""
 import os
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import guest  # noqa: E402
-from cgroup2_test import image  # noqa: E402
-from require import require  # noqa: E402
+import guest
+from cgroup2_test import image
+from require import require
 
 DRIVER = "lib/drover/test-plugins/drover-driver-faulty"
 

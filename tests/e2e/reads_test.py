@@ -10,10 +10,9 @@ import urllib.error
 import urllib.request
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from cluster_test import cluster  # noqa: E402
-from drover import ApiError, job, task, wait_for  # noqa: E402
-from servers import Server, agree  # noqa: E402
+from cluster_test import cluster
+from drover import ApiError, job, task, wait_for
+from servers import Server, agree
 
 
 def open_get(server: Server, path: str) -> Any:

@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the service mesh with a real Consul (with ACLs) and Envoy, which Debian lacks. Run it manually, as root:
 
-    PATH=FOLDER_WITH_consul_AND_envoy:$PATH python3 tests/e2e/real_mesh.py
+    PATH=FOLDER_WITH_consul_AND_envoy:$PATH tests/launcher/launch.py mesh -- python3 tests/e2e/real_mesh.py
 """
 import json
 import os
 import shutil
 import subprocess
-import sys
 import unittest
 import urllib.request
 from typing import Any
@@ -15,8 +14,7 @@ from typing import Any
 import network_test
 from network_test import setUpModule, tearDownModule  # noqa: F401
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, wait_for  # noqa: E402
+from drover import Agent, wait_for
 
 HOST = "10.99.0.1"  # the host's address in network_test's namespace
 ROOT_TOKEN = "the-root"

@@ -1,13 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """ACLs replicate from the authoritative region, and keep working while that region is unreachable."""
 import json
-import os
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, wait_for  # noqa: E402
+from drover import Agent, wait_for
 
 SECRET = "5b2f9d0e-1111-4000-8000-0123456789ab"
 

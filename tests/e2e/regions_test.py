@@ -7,8 +7,7 @@ import sys
 import unittest
 from typing import Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, ApiError, process_start, wait_for  # noqa: E402
+from drover import Agent, ApiError, process_start, wait_for
 
 JOB = """
 job "%(name)s" {

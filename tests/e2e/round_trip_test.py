@@ -2,19 +2,16 @@
 """Every object reads back with what was written, and can be written again as it was read. Tools such as Terraform
 rely on both. The objects are generated from docs/reference/openapi.json."""
 import os
-import sys
 import unittest
-from pathlib import Path
 from typing import Any
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("support", "csi")]
-from api_samples import OMIT, SECOND, Overrides, differences, omit, sample  # noqa: E402
-from drover import wait_for  # noqa: E402
-from job_samples import job_samples  # noqa: E402
-from oidc import SigningKey  # noqa: E402
-from openapi_client import OPERATIONS  # noqa: E402
-from storage import Storage  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from api_samples import OMIT, SECOND, Overrides, differences, omit, sample
+from drover import wait_for
+from job_samples import job_samples
+from oidc import SigningKey
+from openapi_client import OPERATIONS
+from storage import Storage
+from token_agent import TokenAgent
 
 URL = "https://127.0.0.1/"  # never requested
 CAPABILITY = {"AccessMode": "single-node-writer", "AttachmentMode": "file-system"}

@@ -1,13 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs every command of docs/operating/acls.md verbatim with the package's configuration."""
-import os
 import re
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
-from machines import MachinesTest  # noqa: E402
-from require import SOURCE  # noqa: E402
+from machines import MachinesTest
+from require import SOURCE
 
 
 class SecurityPage(MachinesTest):

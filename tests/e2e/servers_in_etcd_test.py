@@ -9,10 +9,9 @@ import sys
 import unittest
 from typing import Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, ApiError, job, process_start, task, wait_for  # noqa: E402
-from etcd_server import Etcd as Etcd  # noqa: E402
-from servers import Server, agree, wait_voters  # noqa: E402
+from drover import Agent, ApiError, job, process_start, task, wait_for
+from etcd_server import Etcd as Etcd
+from servers import Server, agree, wait_voters
 
 
 def use_etcd(etcd: Etcd, server: Server) -> None:

@@ -2,13 +2,11 @@
 """The lifecycle of a service: registration, failing checks, restart and deregistration, across agent crashes."""
 import os
 import signal
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, wait_for  # noqa: E402
-from web_job import web_job  # noqa: E402
+from drover import Agent, wait_for
+from web_job import web_job
 
 
 class Services(unittest.TestCase):

@@ -6,15 +6,13 @@ import json
 import os
 import re
 import subprocess
-import sys
 import unittest
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import BUILD, DEADLINE, DROVER, job, task, wait_for  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import BUILD, DEADLINE, DROVER, job, task, wait_for
+from token_agent import TokenAgent
 
 GUIDE = (Path(__file__).resolve().parents[2] / "docs/start/shared-gpu-cluster.md").read_text()
 ACL = "acl { enabled = true }"

@@ -4,17 +4,15 @@ the sandbox of tests/launcher."""
 import os
 import socket
 import subprocess
-import sys
 import unittest
 import urllib.request
 from pathlib import Path
 from typing import Any
 
-sys.path[:0] = [str(Path(__file__).resolve().parent.parent / name) for name in ("support", "compat")]
-from drover import QUIET, Agent, job, task, wait_for  # noqa: E402
-from ports import free_ports  # noqa: E402
-from require import require, require_program  # noqa: E402
-from scenario import CLIENT_OPTIONS, NO_CONSUL, nomad_cgroups, remove_nomad_cgroups  # noqa: E402
+from drover import QUIET, Agent, job, task, wait_for
+from ports import free_ports
+from require import require, require_program
+from scenario import CLIENT_OPTIONS, NO_CONSUL, nomad_cgroups, remove_nomad_cgroups
 
 CNI_PATH = Path("/usr/lib/cni")
 BRIDGE = "shared0"

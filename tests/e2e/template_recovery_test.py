@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """An agent restart neither disturbs a task with templates nor loses a change."""
 import os
-import sys
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, wait_for  # noqa: E402
-from template_jobs import SECOND, RunningJob, recorder, template  # noqa: E402
+from drover import Agent, wait_for
+from template_jobs import SECOND, RunningJob, recorder, template
 
 VALUE = "{{ with nomadVar `nomad/jobs/app` }}{{ .value }}{{ end }}"
 CONSTANT = "{{ with nomadVar `nomad/jobs` }}{{ .value }}{{ end }}"

@@ -3,13 +3,11 @@
 import contextlib
 import os
 import signal
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, wait_for  # noqa: E402
-from files_with import files_with  # noqa: E402
+from drover import Agent, wait_for
+from files_with import files_with
 
 JOB = """
 job "app" {

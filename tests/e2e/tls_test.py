@@ -10,10 +10,9 @@ import sys
 import unittest
 from typing import Any, Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from certificates import certificates, configure, tls  # noqa: E402
-from drover import Agent, job, process_start, task, wait_for  # noqa: E402
-from servers import Server, agree, wait_voters  # noqa: E402
+from certificates import certificates, configure, tls
+from drover import Agent, job, process_start, task, wait_for
+from servers import Server, agree, wait_voters
 
 
 @contextlib.contextmanager

@@ -2,15 +2,13 @@
 """`drover sim` replays traces. They are small enough that each expected figure can be worked out by hand."""
 import json
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import DROVER  # noqa: E402
+from drover import DROVER
 
 JOBS = "team,submitted_s,duration_s,gpus\n"
 LIMITED_JOBS = "team,submitted_s,duration_s,gpus,limit_s\n"

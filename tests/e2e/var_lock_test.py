@@ -1,14 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests how `var lock` behaves during a server outage, both when it holds the lock and when it waits for it."""
-import os
 import subprocess
-import sys
 import time
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, wait_for  # noqa: E402
+from drover import Agent, wait_for
 
 
 class Contender:

@@ -3,11 +3,9 @@
 import json
 import os
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, ApiError, wait_for  # noqa: E402
+from drover import Agent, ApiError, wait_for
 
 SECRET = "correct-horse-battery-staple"
 

@@ -1,17 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Vault integration: a task logs in with its workload identity, and gets secrets in files, environment and arguments.
 They survive Vault outages and agent crashes, and are revoked when the task ends."""
-import os
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from consul import Consul  # noqa: E402
-from drover import Agent, wait_for  # noqa: E402
-from files_with import files_with  # noqa: E402
-from vault import Vault  # noqa: E402
+from consul import Consul
+from drover import Agent, wait_for
+from files_with import files_with
+from vault import Vault
 
 JOB = """
 job "app" {

@@ -1,16 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Lists, searches, events, metrics and errors reveal no objects that the token cannot read."""
 import json
-import os
 import re
-import sys
 import unittest
 import urllib.error
 import urllib.request
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
+from drover import Agent, job, task, wait_for
 
 # All test objects are in the namespace "default".
 POLICIES = {

@@ -3,15 +3,13 @@
 """A -dev agent on a host without Docker: docker jobs run, and the rules for docker also cover the oci driver."""
 import contextlib
 import socket
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import Agent, ApiError, job, task, wait_for  # noqa: E402
-from image_builder import redis_image  # noqa: E402
-from image_registry import ImageRegistry  # noqa: E402
+from drover import Agent, ApiError, job, task, wait_for
+from image_builder import redis_image
+from image_registry import ImageRegistry
 
 REDIS_JOB = """
 job "example" {

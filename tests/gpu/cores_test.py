@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Reserved cores exclude all other tasks, whether started earlier or later, and are released after an agent crash."""
 import os
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, job, task, wait_for  # noqa: E402
-from require import require  # noqa: E402
+from drover import Agent, job, task, wait_for
+from require import require
 
 
 class ReservedCores(unittest.TestCase):

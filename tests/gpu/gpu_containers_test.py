@@ -5,19 +5,17 @@ import os
 import socket
 import stat
 import subprocess
-import sys
 import tempfile
 import unittest
 import uuid
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
-from dockerd import IMAGE, Dockerd, busybox_root, missing  # noqa: E402
-from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
-from image_builder import busybox_image  # noqa: E402
-from image_registry import ImageRegistry  # noqa: E402
-from require import require, require_program  # noqa: E402
+from dockerd import IMAGE, Dockerd, busybox_root, missing
+from drover import BUILD, Agent, job, task, wait_for
+from image_builder import busybox_image
+from image_registry import ImageRegistry
+from require import require, require_program
 
 H100, T4, CARD = {"Name": "nvidia/gpu/H100"}, {"Name": "nvidia/gpu/T4"}, {"Name": "acme/card"}
 STAGES = ["prestart", "createRuntime", "createContainer", "poststart", "poststop"]

@@ -4,13 +4,11 @@ hardware if present. The other tests use the fake NVML data and topologies in ma
 import os
 import re
 import shutil
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
-from require import require  # noqa: E402
+from drover import BUILD, Agent, job, task, wait_for
+from require import require
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 EXAMPLES = os.path.join(HERE, "..", "..", "examples", "gpu")

@@ -3,12 +3,9 @@
 """Compares lib/template (template_probe) with Go's text/template (template/main.go) on seeded random templates."""
 import os
 import subprocess
-import sys
 import unittest
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "support"))
-from require import BUILD, require_prepared  # noqa: E402
+from require import BUILD, require_prepared
 
 PROBE = os.path.join(BUILD, "tests", "interop", "template_probe")
 

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What an HTTP request can learn and change beyond its own namespace, and what the audit log records of it."""
 import json
-import sys
 import tempfile
 import unittest
 import urllib.error
@@ -12,10 +11,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("support", "csi")]
-from drover import DEADLINE, ApiError, job, task, wait_for  # noqa: E402
-from storage import Storage, volume_file  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import DEADLINE, ApiError, job, task, wait_for
+from storage import Storage, volume_file
+from token_agent import TokenAgent
 
 AUDIT = """
 audit {

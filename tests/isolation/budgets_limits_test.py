@@ -5,15 +5,13 @@ import functools
 import http.server
 import os
 import subprocess
-import sys
 import tarfile
 import threading
 import unittest
 import urllib.parse
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import DEADLINE, Agent, ApiError, job, task, wait_for  # noqa: E402
+from drover import DEADLINE, Agent, ApiError, job, task, wait_for
 
 MEMORY_CAP = 1 << 30
 NO_RETRY = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}

@@ -8,15 +8,13 @@ driver has checked it, as another task of the allocation could."""
 import json
 import os
 import shutil
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from dockerd import IMAGE, Dockerd, missing  # noqa: E402
-from drover import Agent, job, task, wait_for  # noqa: E402
-from require import require, require_program  # noqa: E402
+from dockerd import IMAGE, Dockerd, missing
+from drover import Agent, job, task, wait_for
+from require import require, require_program
 
 ONCE = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
 SYSTEM = {path: path for path in ("/bin", "/lib", "/lib64", "/usr")}

@@ -7,18 +7,16 @@ import io
 import os
 import shutil
 import subprocess
-import sys
 import tarfile
 import threading
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from dockerd import IMAGE, Dockerd, busybox_root, missing  # noqa: E402
-from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
-from require import require  # noqa: E402
-from template_jobs import NO_RETRY  # noqa: E402
+from dockerd import IMAGE, Dockerd, busybox_root, missing
+from drover import BUILD, Agent, job, task, wait_for
+from require import require
+from template_jobs import NO_RETRY
 
 TOKEN = {"Name": "default", "File": True}
 

@@ -4,15 +4,13 @@ import contextlib
 import json
 import signal
 import subprocess
-import sys
 import time
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import DEADLINE, job, process_start, task, wait_for  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import DEADLINE, job, process_start, task, wait_for
+from token_agent import TokenAgent
 
 ACL = "acl { enabled = true }\n"
 INTRO = "/v1/acl/identity/client-introduction-token"

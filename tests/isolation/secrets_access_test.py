@@ -2,16 +2,14 @@
 """Variables reach only the tasks and tokens that may read them, and never events, check output or the agent's log."""
 import json
 import os
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import ApiError, job, task, wait_for  # noqa: E402
-from ports import free_ports  # noqa: E402
-from require import require_program  # noqa: E402
-from template_jobs import NO_RETRY, SECOND, RunningJob, recorder, template  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import ApiError, job, task, wait_for
+from ports import free_ports
+from require import require_program
+from template_jobs import NO_RETRY, SECOND, RunningJob, recorder, template
+from token_agent import TokenAgent
 
 CONFIG = 'acl { enabled = true }\nlog_level = "debug"\n'
 SHARED = "{{ with nomadVar `shared/db` }}{{ .v }}{{ end }}"

@@ -5,18 +5,16 @@ docs/operating/agent.md#protective-settings."""
 import gzip
 import os
 import signal
-import sys
 import unittest
 import urllib.request
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from certificates import certificates  # noqa: E402
-from drover import DEADLINE, job, task, wait_for  # noqa: E402
-from files_with import files_with  # noqa: E402
-from layered_agent import LayeredAgent  # noqa: E402
-from ports import free_ports  # noqa: E402
-from require import require  # noqa: E402
+from certificates import certificates
+from drover import DEADLINE, job, task, wait_for
+from files_with import files_with
+from layered_agent import LayeredAgent
+from ports import free_ports
+from require import require
 
 NOT_ENFORCED = r"ERROR.*a protective setting is not enforced.*"
 

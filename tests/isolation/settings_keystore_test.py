@@ -4,16 +4,14 @@
 import json
 import os
 import shutil
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import wait_for  # noqa: E402
-from files_with import files_with  # noqa: E402
-from layered_agent import LayeredAgent  # noqa: E402
-from vault import Vault  # noqa: E402
+from drover import wait_for
+from files_with import files_with
+from layered_agent import LayeredAgent
+from vault import Vault
 
 PLAIN, ENCRYPTED = {1}, {2}  # the sets of key file format numbers expected in a keystore
 

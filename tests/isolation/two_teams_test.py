@@ -5,14 +5,12 @@ import os
 import pathlib
 import socket
 import struct
-import sys
 import unittest
 import urllib.request
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import ApiError, wait_for  # noqa: E402
-from two_teams import DRIVERS, SharedNode, shared_node, template  # noqa: E402
+from drover import ApiError, wait_for
+from two_teams import DRIVERS, SharedNode, shared_node, template
 
 BLUE_SECRET = "password-of-blue"
 READ_SECRET = '{{ with nomadVar "nomad/jobs@blue" }}{{ .password }}{{ end }}'

@@ -27,6 +27,8 @@ from results import SKIP_EXIT_CODE, Result
 # How long to wait after a test for the exit of processes that it has signalled but not waited for.
 EXIT_GRACE_SECONDS = 10
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+# Tests can import the modules in these folders of tests/, and those in their own folder.
+SHARED_FOLDERS = ("support", "cluster", "compat", "csi", "launcher")
 
 
 def report(problem: str, items: Iterable[str]) -> None:
@@ -131,6 +133,9 @@ def main() -> int:
     args = parser.parse_args()
     if not args.command:
         parser.error("expected a command after the name")
+    tests = Path(__file__).resolve().parents[1]
+    os.environ["PYTHONPATH"] = os.pathsep.join(str(tests / folder) for folder in SHARED_FOLDERS)
+    os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     directory = os.environ.pop("DROVER_TEST_RESULTS", None)
     result = Result(args.name, exit_code=1)
     if directory:

@@ -3,7 +3,6 @@
 """The launcher isolates a test, detects each kind of leak, cleans up, and reports skips and failures."""
 import os
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
@@ -11,15 +10,14 @@ from pathlib import Path
 import leaks
 from results import Result
 
-HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "support"))
-from require import require  # noqa: E402
+from require import require
 
+HERE = Path(__file__).resolve().parent
 CGROUP = "/sys/fs/cgroup/freezer" if os.path.isdir("/sys/fs/cgroup/freezer") else "/sys/fs/cgroup"
 
 
 def python_test(body: str) -> str:
-    return f"""PYTHONPATH='{HERE.parent}/support' python3 -c '
+    return f"""python3 -c '
 import unittest
 from require import require
 class Suite(unittest.TestCase):
@@ -86,7 +84,7 @@ class Launcher(unittest.TestCase):
         self.assertNotEqual(process.returncode, 0)
 
     def test_skips_are_named_and_fail_in_ci(self) -> None:
-        script_skip = f"PYTHONPATH='{HERE.parent}/support' python3 -c 'import require; require.require(0, \"no Go\")'"
+        script_skip = "python3 -c 'import require; require.require(0, \"no Go\")'"
         for script, exit_code, name in (
                 (python_test('require(False, "no Vault")'), 0, "Suite.test_case: no Vault"),
                 (python_test('self.skipTest("no Vault")'), 0, "1 more, not through require()"),

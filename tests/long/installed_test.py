@@ -16,14 +16,13 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "support"))
-from distributions import ARCHIVE_PREFIX, PACKAGE, PLUGIN_DIR  # noqa: E402
-from drover import Agent, job, task, wait_for  # noqa: E402
-from linkage import GLIBC  # noqa: E402
-from releases import RELEASES  # noqa: E402
-from steps import SOURCE  # noqa: E402
+from distributions import ARCHIVE_PREFIX, PACKAGE, PLUGIN_DIR
+from drover import Agent, job, task, wait_for
+from linkage import GLIBC
+from releases import RELEASES
+from steps import SOURCE
 
+HERE = Path(__file__).resolve().parent
 CONFIG = "etc/drover.d/agent.hcl"
 
 

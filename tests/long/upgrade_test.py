@@ -14,10 +14,9 @@ import unittest
 from pathlib import Path
 from typing import Iterator
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import DROVER, Agent, ApiError, job, task, wait_for  # noqa: E402
-from etcd_server import Etcd  # noqa: E402
-from secure_cluster import SecureAgent, SecureCluster, SecureServer, secure_cluster  # noqa: E402
+from drover import DROVER, Agent, ApiError, job, task, wait_for
+from etcd_server import Etcd
+from secure_cluster import SecureAgent, SecureCluster, SecureServer, secure_cluster
 
 
 @contextlib.contextmanager

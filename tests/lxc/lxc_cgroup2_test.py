@@ -1,16 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs `plugin check` on the example LXC driver in a qemu guest that has only cgroup v2."""
 import glob
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-import guest  # noqa: E402
-from drover import DROVER  # noqa: E402
-from lxc_example import EXAMPLE, PLUGIN, assert_conforms, build_example  # noqa: E402
-from require import require_program  # noqa: E402
+import guest
+from drover import DROVER
+from lxc_example import EXAMPLE, PLUGIN, assert_conforms, build_example
+from require import require_program
 
 SCRIPT = b"""
 mount -t proc proc /proc

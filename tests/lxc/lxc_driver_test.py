@@ -6,18 +6,16 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("support", "compat")]
-from drover import DEADLINE, DROVER, QUIET, job, task, wait_for  # noqa: E402
-from lxc_example import EXAMPLE, PLUGIN, assert_conforms, build_example  # noqa: E402
-from require import require_program  # noqa: E402
-from scenario import CLIENT_OPTIONS, NO_CONSUL, nomad_cgroups, remove_nomad_cgroups  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import DEADLINE, DROVER, QUIET, job, task, wait_for
+from lxc_example import EXAMPLE, PLUGIN, assert_conforms, build_example
+from require import require_program
+from scenario import CLIENT_OPTIONS, NO_CONSUL, nomad_cgroups, remove_nomad_cgroups
+from token_agent import TokenAgent
 
 WORK = Path(tempfile.mkdtemp(prefix="drover-lxc-"))
 IMAGE = WORK / "images/busybox"

@@ -3,13 +3,11 @@
 import os
 import shutil
 import signal
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
+from drover import BUILD, Agent, job, task, wait_for
 
 CONFIG = """
 client { network_interface = "lo" }

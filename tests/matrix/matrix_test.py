@@ -6,15 +6,13 @@ import re
 import sys
 import time
 import unittest
-from pathlib import Path
 
-sys.path[1:1] = [str(Path(__file__).resolve().parents[1] / name) for name in ("support", "csi")]
-from alloc_features import ALLOC_FEATURES  # noqa: E402
-from disturbances import DISTURBANCES, Disturbance  # noqa: E402
-from drover import ApiError, Failure, wait_for  # noqa: E402
-from matrix_cluster import Cluster  # noqa: E402
-from template_features import TEMPLATE_FEATURES  # noqa: E402
-from workload import Feature, Mismatch, Step, Violation, Workload  # noqa: E402
+from alloc_features import ALLOC_FEATURES
+from disturbances import DISTURBANCES, Disturbance
+from drover import ApiError, Failure, wait_for
+from matrix_cluster import Cluster
+from template_features import TEMPLATE_FEATURES
+from workload import Feature, Mismatch, Step, Violation, Workload
 
 FEATURES = TEMPLATE_FEATURES + ALLOC_FEATURES
 SPLAY_TICKS = 5  # the default splay of a template

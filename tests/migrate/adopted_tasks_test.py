@@ -7,19 +7,17 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import unittest
 import uuid
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
-from dockerd import IMAGE, Dockerd, missing  # noqa: E402
-from drover import BUILD, job, stat_fields, task, wait_for  # noqa: E402
-from moving_node import BRIDGE, MovingNode  # noqa: E402
-from nomad_cluster import NomadCluster  # noqa: E402
-from require import require, require_program  # noqa: E402
-from scenario import NO_CONSUL  # noqa: E402
+from dockerd import IMAGE, Dockerd, missing
+from drover import BUILD, job, stat_fields, task, wait_for
+from moving_node import BRIDGE, MovingNode
+from nomad_cluster import NomadCluster
+from require import require, require_program
+from scenario import NO_CONSUL
 
 DRIVERS = ("raw_exec", "exec", "docker", "script")
 SCRIPT_STATE = "/var/lib/drover-plugins/script"

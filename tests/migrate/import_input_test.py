@@ -6,17 +6,15 @@ import json
 import resource
 import struct
 import subprocess
-import sys
 import tarfile
 import tempfile
 import unittest
 from pathlib import Path
 from typing import Any, ClassVar
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
-from drover import DROVER, Agent, job, task, wait_for  # noqa: E402
-from nomad_cluster import Member, NomadCluster  # noqa: E402
-from vault import Vault  # noqa: E402
+from drover import DROVER, Agent, job, task, wait_for
+from nomad_cluster import Member, NomadCluster
+from vault import Vault
 
 NODE, JOB, ALLOC, VAULT_ACCESSOR, POLICY, TOKEN, VARIABLE, OLD_ROOT_KEY = 0, 1, 4, 8, 11, 12, 22, 24
 SECRET = "hunter2"

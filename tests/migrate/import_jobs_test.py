@@ -1,20 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """Jobs that a real Nomad stored are unchanged when they are submitted again to drover."""
 import json
-import sys
 import threading
 import unittest
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any, Iterator
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/support"))
-from api_samples import omit, sample  # noqa: E402
-from drover import wait_for  # noqa: E402
-from job_samples import FIELDS  # noqa: E402
-from nomad_cluster import NomadCluster  # noqa: E402
+from api_samples import omit, sample
+from drover import wait_for
+from job_samples import FIELDS
+from nomad_cluster import NomadCluster
 
+ROOT = Path(__file__).resolve().parents[2]
 VAULT = """vault {
   enabled = true
   address = "http://127.0.0.1:%d"

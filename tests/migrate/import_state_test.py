@@ -3,15 +3,13 @@
 import base64
 import re
 import shutil
-import sys
 import unittest
 from pathlib import Path
 from typing import Any, ClassVar, Iterator
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "csi"))
-from storage import Storage, user, volume_file  # noqa: E402
-from drover import job, task, wait_for  # noqa: E402
-from nomad_cluster import Member, NomadCluster  # noqa: E402
+from storage import Storage, user, volume_file
+from drover import job, task, wait_for
+from nomad_cluster import Member, NomadCluster
 
 WEB = """
 variable "revision" {}

@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A base class for tests of `migrate node` and `migrate back`, with one real Nomad server and one client."""
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
-from drover import task, wait_for  # noqa: E402
-from nomad_cluster import NomadCluster  # noqa: E402
+from drover import task, wait_for
+from nomad_cluster import NomadCluster
 
 BRIDGE = [{"Mode": "bridge", "DynamicPorts": [{"Label": "www"}]}]
 

@@ -4,20 +4,18 @@ import os
 import shutil
 import socket
 import subprocess
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-from moving_node import BRIDGE, MovingNode, script  # imported first because it sets sys.path
+from moving_node import BRIDGE, MovingNode, script
 from consul import Consul
 from drover import BUILD, job, task, wait_for
 from fake_consul_proxy import FakeConsulProxy
 from nomad_cluster import NomadCluster
 from vault import Vault
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "csi"))
-from storage import Storage, volume_file  # noqa: E402
+from storage import Storage, volume_file
 
 HOUR = 3600 * 10**9
 MANY = "multi-node-multi-writer"

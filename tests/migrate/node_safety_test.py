@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from unittest import mock
 
-from moving_node import BRIDGE, MovingNode, script  # imported first because it sets sys.path
+from moving_node import BRIDGE, MovingNode, script
 from dockerd import IMAGE, Dockerd, missing
 from drover import job, stat_fields, wait_for
 from nomad_cluster import NomadCluster

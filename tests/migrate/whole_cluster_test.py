@@ -1,17 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Follows docs/operating/migrating-from-nomad.md with a real Nomad cluster whose services are in use."""
-import sys
 import unittest
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
-from dockerd import IMAGE, Dockerd, missing  # noqa: E402
-from drover import job, task, wait_for  # noqa: E402
-from live_workload import PERIODIC, Traffic, fetch, service_job, task_pids  # noqa: E402
-from nomad_cluster import Member, NomadCluster  # noqa: E402
-from require import require  # noqa: E402
-from vault import Vault  # noqa: E402
+from dockerd import IMAGE, Dockerd, missing
+from drover import job, task, wait_for
+from live_workload import PERIODIC, Traffic, fetch, service_job, task_pids
+from nomad_cluster import Member, NomadCluster
+from require import require
+from vault import Vault
 
 JOBS = {"plain": service_job("plain", "raw_exec", "host"),
         "isolated": service_job("isolated", "exec", "bridge"),

@@ -2,14 +2,13 @@
 """Cross-compiles the shim, logd and the pause program for arm64, and starts them under qemu's user-mode emulation."""
 import signal
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 
+from require import BUILD, require_program
+
 HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "support"))
-from require import BUILD, require_program  # noqa: E402
 
 
 class Arm64(unittest.TestCase):

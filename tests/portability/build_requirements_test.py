@@ -2,13 +2,11 @@
 """Tests which packages tools/setup asks for, and how CMake reports unsupported versions."""
 import os
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from require import SOURCE, require  # noqa: E402
+from require import SOURCE, require
 
 
 class BuildRequirements(unittest.TestCase):

@@ -5,17 +5,15 @@ import os
 import re
 import shutil
 import socket
-import sys
 import unittest
 from pathlib import Path
 from typing import Any, Sequence
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import QUIET, wait_for  # noqa: E402
-from release import ABSENT, PLACE, Difference, Release  # noqa: E402
-from require import require  # noqa: E402
-from servers import agree  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import QUIET, wait_for
+from release import ABSENT, PLACE, Difference, Release
+from require import require
+from servers import agree
+from token_agent import TokenAgent
 
 RELEASE = Release("e55347d7")
 INDEX = RELEASE.load("index.json")

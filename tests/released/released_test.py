@@ -12,10 +12,9 @@ import tempfile
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import BUILD, DROVER, Agent, job, task, wait_for  # noqa: E402
-from release import ABSENT, PLACE, ROOT, Difference, Release  # noqa: E402
-from servers import Server, agree, wait_voters  # noqa: E402
+from drover import BUILD, DROVER, Agent, job, task, wait_for
+from release import ABSENT, PLACE, ROOT, Difference, Release
+from servers import Server, agree, wait_voters
 
 RELEASE = Release("b758592")
 ALL_RELEASES = [Release(path.parent.name) for path in ROOT.glob("*/cli.json")]

@@ -7,18 +7,16 @@ import http.server
 import os
 import re
 import shutil
-import sys
 import threading
 import unittest
 from typing import Any, Callable, Optional
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "support"))
-from consul import Consul  # noqa: E402
-from drover import BUILD, Agent, ApiError, Failure, wait_for  # noqa: E402
-from fake_consul_proxy import FakeConsulProxy  # noqa: E402
-from vault import Vault  # noqa: E402
+from consul import Consul
+from drover import BUILD, Agent, ApiError, Failure, wait_for
+from fake_consul_proxy import FakeConsulProxy
+from vault import Vault
 
+HERE = os.path.dirname(os.path.abspath(__file__))
 SOURCE = os.environ.get("DROVER_SOURCE_DIR") or os.path.join(HERE, "..", "..")
 JOB = """
 job "all" {

@@ -4,7 +4,6 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import unittest
 import urllib.request
@@ -12,11 +11,10 @@ import uuid
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "support"))
-from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
-from image_builder import busybox_image, file  # noqa: E402
-from image_registry import AUTH, ImageRegistry  # noqa: E402
-from nomad_cluster import NomadCluster  # noqa: E402
+from drover import BUILD, Agent, job, task, wait_for
+from image_builder import busybox_image, file
+from image_registry import AUTH, ImageRegistry
+from nomad_cluster import NomadCluster
 
 PLUGIN = "drover-driver-oci"
 

@@ -5,10 +5,9 @@ import sys
 import tempfile
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import guest  # noqa: E402
-from require import BUILD, SOURCE, require, require_program  # noqa: E402
-from systemd_test import PROGRAMS, SYSTEMD, TEST_UNIT, UNITS  # noqa: E402
+import guest
+from require import BUILD, SOURCE, require, require_program
+from systemd_test import PROGRAMS, SYSTEMD, TEST_UNIT, UNITS
 
 SCRIPT = r"""
 trap 'status=$?; journalctl -u drover --no-pager -n 30; echo "guest-init: status $status"' EXIT

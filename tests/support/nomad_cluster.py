@@ -8,16 +8,14 @@ import os
 import signal
 import ssl
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 from typing import Any, Self
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "compat"))
-from drover import DROVER, QUIET, Failure, wait_for  # noqa: E402
-from require import require, require_program  # noqa: E402
-from scenario import NO_CONSUL, nomad_cgroups, remove_nomad_cgroups  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import DROVER, QUIET, Failure, wait_for
+from require import require, require_program
+from scenario import NO_CONSUL, nomad_cgroups, remove_nomad_cgroups
+from token_agent import TokenAgent
 
 CLIENT = """
 options = {{

@@ -6,16 +6,14 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import tarfile
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from consul import Consul  # noqa: E402
-from drover import BUILD, Agent, wait_for  # noqa: E402
-from servers import Server, agree  # noqa: E402
-from vault import Vault  # noqa: E402
+from consul import Consul
+from drover import BUILD, Agent, wait_for
+from servers import Server, agree
+from vault import Vault
 
 GOSSIP = base64.b64encode(b"a key for gossip, of 32 letters.").decode()
 CONFIG = f"""

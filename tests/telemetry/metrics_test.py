@@ -7,19 +7,17 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import unittest
 import urllib.parse
 import urllib.request
 from typing import Any
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "support"))
-from certificates import certificates, configure  # noqa: E402
-from drover import BUILD, DEADLINE, Agent, free_ports, job, task, wait_for  # noqa: E402
-from external_server import ExternalServer  # noqa: E402
-from require import require_program  # noqa: E402
+from certificates import certificates, configure
+from drover import BUILD, DEADLINE, Agent, free_ports, job, task, wait_for
+from external_server import ExternalServer
+from require import require_program
 
+HERE = os.path.dirname(os.path.abspath(__file__))
 PACKAGING = os.path.join(HERE, "..", "..", "packaging")
 RULES = os.path.join(PACKAGING, "prometheus-rules.yml")
 PUBLISH = """

@@ -1,15 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Metric sinks and syslog with ACLs, outages and hostile input. tests/compat covers their formats."""
-import os
-import sys
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import free_ports, job, task, wait_for  # noqa: E402
-from private_logs import PrivateLogs  # noqa: E402
-from statsd_receiver import StatsdReceiver  # noqa: E402
-from token_agent import TokenAgent  # noqa: E402
+from drover import free_ports, job, task, wait_for
+from private_logs import PrivateLogs
+from statsd_receiver import StatsdReceiver
+from token_agent import TokenAgent
 
 CONFIG = """
 acl { enabled = true }

@@ -2,17 +2,14 @@
 """Trace export from a real agent to a collector that needs mutual TLS and a key, and may hang or fail."""
 import http.server
 import json
-import os
 import ssl
-import sys
 import threading
 import time
 import unittest
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from certificates import certificates  # noqa: E402
-from drover import Agent, job, task, wait_for  # noqa: E402
+from certificates import certificates
+from drover import Agent, job, task, wait_for
 
 
 class Collector(http.server.ThreadingHTTPServer):

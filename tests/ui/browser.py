@@ -10,15 +10,13 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import urllib.error
 import urllib.request
 from typing import Any, Callable, Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import BUILD, wait_for  # noqa: E402
-from ports import free_ports  # noqa: E402
+from drover import BUILD, wait_for
+from ports import free_ports
 
 TAB, ENTER, CONTROL, ESCAPE, END, DOWN, RIGHT = "\ue004", "\ue007", "\ue009", "\ue00c", "\ue010", "\ue015", "\ue014"
 BACKSPACE = "\ue003"

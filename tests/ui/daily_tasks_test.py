@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Daily tasks in the web UI, on two regions with ACLs: with a management token, and then with a read-only one."""
 import datetime
-import os
-import sys
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -11,8 +9,7 @@ from browser import CONTROL, DOWN, ENTER, ESCAPE, Browser
 from ui_fixture import HTML, AclPageTest, job, main, node, shell, start, task, wait_for
 from vault_provider import VaultProvider
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "csi"))
-from storage import Storage, volume_file  # noqa: E402
+from storage import Storage, volume_file
 
 ROOT = "5b2f9d0e-2222-4000-8000-0123456789ab"
 REPORT = "<i>report"  # job IDs cannot contain the spaces of HTML

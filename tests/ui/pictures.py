@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Takes the screenshots of docs/operating/web-ui.md from a local cluster of real agents. As root, after a build.
 
-    tests/ui/pictures.py [FOLDER]
+    tests/launcher/launch.py pictures -- tests/ui/pictures.py [FOLDER]
 """
 import contextlib
 import os

@@ -5,16 +5,14 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import unittest
 import urllib.request
 from typing import Any
 
 from browser import PACKAGES, Browser
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import drover  # noqa: E402
-from require import require, require_program  # noqa: E402
+import drover
+from require import require, require_program
 
 Agent: Any = drover.Agent
 job: Any = drover.job

@@ -6,10 +6,10 @@ import os
 import subprocess
 import sys
 
+from require import require_prepared
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(HERE)))
-sys.path.insert(0, os.path.join(ROOT, "tests", "support"))
-from require import require_prepared  # noqa: E402
 
 
 def main() -> int:
