@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs clang-tidy on the lines added since the first release. tools/check has the linters that need no build.
 
-    tools/lint.py [BUILD_DIR]     an up-to-date build (default: build/dev)
+    tools/lint.py [BUILD_DIR]     an up-to-date build (default: build/release)
 
 It reads the same unity groups as the compiler. Results are cached in ~/.cache/drover/clang-tidy by the flags and the
 contents of a group and all its headers. Prints each finding, and exits 1 if there is one.
@@ -123,7 +123,7 @@ def check(options: list[str], new: Lines, unit: Unit) -> list[str]:
 
 
 def main() -> int:
-    build = os.path.abspath(sys.argv[1] if len(sys.argv) > 1 else os.path.join(ROOT, "build/dev"))
+    build = os.path.abspath(sys.argv[1] if len(sys.argv) > 1 else os.path.join(ROOT, "build/release"))
     if not os.path.exists(os.path.join(build, "compile_commands.json")):
         sys.exit(f"lint: {build} has no compile_commands.json (run ./run-tests build)")
     require_linters(CLANG_TIDY[0])

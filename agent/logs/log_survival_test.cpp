@@ -70,7 +70,7 @@ class LogSurvival : public ::testing::Test {
         const char* build = ::getenv("DROVER_BUILD_DIR");
         std::string group = cgroup::mounted().version != cgroup::Version::None ? parent_ + "/logd" : "";
         auto client = LogdClient::open(
-            {dir_ + "/logd", std::string(build ? build : "build/dev") + "/libexec/drover/drover-logd",
+            {dir_ + "/logd", std::string(build ? build : "build/release") + "/libexec/drover/drover-logd",
              group});
         ASSERT_TRUE(client) << client.error().message();
         logd_ = std::move(*client);

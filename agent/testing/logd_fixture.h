@@ -41,7 +41,7 @@ class LogdTest : public ::testing::Test {
     }
     static std::string binary() {
         const char* build = ::getenv("DROVER_BUILD_DIR");
-        return std::string(build ? build : "build/dev") + "/libexec/drover/drover-logd";
+        return std::string(build ? build : "build/release") + "/libexec/drover/drover-logd";
     }
     // As an agent that was killed and started again.
     void reopen() {

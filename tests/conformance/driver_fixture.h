@@ -46,7 +46,7 @@ struct DriverCase {
 
 inline std::string binary_path(const DriverCase& driver) {
     const char* build = std::getenv("DROVER_BUILD_DIR");
-    return std::string(build ? build : "build/dev") + "/lib/drover/" + driver.binary;
+    return std::string(build ? build : "build/release") + "/lib/drover/" + driver.binary;
 }
 
 using test_support::eventually;

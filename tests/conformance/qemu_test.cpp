@@ -28,7 +28,7 @@ const Guest& guest() {
         const char* source = std::getenv("DROVER_SOURCE_DIR");
         const std::string command =
             fmt::format("python3 {}/tests/support/driver_guest.py {}/driver-guest 2>&1",
-                        source ? source : ".", build ? build : "build/dev");
+                        source ? source : ".", build ? build : "build/release");
         std::string output;
         std::FILE* pipe = ::popen(command.c_str(), "r");
         char buffer[4096];

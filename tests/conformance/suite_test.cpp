@@ -27,7 +27,7 @@ using sdk::testing::SuiteReport;
 
 std::string built(const std::string& name) {
     const char* build = std::getenv("DROVER_BUILD_DIR");
-    return std::string(build ? build : "build/dev") + "/lib/drover/" + name;
+    return std::string(build ? build : "build/release") + "/lib/drover/" + name;
 }
 const std::string kDeviceBinary = "test-plugins/drover-device-mock";
 const std::string kMockBinary = "test-plugins/drover-driver-mock";

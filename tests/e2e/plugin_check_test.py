@@ -13,7 +13,7 @@ import unittest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import DROVER, wait_for  # noqa: E402
 
-BUILD = os.environ.get("DROVER_BUILD_DIR", "build/dev")
+BUILD = os.environ.get("DROVER_BUILD_DIR", "build/release")
 MOCK = os.path.join(BUILD, "lib/drover/test-plugins/drover-driver-mock")
 RAW_EXEC = os.path.join(BUILD, "lib/drover/plugins/drover-driver-raw_exec")
 

@@ -11,7 +11,7 @@ from typing import Optional
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
-BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(ROOT, "build", "dev")
+BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(ROOT, "build", "release")
 OUT = os.path.join(BUILD, "interop")
 MODULE = "drover.test/interop"
 PROTOS = ("base", "device", "driver", "hclspec", "structs")

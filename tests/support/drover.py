@@ -20,7 +20,7 @@ import urllib.request
 from ports import free_ports
 
 BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(
-    os.path.dirname(os.path.abspath(__file__)), "..", "..", "build", "dev")
+    os.path.dirname(os.path.abspath(__file__)), "..", "..", "build", "release")
 DROVER = os.environ.get("DROVER_BIN") or os.path.join(BUILD, "bin", "drover")
 # Another program that takes the same configuration asks nobody outside this machine either.
 QUIET = ("disable_update_check = true", 'options = { "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean" }')

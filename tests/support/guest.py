@@ -25,7 +25,7 @@ import threading
 import time
 
 BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(
-    os.path.dirname(os.path.abspath(__file__)), "..", "..", "build", "dev")
+    os.path.dirname(os.path.abspath(__file__)), "..", "..", "build", "release")
 QEMU = "qemu-system-x86_64"
 STATUS = re.compile(r"guest-init: status (\d+)")
 # Some hosts run a boot sector by kvm, and not a whole kernel: it says nothing, and gives up after minutes.

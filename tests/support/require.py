@@ -6,7 +6,7 @@ import shutil
 import unittest
 
 SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-BUILD = os.path.abspath(os.environ.get("DROVER_BUILD_DIR") or os.path.join(SOURCE, "build", "dev"))
+BUILD = os.path.abspath(os.environ.get("DROVER_BUILD_DIR") or os.path.join(SOURCE, "build", "release"))
 INSTALLED_PROGRAMS = os.path.join(SOURCE, "build", "programs", "bin")  # filled by tools/setup
 
 

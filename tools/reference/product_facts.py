@@ -8,5 +8,5 @@ from proto_schema import ROOT
 
 
 def facts(command: str, stdin: bytes = b"") -> bytes:
-    program = Path(os.environ.get("DROVER_BUILD_DIR", ROOT / "build/dev")) / "tools/reference/reference_facts"
+    program = Path(os.environ.get("DROVER_BUILD_DIR", ROOT / "build/release")) / "tools/reference/reference_facts"
     return subprocess.run([program, command], input=stdin, stdout=subprocess.PIPE, check=True).stdout

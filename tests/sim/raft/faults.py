@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(HERE)))
-BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(ROOT, "build", "dev")
+BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(ROOT, "build", "release")
 FOLDER = os.path.join(BUILD, "tests", "sim", "raft", "faults")
 CORE = os.path.join(ROOT, "server-lite", "log", "raft")
 SEEDS = 50_000

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs thousands of seeded fault simulations. A failure prints its seed.
 //
-//   RAFT_SEED=17 build/dev/tests/sim/raft/raft_sim_test                    traces one seed
-//   RAFT_SEED=1 RAFT_SEEDS=1000000 build/dev/tests/sim/raft/raft_sim_test  runs many
+//   RAFT_SEED=17 build/release/tests/sim/raft/raft_sim_test                    traces one seed
+//   RAFT_SEED=1 RAFT_SEEDS=1000000 build/release/tests/sim/raft/raft_sim_test  runs many
 #include <unistd.h>
 
 #include <csignal>
