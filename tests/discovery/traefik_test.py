@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """The real Traefik routes to a job's instances and follows changes, through drover's Nomad and Consul APIs."""
-import os
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
