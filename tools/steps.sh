@@ -29,12 +29,20 @@ configure() {
     cmake --preset "$1" >"build/configure-$1.log" 2>&1 || { cat "build/configure-$1.log"; return 1; }
 }
 
+# remove_stale_pch BUILD_DIR: removes each precompiled header that contains a system header replaced since. Packages
+# install files with an old modification time, so ninja would keep the precompiled header and the compiler refuse it.
+remove_stale_pch() {
+    find "$1" -name '*.pch' -printf '%P\n' | while read -r pch; do
+        replaced=$(ninja -C "$1" -t deps "$pch" | sed -n 's|^ *\(/usr/\)|\1|p' |
+            xargs -r sh -c 'find -H "$@" -cnewer "$0"' "$1/$pch" 2>&1) || :
+        [ -z "$replaced" ] || rm "$1/$pch"
+    done
+}
+
 # build PRESET [target]: ninja's line is the progress.
 build() {
     configure "$1" || return 1
-    # An upgraded package brings headers that are newer than what was precompiled, but carry an older date: ninja keeps
-    # it, and the compiler refuses it.
-    [ ! -f /var/lib/dpkg/status ] || find "build/$1" -name '*.pch' ! -newer /var/lib/dpkg/status -exec rm {} +
+    remove_stale_pch "build/$1"
     if [ -t 1 ]; then
         cmake --build --preset "$1" ${2:+--target "$2"}
         return

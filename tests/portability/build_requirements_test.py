@@ -13,13 +13,15 @@ class BuildRequirements(unittest.TestCase):
     def setUp(self) -> None:
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory()))
 
-    def requested_packages(self, installed: dict[str, str]) -> str:
+    def requested_packages(self, installed: dict[str, str], simulation: str = "") -> str:
         """Runs tools/setup with a private package database, and an apt-get that only records its arguments."""
         require(os.geteuid() == 0, "needs root, since sudo would run the real apt-get")
         (self.dir / "status").write_text("".join(
             f"Package: {name}\nStatus: install ok installed\nArchitecture: all\nVersion: {version}\n\n"
             for name, version in installed.items()))
-        (self.dir / "apt-get").write_text(f'#!/bin/sh\necho "$@" >{self.dir}/arguments\n')
+        (self.dir / "apt-get").write_text(f"""#!/bin/sh
+case $* in *--simulate*chromium*) echo '{simulation}' ;; *) echo "$@" >{self.dir}/arguments ;; esac
+""")
         (self.dir / "apt-get").chmod(0o755)
         subprocess.run([Path(SOURCE, "tools/setup")], check=True,
                        env={"PATH": f"{self.dir}:/usr/bin:/bin", "DPKG_ADMINDIR": str(self.dir)})
@@ -37,6 +39,14 @@ class BuildRequirements(unittest.TestCase):
         requested = self.requested_packages({})
         self.assertIn("cmake", requested)
         self.assertNotRegex(requested, "docker|golang|jdk|qemu|chromium")
+
+    def test_headers_that_the_test_packages_would_upgrade_are_upgraded_first(self) -> None:
+        requested = self.requested_packages({}, simulation="""
+Inst libc6-dev [2.36-9] (2.36-9+deb12u1 Debian:12/stable [amd64]) []
+Inst locales [2.36-9] (2.36-9+deb12u1 Debian:12/stable [all])
+Inst llvm-16-dev (1:16.0.6-15 Debian:12/stable [amd64])""")
+        self.assertIn(", libc6-dev (>= 2.36-9+deb12u1)", requested)
+        self.assertNotRegex(requested, "locales|llvm-16-dev")
 
     def test_any_installed_compiler_that_is_new_enough_is_used(self) -> None:
         self.assertIn("clang-16", self.requested_packages({"clang": "1:14.0-55"}))
