@@ -13,7 +13,7 @@ namespace drover::cli {
 namespace {
 
 constexpr const char* kReferencePath = "docs/reference/cli.md";
-constexpr const char* kRegenerate = "DROVER_GOLDEN_REWRITE=1 ctest --preset dev -R cli_golden";
+constexpr const char* kRegenerate = "DROVER_GOLDEN_REWRITE=1 ctest --preset release -R cli_golden";
 
 constexpr std::string_view kReferenceIntroduction = R"(
 `drover COMMAND -help` prints the same information as this page.

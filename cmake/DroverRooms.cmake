@@ -24,39 +24,7 @@ foreach(row IN LISTS rows)
   set(DROVER_ALLOWED_${module} ${row})
 endforeach()
 
-# Targets that run rarely or mostly wait for I/O. Release builds optimize them for size, which compiles much faster.
-set(DROVER_COLD_TARGETS
-  drover-device-amd drover-device-nvidia drover-device-pci drover-driver-qemu drover_agent_artifacts drover_agent_consul
-  drover_agent_csi drover_agent_integrations drover_agent_network drover_agent_remote drover_agent_services
-  drover_agent_templates drover_agent_vault drover_agent_volumes drover_cli drover_daemon drover_daemon_config
-  drover_doctor drover_fingerprint drover_sdk_testing drover_server_backup drover_server_keyring drover_server_membership
-  drover_cli_import drover_migrate_snapshot)
-
-# The precompiled headers. STD for pure rooms; FULL adds Asio, protobuf and the model's messages; SERVER adds the
-# server's state. The generated code has its own: FULL contains what is made there.
-foreach(pch IN ITEMS pch_std pch_full pch_server pch_std_cold pch_full_cold pch_server_cold
-    pch_std_test pch_full_test pch_server_test)
-  string(REGEX REPLACE "_(cold|test)$" "" header ${pch})
-  add_library(drover_${pch} STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/${header}.cpp)
-  target_link_libraries(drover_${pch} PUBLIC drover_flags)
-  if(header STREQUAL "pch_full")
-    target_link_libraries(drover_${pch} PUBLIC drover_proto_headers)
-  elseif(header STREQUAL "pch_server")
-    target_link_libraries(drover_${pch} PUBLIC drover_proto_headers drover_proto_raft)
-  endif()
-  if(pch MATCHES "_cold$")
-    target_compile_options(drover_${pch} PRIVATE -Oz)
-  endif()
-  target_precompile_headers(drover_${pch} PRIVATE ${PROJECT_SOURCE_DIR}/cmake/${header}.h)
-  if(pch MATCHES "_test$" AND PROJECT_IS_TOP_LEVEL)
-    target_link_libraries(drover_${pch} PRIVATE GTest::gtest)
-    target_precompile_headers(drover_${pch} PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_test.h)
-  endif()
-endforeach()
-add_library(drover_pch_proto STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/pch_proto.cpp)
-target_link_libraries(drover_pch_proto PUBLIC drover_flags_generated)
-target_compile_options(drover_pch_proto PRIVATE -w -g0)
-target_precompile_headers(drover_pch_proto PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_proto.h)
+include(DroverOptimization)
 
 # Asio and Beast compiled once; FULL rooms get Asio, those that speak HTTP name drover_beast in LIBS.
 add_library(drover_asio STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/asio_impl.cpp)
@@ -92,24 +60,6 @@ function(drover_room)
   drover_use_pch(drover_${A_NAME} ${A_PCH} PUBLIC)
 endfunction()
 
-# The third argument is PUBLIC or PRIVATE, as target_link_libraries takes it.
-function(drover_use_pch target kind)
-  set(variant "")
-  if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CMAKE_CXX_COMPILER_ID MATCHES "Clang" AND target IN_LIST DROVER_COLD_TARGETS)
-    target_compile_options(${target} PRIVATE -Oz)
-    set(variant _cold)  # a precompiled header must have its user's optimization level
-  elseif(target MATCHES "_test$")
-    set(variant _test)
-  endif()
-  if(kind MATCHES "^(FULL|SERVER)$")
-    target_link_libraries(${target} ${ARGN} drover_proto_headers drover_proto drover_asio)
-  endif()
-  if(NOT kind STREQUAL "NONE")
-    string(TOLOWER ${kind} header)
-    target_precompile_headers(${target} REUSE_FROM drover_pch_${header}${variant})
-  endif()
-endfunction()
-
 # drover_plugin(NAME drover-driver-exec ROOM drivers SRCS main.cpp exec_driver.cpp DEPS plugin-sdk): one plugin binary.
 # Lands in build/<preset>/lib/drover/plugins, the layout of an installed tree. TEST_ONLY: in lib/drover/test-plugins
 # and never installed.
@@ -124,9 +74,11 @@ function(drover_plugin)
   foreach(dep ${A_DEPS})
     target_link_libraries(${A_NAME} PRIVATE drover_${dep})
   endforeach()
-  drover_use_pch(${A_NAME} ${A_PCH} PRIVATE)
   if(A_TEST_ONLY)
     drover_for_tests(${A_NAME})
+  endif()
+  drover_use_pch(${A_NAME} ${A_PCH} PRIVATE)
+  if(A_TEST_ONLY)
     set_target_properties(${A_NAME} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/drover/test-plugins)
     return()
   endif()

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # A task with a device: the scheduler chooses a node that has one, its device plugin says what the task needs to use it.
 # "gpu", "vendor/gpu" or "vendor/gpu/name" say which; a constraint may choose by the attributes that the plugin tells.
-# This one comes from the device plugin for tests: build it (`cmake --preset dev`, `ninja -C build/dev
-# drover-device-mock`), copy build/dev/lib/drover/test-plugins/drover-device-mock into the agent's plugin_dir, and name it:
+# This one comes from the device plugin for tests: build it (`cmake --preset release`, `ninja -C build/release
+# drover-device-mock`), copy build/release/lib/drover/test-plugins/drover-device-mock into the agent's plugin_dir, and name it:
 #   plugin "mock" {
 #     config {
 #       group {

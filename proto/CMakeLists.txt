@@ -24,7 +24,7 @@ function(drover_protos)
   add_library(${A_TARGET} STATIC ${sources})
   target_include_directories(${A_TARGET} SYSTEM PUBLIC ${DROVER_GEN})
   target_compile_options(${A_TARGET} PRIVATE -w -g0)
-  target_precompile_headers(${A_TARGET} REUSE_FROM drover_pch_proto)
+  drover_use_pch(${A_TARGET} PROTO)
   # Every generated file has two static tables with the same names, so a unity build renames them.
   set_target_properties(${A_TARGET} PROPERTIES UNITY_BUILD_UNIQUE_ID DROVER_FILE_ID UNITY_BUILD_CODE_BEFORE_INCLUDE
     "#define schemas BOOST_PP_CAT(schemas_, DROVER_FILE_ID)
@@ -85,7 +85,6 @@ add_custom_target(drover_proto_generated DEPENDS ${DROVER_GEN}/proto/model/model
 add_library(drover_proto_headers INTERFACE)
 target_include_directories(drover_proto_headers SYSTEM INTERFACE ${DROVER_GEN})
 add_dependencies(drover_proto_headers drover_proto)
-add_dependencies(drover_pch_full drover_proto)
 
 # The plugin protocol stands apart: its numbers are Nomad's. Only plugin-sdk/wire, plugin-sdk/server and agent/host see it;
 # agent/services takes the health service from there.

@@ -24,6 +24,18 @@ def git(*args: str) -> str:
     return done.stdout
 
 
+def checked_commit() -> str:
+    """Returns the last commit on which clang-tidy and the sanitizers passed for all code."""
+    with open(os.path.join(ROOT, "tools/checked-commit"), encoding="utf-8") as file:
+        return file.read().strip()
+
+
+def changed_files(since: str) -> set[str]:
+    """Returns the files that differ from a commit, including uncommitted and untracked ones."""
+    names = git("diff", "--name-only", "-z", since, "--") + git("ls-files", "--others", "--exclude-standard", "-z")
+    return set(names.split("\0")) - {""}
+
+
 def new_lines(since: str) -> Lines:
     """Returns the lines added or changed since a commit, by file. Moved and copied files do not count."""
     lines: Lines = {}

@@ -2,11 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs clang-tidy on the lines added since the first release. tools/check has the linters that need no build.
 
-    tools/lint.py [BUILD_DIR]     an up-to-date build (default: build/release)
-
 It reads the same unity groups as the compiler. Results are cached in ~/.cache/drover/clang-tidy by the flags and the
 contents of a group and all its headers. Prints each finding, and exits 1 if there is one.
 """
+import argparse
 import concurrent.futures
 import functools
 import hashlib
@@ -20,13 +19,16 @@ import time
 from pathlib import Path
 from typing import NamedTuple, Optional
 
-from changes import BASE, ROOT, Lines, in_new_lines, new_lines, run
+from changes import BASE, ROOT, Lines, changed_files, checked_commit, in_new_lines, new_lines, run
 from linters import require_linters
+from translation_units import affected, read_units
 
 # A unity build #includes its source files, so clang-tidy reports findings in them only with --header-filter.
 CLANG_TIDY = ("clang-tidy-16", "--quiet", "--header-filter=.*")
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "drover" / "clang-tidy"
 CACHE_DAYS = 30
+LLVM = Path("/usr/lib/llvm-16")
+PLUGIN_SOURCE = "tools/lint_scope.cpp"
 HUGE_PAGES = "GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864"  # faster, as in ccache-launcher
 # A finding in a header that involves a system header's type, and appears only when a template is instantiated.
 PLANTED = "#include <string>\ntemplate <class T> T make() { return T('x', 3); }\nauto text = make<std::string>();\n"
@@ -58,22 +60,29 @@ def dependencies(build: str) -> dict[str, list[str]]:
     return found
 
 
-def units(build: str, new: Lines) -> list[Unit]:
-    """Lists the translation units that have a source with new lines."""
+def has_llvm_headers() -> bool:
+    return (LLVM / "include/clang/AST").exists() and (LLVM / "include/llvm/ADT").exists()
+
+
+def units(build: str, new: Lines, only_changed: bool) -> list[Unit]:
+    """Lists the translation units that have a source with new lines, or those that changed."""
     inputs = dependencies(build)
     linter = [*CLANG_TIDY, run(CLANG_TIDY[0], "--version").stdout, file_digest(os.path.join(ROOT, ".clang-tidy"))]
+    candidates = read_units(Path(ROOT), Path(build))
+    if only_changed and ".clang-tidy" not in (changed := changed_files(checked_commit())):
+        candidates = affected(Path(ROOT), candidates, changed)
+    else:
+        candidates = [unit for unit in candidates if unit.sources & new.keys()]
     found = []
-    for entry in json.loads(Path(build, "compile_commands.json").read_text()):
-        file = entry["file"]
-        sources = re.findall(r'#include "([^"]+)"', Path(file).read_text()) if "/Unity/" in file else [file]
-        if not any(os.path.relpath(source, ROOT) in new for source in sources):
+    for unit in candidates:
+        if "drover_pch_" in unit.output or (PLUGIN_SOURCE in unit.sources and not has_llvm_headers()):
             continue
-        outputs = [os.path.join(build, word) for word in shlex.split(entry["command"]) if word.endswith((".o", ".pch"))]
+        outputs = [os.path.join(build, word) for word in shlex.split(unit.command) if word.endswith((".o", ".pch"))]
         key = None
         if all(output in inputs for output in outputs):
             contents = {file_digest(path) for output in outputs for path in inputs[output] if not path.endswith(".pch")}
-            key = digest("\n".join([*linter, entry["command"], *sorted(contents)]))
-        found.append(Unit(file, key))
+            key = digest("\n".join([*linter, unit.command, *sorted(contents)]))
+        found.append(Unit(unit.file, key))
     return found
 
 
@@ -94,10 +103,12 @@ def compilation_database(build: str) -> str:
 
 
 def plugin_options(build: str) -> list[str]:
-    """Returns the options that load lint_scope.cpp, if it was built for this clang-tidy and hides no finding."""
-    plugin = Path(build, "tools/liblint_scope.so")
-    if not plugin.exists() or not Path(shutil.which(CLANG_TIDY[0]) or "").resolve().is_relative_to("/usr/lib/llvm-16"):
+    """Returns the options that load lint_scope.cpp, if it can be built for this clang-tidy and hides no finding."""
+    if not has_llvm_headers() or not Path(shutil.which(CLANG_TIDY[0]) or "").resolve().is_relative_to(LLVM):
         return []
+    if (built := run("ninja", "-C", build, "lint_scope")).returncode != 0:
+        sys.exit(f"lint: cannot build {PLUGIN_SOURCE}:\n{built.stdout}{built.stderr}")
+    plugin = Path(build, "tools/liblint_scope.so")
     source = plugin.with_name("planted.cpp")
     source.write_text('#include "planted.h"\n')
     source.with_suffix(".h").write_text(PLANTED)
@@ -123,7 +134,12 @@ def check(options: list[str], new: Lines, unit: Unit) -> list[str]:
 
 
 def main() -> int:
-    build = os.path.abspath(sys.argv[1] if len(sys.argv) > 1 else os.path.join(ROOT, "build/release"))
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--changed", action="store_true", help="only the code that changed since tools/checked-commit")
+    parser.add_argument("build", nargs="?", default=os.path.join(ROOT, "build/release"),
+                        help="an up-to-date build, with its tests (default: build/release)")
+    args = parser.parse_args()
+    build = os.path.abspath(args.build)
     if not os.path.exists(os.path.join(build, "compile_commands.json")):
         sys.exit(f"lint: {build} has no compile_commands.json (run ./run-tests build)")
     require_linters(CLANG_TIDY[0])
@@ -132,8 +148,8 @@ def main() -> int:
         if entry.stat().st_mtime < time.time() - CACHE_DAYS * 86400:
             entry.unlink()
     new = new_lines(BASE)
-    todo = units(build, new)
     options = ["-p", compilation_database(build), *plugin_options(build)]
+    todo = units(build, new, args.changed)
     findings: set[str] = set()
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         for count, found in enumerate(pool.map(functools.partial(check, options, new), todo), 1):
@@ -141,7 +157,7 @@ def main() -> int:
             if count % 25 == 0:
                 print(f"    [{count}/{len(todo)}]", flush=True)
     print(*sorted(findings), f"lint: {len(todo)} translation units, {len(findings)} findings", sep="\n")
-    return 1 if findings or not todo else 0
+    return 1 if findings or not (todo or args.changed) else 0
 
 
 if __name__ == "__main__":

@@ -30,5 +30,6 @@ drover_fuzz(NAME artifacts PCH FULL SRCS artifacts_fuzz.cpp DEPS agent_artifacts
 # A separate, sandboxed program, so that a libarchive exploit gains no privileges.
 add_executable(drover-confined confined/main.cpp confined/confine.cpp confined/unpack.cpp)
 target_link_libraries(drover-confined PRIVATE drover_flags drover_base PkgConfig::ARCHIVE)
+drover_use_pch(drover-confined STD PRIVATE)
 set_target_properties(drover-confined PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/libexec/drover)
 install(TARGETS drover-confined RUNTIME DESTINATION libexec/drover)

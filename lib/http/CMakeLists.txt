@@ -21,7 +21,8 @@ drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
     url.cpp
     wait.cpp
 )
-add_library(drover_http_testing STATIC EXCLUDE_FROM_ALL testing/server.cpp)
+add_library(drover_http_testing STATIC testing/server.cpp)
+drover_for_tests(drover_http_testing)
 target_link_libraries(drover_http_testing PUBLIC drover_http)
 drover_use_pch(drover_http_testing STD PUBLIC)
 drover_test(NAME http DEPS http_testing

@@ -59,7 +59,8 @@ drover_test(NAME model PCH FULL LABEL golden DEPS model
     run_schedule_test.cpp
 )
 # The same library without protobuf's internals, as other protobuf versions build it (protobuf_version.h).
-add_library(drover_model_reflection STATIC EXCLUDE_FROM_ALL)
+add_library(drover_model_reflection STATIC)
+drover_for_tests(drover_model_reflection)
 foreach(property SOURCES LINK_LIBRARIES INTERFACE_LINK_LIBRARIES)
   get_target_property(value drover_model ${property})
   set_property(TARGET drover_model_reflection PROPERTY ${property} ${value})

@@ -28,9 +28,9 @@ def cache(name):
         return re.search(rf"^{name}:\w+=(.*)$", f.read(), re.M).group(1)
 
 
-class Sdk(unittest.TestCase):
-    # What the SDK was built with, and what its users on Debian have.
-    compilers = sorted({cache("CMAKE_CXX_COMPILER"), "g++"})
+class InstalledSdk(unittest.TestCase):
+    """Tests of the SDK with one compiler."""
+    compiler = cache("CMAKE_CXX_COMPILER")
 
     @classmethod
     def setUpClass(cls):
@@ -71,11 +71,64 @@ class Sdk(unittest.TestCase):
         for name in names:
             with open(each, "w") as f:
                 f.write(f'#include "{name}"\n#include "{name}"\n')
-            for compiler in self.compilers:
-                self.run_ok(compiler, "-std=c++20", "-fsyntax-only", "-Wall", "-Wextra", "-Wconversion",
-                            "-Wno-sign-conversion", "-Wshadow", "-Werror", "-I", os.path.join(self.prefix, "include"),
-                            each)
+            self.run_ok(self.compiler, "-std=c++20", "-fsyntax-only", "-Wall", "-Wextra", "-Wconversion",
+                        "-Wno-sign-conversion", "-Wshadow", "-Werror", "-I", os.path.join(self.prefix, "include"), each)
 
+    def build_examples(self, copy, out, compiler):
+        self.run_ok("cmake", "-S", copy, "-B", out, f"-DCMAKE_PREFIX_PATH={self.prefix}",
+                    f"-DCMAKE_CXX_COMPILER={compiler}", "-DCMAKE_BUILD_TYPE=Debug",
+                    "-DCMAKE_CXX_FLAGS=-Wall -Wextra -Werror")
+        self.run_ok("cmake", "--build", out, "-j2")
+        self.assertEqual(libraries_beyond_glibc(os.path.join(out, "drover-driver-script")), set())
+
+    def run_examples(self, out):
+        self.run_ok(os.path.join(BUILD_DIR, "tests", "conformance", "example_plugins_test"),
+                    env={"DROVER_EXAMPLES": out})
+
+
+class Toolchains(InstalledSdk):
+    """The SDK with Debian's default compiler, and built from source by another project."""
+    compiler = "g++"
+
+    def test_examples(self):
+        copy = shutil.copytree(os.path.join(SOURCE, "examples", "plugins"), os.path.join(self.dir, "project"))
+        self.build_examples(copy, self.out, self.compiler)
+        self.run_examples(self.out)
+
+    def test_5_fetched_by_another_project(self):
+        """FetchContent gives the SDK's target; of drover only what that needs is made, and no test of it appears."""
+        project = os.path.join(self.dir, "fetching")
+        os.mkdir(project)
+        shutil.copy(os.path.join(SOURCE, "examples", "plugins", "slots_device.cpp"), project)
+        with open(os.path.join(project, "CMakeLists.txt"), "w") as f:
+            f.write("""
+cmake_minimum_required(VERSION 3.25)
+project(fetching LANGUAGES C CXX)
+enable_testing()
+include(FetchContent)
+FetchContent_Declare(drover SOURCE_DIR "${DROVER}")
+FetchContent_MakeAvailable(drover)
+add_executable(drover-device-slots slots_device.cpp)
+target_link_libraries(drover-device-slots PRIVATE Drover::PluginSDK)
+add_executable(shared $<TARGET_OBJECTS:drover-device-slots>)
+target_link_libraries(shared PRIVATE Drover::PluginSDK)
+set_target_properties(shared PROPERTIES DROVER_SHARED_RUNTIME ON LINKER_LANGUAGE CXX)
+""")
+        out = os.path.join(self.dir, "fetching-out")
+        self.run_ok("cmake", "-G", "Ninja", "-S", project, "-B", out, f"-DDROVER={SOURCE}", "-DCMAKE_BUILD_TYPE=Dev",
+                    "-DCMAKE_UNITY_BUILD=ON",
+                    *(f"-D{name}={cache(name)}" for name in ("CMAKE_CXX_COMPILER", "CMAKE_C_COMPILER")))
+        steps = self.run_ok("ninja", "-C", out, "-n")
+        self.assertIn("drover_plugin-sdk", steps)
+        self.assertNotRegex(steps, r"server-lite|agent/|proto/model|_test")
+        self.run_ok("ninja", "-C", out, "drover-device-slots", "shared")
+        self.assertEqual(libraries_beyond_glibc(os.path.join(out, "drover-device-slots")), set())
+        self.assertLessEqual({"libssl", "libstdc++"}, libraries_beyond_glibc(os.path.join(out, "shared")))
+        self.assertIn("No tests were found", subprocess.run(
+            ["ctest", "--test-dir", out], capture_output=True, text=True, check=False).stderr)
+
+
+class Sdk(InstalledSdk):
     def test_1_the_documented_target_makes_it_alone(self):
         target, = re.findall(r"--target (\w+)\n +cmake --install .* --component plugin-sdk", DOCS)
         made = self.run_ok("ninja", "-C", BUILD_DIR, "-t", "inputs", target)
@@ -90,19 +143,8 @@ class Sdk(unittest.TestCase):
             with open(os.path.join(copy, name)) as f:
                 self.assertLess(f.read().count("\n"), most, name)
 
-    def build_examples(self, copy, out, compiler):
-        self.run_ok("cmake", "-S", copy, "-B", out, f"-DCMAKE_PREFIX_PATH={self.prefix}",
-                    f"-DCMAKE_CXX_COMPILER={compiler}", "-DCMAKE_BUILD_TYPE=Debug",
-                    "-DCMAKE_CXX_FLAGS=-Wall -Wextra -Werror")
-        self.run_ok("cmake", "--build", out, "-j2")
-        self.assertEqual(libraries_beyond_glibc(os.path.join(out, "drover-driver-script")), set())
-
     def test_3_under_another_host(self):
-        by_gcc = os.path.join(self.dir, "out-g++")
-        self.build_examples(os.path.join(self.dir, "project"), by_gcc, "g++")
-        for out in (self.out, by_gcc):
-            self.run_ok(os.path.join(BUILD_DIR, "tests", "conformance", "example_plugins_test"),
-                        env={"DROVER_EXAMPLES": out})
+        self.run_examples(self.out)
 
     def test_4_under_an_agent(self):
         plugins = os.path.join(self.dir, "plugins")
@@ -169,39 +211,6 @@ task "ending" {{
             self.assertRegex(said, r"(?m)^pass  runtime/environment ")
         finally:
             self.run_ok("tsp", "-K", env=queue)
-
-    def test_5_fetched_by_another_project(self):
-        """FetchContent gives the SDK's target; of drover only what that needs is made, and no test of it appears."""
-        project = os.path.join(self.dir, "fetching")
-        os.mkdir(project)
-        shutil.copy(os.path.join(SOURCE, "examples", "plugins", "slots_device.cpp"), project)
-        with open(os.path.join(project, "CMakeLists.txt"), "w") as f:
-            f.write("""
-cmake_minimum_required(VERSION 3.25)
-project(fetching LANGUAGES C CXX)
-enable_testing()
-include(FetchContent)
-FetchContent_Declare(drover SOURCE_DIR "${DROVER}")
-FetchContent_MakeAvailable(drover)
-add_executable(drover-device-slots slots_device.cpp)
-target_link_libraries(drover-device-slots PRIVATE Drover::PluginSDK)
-add_executable(shared $<TARGET_OBJECTS:drover-device-slots>)
-target_link_libraries(shared PRIVATE Drover::PluginSDK)
-set_target_properties(shared PROPERTIES DROVER_SHARED_RUNTIME ON LINKER_LANGUAGE CXX)
-""")
-        out = os.path.join(self.dir, "fetching-out")
-        # As drover itself is built here, so that most of it comes from the compiler's cache.
-        self.run_ok("cmake", "-G", "Ninja", "-S", project, "-B", out, f"-DDROVER={SOURCE}", "-DCMAKE_BUILD_TYPE=Dev",
-                    "-DCMAKE_UNITY_BUILD=ON",
-                    *(f"-D{name}={cache(name)}" for name in ("CMAKE_CXX_COMPILER", "CMAKE_C_COMPILER")))
-        steps = self.run_ok("ninja", "-C", out, "-n")
-        self.assertIn("drover_plugin-sdk", steps)
-        self.assertNotRegex(steps, r"server-lite|agent/|proto/model|_test")
-        self.run_ok("ninja", "-C", out, "drover-device-slots", "shared")
-        self.assertEqual(libraries_beyond_glibc(os.path.join(out, "drover-device-slots")), set())
-        self.assertLessEqual({"libssl", "libstdc++"}, libraries_beyond_glibc(os.path.join(out, "shared")))
-        self.assertIn("No tests were found", subprocess.run(
-            ["ctest", "--test-dir", out], capture_output=True, text=True, check=False).stderr)
 
     def test_5_without_cmake(self):
         flags = self.run_ok("pkg-config", "--cflags", "--libs", "drover-plugin-sdk",

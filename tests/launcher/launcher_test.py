@@ -29,7 +29,7 @@ class Launcher(unittest.TestCase):
     def setUp(self) -> None:
         require(os.geteuid() == 0, "needs root")
         self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.results = self.directory / "ctest" / "dev"
+        self.results = self.directory / "ctest" / "release"
         self.results.mkdir(parents=True)
         self.before = leaks.inventory()
 
@@ -107,7 +107,8 @@ class Launcher(unittest.TestCase):
         report = self.report("build 61 0\nunit 5 8\n")
         self.assertRegex(report, r"1:01  build\n +0:05  unit  FAILED\n +1:06  total")
         self.assertRegex(report, r"(?s)First failure of sample\n  FAIL: test_case .*AssertionError")
-        self.assertTrue(report.endswith("root)\n  ctest --preset dev -R '^sample$'\n      # Suite.test_case\n"), report)
+        self.assertTrue(report.endswith("root)\n  ctest --preset release -R '^sample$'\n      # Suite.test_case\n"),
+                        report)
 
 
 if __name__ == "__main__":

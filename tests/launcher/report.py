@@ -25,7 +25,7 @@ def section(title: str, lines: list[str]) -> None:
 
 
 def label(path: Path) -> str:
-    return path.stem if path.parent.name == "dev" else f"{path.stem} ({path.parent.name})"
+    return path.stem if path.parent.name == "release" else f"{path.stem} ({path.parent.name})"
 
 
 def repeat_command(path: Path) -> str:

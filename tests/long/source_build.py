@@ -22,13 +22,16 @@ from steps import SOURCE, announce, run  # noqa: E402
 SUITE = "trixie"
 LOCAL_CERTIFICATES = "usr/local/share/ca-certificates"
 NO_CLOUD = " ".join(f"{cloud}_ENV_URL=http://127.0.0.1:1" for cloud in ("AWS", "GCE", "AZURE", "DO"))
-# drover-up uses the dev preset, so that one build serves both commands. Its agent runs in the launcher's sandbox, which
-# has no network access, so the steps that download come first.
+# The agent of drover-up runs in the launcher's sandbox, which has no network access, so the steps that download come
+# first.
 STEPS = {
     "packages": "tools/setup",
-    "build": ". tools/steps.sh && build dev drover_product",
-    "example job": f"{NO_CLOUD} DROVER_PRESET=dev tests/launcher/launch.py --timeout 900 drover_up -- "
+    "build": "cmake --preset release -DDROVER_WERROR=ON && . tools/steps.sh && build release drover_product",
+    "example job": f"{NO_CLOUD} tests/launcher/launch.py --timeout 900 drover_up -- "
                    "sh -c './drover-up && ./drover-up down'",
+    "no rebuild after installing test packages": "tools/setup quick && . tools/steps.sh && "
+                                                 "build release drover_product >/dev/null && "
+                                                 "! grep Building build/build-release.log",
     "quick tests": "./run-tests quick",
 }
 

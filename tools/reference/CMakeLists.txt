@@ -6,8 +6,8 @@ endif()
 add_executable(reference_facts reference_facts.cpp)
 target_link_libraries(reference_facts PRIVATE drover_flags drover_acl drover_jobspec drover_model)
 set_target_properties(reference_facts PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
-drover_use_pch(reference_facts FULL PRIVATE)
 drover_for_tests(reference_facts)
+drover_use_pch(reference_facts FULL PRIVATE)
 
 # The first python3 on PATH may not see the distribution's protobuf and jsonschema packages.
 set(DROVER_SYSTEM_PYTHON /usr/bin/python3 CACHE FILEPATH "A Python with the protobuf and jsonschema packages")

@@ -14,7 +14,7 @@ drover_test(NAME raft_scenarios LABEL golden DEPS base raft_sim
 )
 drover_python_test(NAME raft_etcd LABEL e2e SCRIPT etcd_test.py TIMEOUT 300)
 drover_python_test(NAME raft_faults LABEL style SCRIPT faults.py TIMEOUT 60)
-drover_python_test(NAME raft_mutants LABEL compiling SCRIPT faults.py PROCESSORS 2 TIMEOUT 600
+drover_python_test(NAME raft_mutants LABEL rebuilds SCRIPT faults.py PROCESSORS 2 TIMEOUT 600
   ARGS "a second vote in a term" "an outdated candidate is elected" "a delayed message truncates the log")
 drover_python_test(NAME raft_mutants_all LABEL long SCRIPT faults.py ARGS all PROCESSORS 4 TIMEOUT 7200)
 drover_test_entry(NAME raft_sim_long LABEL long COMMAND $<TARGET_FILE:raft_sim_test> ENV RAFT_SEED=1 RAFT_SEEDS=200000

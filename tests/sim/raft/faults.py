@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Mutation testing for the Raft simulation: injects each bug of faults.txt into a copy of the core, and runs seeds
-until one fails. After `cmake --build --preset dev --target raft_sim_test`:
+until one fails. After `cmake --build --preset release --target raft_sim_test`:
 
   tests/sim/raft/faults.py all          all faults (several minutes)
   tests/sim/raft/faults.py WORD...      the faults whose name contains one of the words

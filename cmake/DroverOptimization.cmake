@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: Apache-2.0
+# Optimization levels and precompiled headers, which must have the level of the targets that use them.
+#
+# In a release build, each target has one of three profiles:
+#   hot   -O2, for the targets listed below
+#   cold  -Oz with Clang, which compiles much faster; the rest of the product
+#   test  -O0, for targets that only tests need
+# A target belongs in the list if a benchmark in bench/ loses more than 5% without it.
+set(DROVER_HOT_TARGETS
+  drover_base drover_model drover_ports drover_proto drover_proto_raft drover_proto_peer drover_api
+  drover_server_fsm drover_server_log drover_server_scheduler drover_server_state)
+
+# Sets the optimization level of a target.
+function(drover_apply_profile target profile)
+  if(NOT CMAKE_BUILD_TYPE STREQUAL "Release")
+    return()
+  elseif(profile STREQUAL "test")
+    target_compile_options(${target} PRIVATE -O0)
+  elseif(profile STREQUAL "cold" AND CMAKE_CXX_COMPILER_ID MATCHES "Clang")
+    target_compile_options(${target} PRIVATE -Oz)
+  endif()
+endfunction()
+
+function(drover_profile_of target out)
+  get_property(tests GLOBAL PROPERTY DROVER_TESTS)
+  if(target IN_LIST tests)
+    set(${out} test PARENT_SCOPE)
+  elseif(target IN_LIST DROVER_HOT_TARGETS AND CMAKE_BUILD_TYPE STREQUAL "Release")
+    set(${out} hot PARENT_SCOPE)
+  else()
+    set(${out} cold PARENT_SCOPE)
+  endif()
+endfunction()
+
+# STD has the standard library; FULL adds Asio, protobuf and the model's messages; SERVER adds the server's state. PROTO is
+# for generated code, which FULL depends on. Only the combinations in use are compiled.
+foreach(header IN ITEMS std full server proto)
+  foreach(profile IN ITEMS hot cold test)
+    set(pch drover_pch_${header}_${profile})
+    add_library(${pch} STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/pch_${header}.cpp)
+    if(header STREQUAL "proto")
+      target_link_libraries(${pch} PUBLIC drover_flags_generated)
+      target_compile_options(${pch} PRIVATE -w -g0)
+    else()
+      target_link_libraries(${pch} PUBLIC drover_flags)
+    endif()
+    if(header STREQUAL "full")
+      target_link_libraries(${pch} PUBLIC drover_proto_headers)
+    elseif(header STREQUAL "server")
+      target_link_libraries(${pch} PUBLIC drover_proto_headers drover_proto_raft)
+    endif()
+    drover_apply_profile(${pch} ${profile})
+    target_precompile_headers(${pch} PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_${header}.h)
+    if(profile STREQUAL "test" AND PROJECT_IS_TOP_LEVEL)
+      target_link_libraries(${pch} PRIVATE GTest::gtest)
+      target_precompile_headers(${pch} PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_test.h)
+    endif()
+  endforeach()
+endforeach()
+
+# drover_use_pch(TARGET STD|FULL|SERVER|PROTO|NONE PUBLIC|PRIVATE): gives a target its precompiled header and its
+# optimization level. Call drover_for_tests() first, if it applies.
+function(drover_use_pch target kind)
+  drover_profile_of(${target} profile)
+  drover_apply_profile(${target} ${profile})
+  if(kind MATCHES "^(FULL|SERVER)$")
+    target_link_libraries(${target} ${ARGN} drover_proto_headers drover_proto drover_asio)
+  endif()
+  if(NOT kind STREQUAL "NONE")
+    string(TOLOWER ${kind} header)
+    target_precompile_headers(${target} REUSE_FROM drover_pch_${header}_${profile})
+  endif()
+endfunction()
