@@ -7,6 +7,7 @@ drover_server_module(
     csi_plugins.cpp
     dependencies.cpp
     history.cpp
+    indexes.cpp
     job_diagnosis.cpp
     job_health.cpp
     namespaces.cpp
@@ -15,6 +16,7 @@ drover_server_module(
     scores.cpp
     state.cpp
     state_store.cpp
+    table_tree.cpp
     usage_report.cpp
     usage_series.cpp
 )

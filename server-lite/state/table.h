@@ -2,21 +2,14 @@
 // Table<V>: a persistent ordered map from string keys. Copying one is O(1) (that is a snapshot); a change
 // copies what other tables have too of the path to it, so readers of older copies never see it and never
 // wait. V must be cheap to copy (a shared_ptr to something immutable, or a Table).
-//
-// A B+ tree: with millions of rows the time goes to waiting for memory, once for each level. Nodes are split
-// when they are full and dropped when they are empty, never merged; the depth stays logarithmic in the number
-// of keys that were ever put.
 #pragma once
-#include <boost/container/static_vector.hpp>
-#include <boost/smart_ptr/intrusive_ptr.hpp>
-#include <boost/smart_ptr/intrusive_ref_counter.hpp>
 #include <functional>
 #include <memory>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "server-lite/state/table_keys.h"
+#include "server-lite/state/table_tree.h"
 
 namespace drover::server {
 
@@ -25,45 +18,20 @@ class Table {
  public:
     class Builder;
 
-    size_t size() const { return size_; }
-    bool empty() const { return size_ == 0; }
+    size_t size() const { return tree_.size(); }
+    bool empty() const { return size() == 0; }
 
     // Whether it is a copy of the other, and neither has changed since.
-    bool same_as(const Table& other) const { return root_ == other.root_; }
+    bool same_as(const Table& other) const { return tree_.same_as(other.tree_); }
 
     // What find() and edit() answer, and the keys that scans show, are good until this table is changed.
     const V* find(std::string_view key) const {
-        if (!root_) return nullptr;
-        const Node* node = root_.get();
-        while (!node->is_leaf) node = fetched(slots<Link>(*node)[node->keys.last_up_to(key)]);
-        const size_t at = node->keys.below(key);
-        return node->keys.has_at(at, key) ? &slots<V>(*node)[at] : nullptr;
+        const Position at = tree_.find(key);
+        return at.leaf ? &value_at(at) : nullptr;
     }
 
-    // The value of this table alone, to be changed; a new one if there was none. Splits full nodes on the way
-    // down, so that each parent has room for one more child.
-    V& edit(std::string_view key) {
-        if (!root_) root_ = new NodeOf<V>;
-        if (root_->full()) {
-            Link below = std::exchange(root_, new NodeOf<Link>);
-            insert(*root_, 0, "", std::move(below));
-        }
-        Node* node = &own(root_);
-        while (!node->is_leaf) {
-            size_t at = node->keys.last_up_to(key);
-            if (const Node* child = fetched(slots<Link>(*node)[at]); child->full()) {
-                child->is_leaf ? split<V>(*node, at) : split<Link>(*node, at);
-                if (key >= node->keys[at + 1]) ++at;
-            }
-            node = &own(slots<Link>(*node)[at]);
-        }
-        const size_t at = node->keys.below(key);
-        if (!node->keys.has_at(at, key)) {
-            insert(*node, at, key, V());
-            ++size_;
-        }
-        return slots<V>(*node)[at];
-    }
+    // Returns a value that only this table has, so that it can be changed. Inserts one if the key is missing.
+    V& edit(std::string_view key) { return value_at(tree_.edit(key, Leaf::make)); }
     void set(std::string_view key, V value) { edit(key) = std::move(value); }
 
     // Calls fn(item) for each item in order, and fn may change the table. Has the places of the next few,
@@ -71,33 +39,38 @@ class Table {
     template <class Items, class KeyOf, class Fn>
     void each_near(Items& items, const KeyOf& key_of, const Fn& fn) const {
         for (auto item = items.begin(); item != items.end();) {
-            Paths paths;
-            for (auto next = item; next != items.end() && paths.size() < paths.capacity(); ++next)
-                paths.emplace_back(std::invoke(key_of, *next), root_.get());
-            if (root_ && paths.size() > 1) follow(paths);
-            for (size_t i = 0; i < paths.size(); ++i) fn(*item++);
+            std::array<std::string_view, TableTree::kPrefetchKeysMax> keys;
+            size_t count = 0;
+            for (auto next = item; next != items.end() && count < keys.size(); ++next)
+                keys[count++] = std::invoke(key_of, *next);
+            tree_.prefetch({keys.data(), count});
+            while (count-- > 0) fn(*item++);
         }
     }
 
-    bool erase(std::string_view key) {
-        if (find(key) == nullptr) return false;
-        if (erase_below(root_, key)) root_.reset();
-        while (root_ && !root_->is_leaf && root_->keys.size() == 1) root_ = Link(slots<Link>(*root_).front());
-        --size_;
-        return true;
-    }
+    bool erase(std::string_view key) { return tree_.erase(key); }
 
     // Calls fn(key, value) in key order for all keys >= from, until it answers false.
     template <class Fn>
-    void scan(std::string_view from, Fn&& fn) const {
-        if (root_) walk(*root_, from, fn);
+    void scan(std::string_view from, const Fn& fn) const {
+        const auto visit = [](const void* context, Position at) {
+            for (const size_t end = at.leaf->keys.size(); at.slot < end; ++at.slot)
+                if (!(*static_cast<const Fn*>(context))(at.leaf->keys[at.slot], std::as_const(value_at(at)))) return false;
+            return true;
+        };
+        tree_.scan(from, visit, &fn);
     }
 
     // Calls fn(key, value) in descending order for all keys < end, until it returns false. An empty `end`
     // starts at the last key.
     template <class Fn>
     void scan_back(std::string_view end, const Fn& fn) const {
-        if (root_) walk_back(*root_, end, fn);
+        const auto visit = [](const void* context, Position at) {
+            while (at.slot-- > 0)
+                if (!(*static_cast<const Fn*>(context))(at.leaf->keys[at.slot], std::as_const(value_at(at)))) return false;
+            return true;
+        };
+        tree_.scan_back(end, visit, &fn);
     }
 
     // All keys that start with `prefix`; fn may answer void, or false to end.
@@ -119,181 +92,31 @@ class Table {
         scan_prefix("", std::forward<Fn>(fn));
     }
 
+    const TableTree& tree() const { return tree_; }
+
  private:
-    // A leaf is a NodeOf<V>, any other node a NodeOf<Link>. No key below a child is less than the child's,
-    // but for the first child: its key means nothing.
-    struct Node : boost::intrusive_ref_counter<Node> {
-        explicit Node(bool leaf) : is_leaf(leaf) {}
-        Node(const Node&) = default;
-        virtual ~Node() = default;
-        virtual Node* copy() const = 0;
-        bool full() const { return keys.size() == TableKeys::kMax; }
-        const bool is_leaf;
-        TableKeys keys;
-    };
-    using Link = boost::intrusive_ptr<Node>;
-    template <class T>
-    struct NodeOf final : Node {
-        NodeOf() : Node(std::is_same_v<T, V>) {}
-        NodeOf(const NodeOf&) = default;
-        ~NodeOf() override { fetch_slots(); }
-        Node* copy() const override {
-            fetch_slots();
-            return new NodeOf(*this);
-        }
-        // Copying or dropping a node changes a count of references for each slot, one after the other. This
-        // has the memory of all of them on its way at once.
-        void fetch_slots() const {
-            for (const T& slot : slots) fetch_slot(slot);
-        }
-        boost::container::static_vector<T, TableKeys::kMax> slots;  // one for each key
-    };
+    using Leaf = TableTree::NodeOf<V>;
+    using Position = TableTree::Position;
 
-    template <class T>
-    static auto& slots(Node& node) {
-        return static_cast<NodeOf<T>&>(node).slots;
-    }
-    template <class T>
-    static const auto& slots(const Node& node) {
-        return static_cast<const NodeOf<T>&>(node).slots;
-    }
+    static V& value_at(Position at) { return static_cast<Leaf*>(at.leaf)->slots[at.slot]; }
 
-    template <class T>
-    static void fetch_slot([[maybe_unused]] const T& slot) {
-        if constexpr (std::is_same_v<T, Link>) {
-            __builtin_prefetch(slot.get());
-        } else if constexpr (requires { slot.use_count(); }) {
-            // make_shared() puts the counts just before the object.
-            if (slot) __builtin_prefetch(reinterpret_cast<const char*>(slot.get()) - 8);
-        }
-    }
-
-    // Has all of the node on its way, so that its slots are not waited for after its keys.
-    static const Node* fetched(const Link& link) {
-        constexpr size_t kCacheLine = 64;
-        for (size_t at = 0; at < sizeof(NodeOf<V>); at += kCacheLine)
-            __builtin_prefetch(reinterpret_cast<const char*>(link.get()) + at);
-        return link.get();
-    }
-
-    // Takes all keys down the tree side by side. All leaves are equally deep.
-    using Paths = boost::container::static_vector<std::pair<std::string_view, const Node*>, 16>;
-    static void follow(Paths& paths) {
-        while (!paths.front().second->is_leaf)
-            for (auto& [key, node] : paths) node = fetched(slots<Link>(*node)[node->keys.last_up_to(key)]);
-        for (const auto& [key, leaf] : paths) {
-            const size_t at = leaf->keys.near(key);
-            __builtin_prefetch(leaf->keys[at].data());
-            fetch_slot(slots<V>(*leaf)[at]);
-        }
-    }
-
-    // What `link` leads to, to be changed: a copy if another table has it too.
-    static Node& own(Link& link) {
-        if (link->use_count() > 1) link = link->copy();
-        return *link;
-    }
-
-    template <class T>
-    static void insert(Node& node, size_t at, std::string_view key, T slot) {
-        node.keys.insert(at, key);
-        slots<T>(node).insert(slots<T>(node).nth(at), std::move(slot));
-    }
-    template <class T>
-    static void remove(Node& node, size_t at) {
-        node.keys.erase(at);
-        slots<T>(node).erase(slots<T>(node).nth(at));
-    }
-
-    // Moves the upper half of a full child to a new one behind it.
-    template <class T>
-    static void split(Node& parent, size_t child) {
-        constexpr size_t kHalf = TableKeys::kMax / 2;
-        Node& lower = own(slots<Link>(parent)[child]);
-        const Link upper(new NodeOf<T>);
-        lower.keys.move_to(upper->keys, kHalf);
-        auto& from = slots<T>(lower);
-        slots<T>(*upper).assign(std::make_move_iterator(from.nth(kHalf)),
-                                std::make_move_iterator(from.end()));
-        from.erase(from.nth(kHalf), from.end());
-        insert(parent, child + 1, upper->keys[0], upper);
-    }
-
-    // The key is there. Answers whether nothing is left below `link`.
-    static bool erase_below(Link& link, std::string_view key) {
-        Node& node = own(link);
-        if (node.is_leaf)
-            remove<V>(node, node.keys.below(key));
-        else if (const size_t at = node.keys.last_up_to(key); erase_below(slots<Link>(node)[at], key))
-            remove<Link>(node, at);
-        return node.keys.size() == 0;
-    }
-
-    template <class Fn>
-    static bool walk(const Node& node, std::string_view from, Fn& fn) {
-        const size_t size = node.keys.size();
-        if (node.is_leaf) {
-            static_cast<const NodeOf<V>&>(node).fetch_slots();  // and with them the beginning of each row
-            for (size_t at = from.empty() ? 0 : node.keys.below(from); at < size; ++at)
-                if (!fn(node.keys[at], slots<V>(node)[at])) return false;
-            return true;
-        }
-        for (size_t at = from.empty() ? 0 : node.keys.last_up_to(from); at < size; ++at) {
-            if (at + 1 < size) fetched(slots<Link>(node)[at + 1]);
-            if (!walk(*slots<Link>(node)[at], std::exchange(from, {}), fn)) return false;
-        }
-        return true;
-    }
-
-    template <class Fn>
-    static bool walk_back(const Node& node, std::string_view end, const Fn& fn) {
-        size_t at = node.keys.size();
-        if (!end.empty()) at = node.is_leaf ? node.keys.below(end) : node.keys.last_up_to(end) + 1;
-        while (at-- > 0) {
-            const bool more = node.is_leaf ? fn(node.keys[at], slots<V>(node)[at])
-                                           : walk_back(*slots<Link>(node)[at], std::exchange(end, {}), fn);
-            if (!more) return false;
-        }
-        return true;
-    }
-
-    Link root_;
-    size_t size_ = 0;
+    TableTree tree_;
 };
 
 // Makes a table of rows that come in the order of their keys, in far less time than edit() would.
 template <class V>
 class Table<V>::Builder {
  public:
-    void add(std::string_view key, V value) {
-        append(leaves_, key, std::move(value));
-        ++size_;
-    }
+    void add(std::string_view key, V value) { value_at(builder_.add(key, Leaf::make)) = std::move(value); }
 
     Table take() && {
-        auto level = std::move(leaves_);
-        while (level.size() > 1)
-            for (const auto& child : std::exchange(level, {})) append(level, child->keys[0], child);
         Table table;
-        if (!level.empty()) table.root_ = level.front();
-        table.size_ = size_;
+        table.tree_ = std::move(builder_).take();
         return table;
     }
 
  private:
-    // Leaves room for a few more in each node.
-    template <class T>
-    static void append(std::vector<Link>& level, std::string_view key, T slot) {
-        constexpr size_t kFill = TableKeys::kMax * 3 / 4;
-        if (level.empty() || level.back()->keys.size() == kFill) {
-            level.emplace_back(new NodeOf<T>);
-            if (level.size() > 1) level.back()->keys.reserve(kFill * key.size());  // many tables stay tiny
-        }
-        insert(*level.back(), level.back()->keys.size(), key, std::move(slot));
-    }
-
-    std::vector<Link> leaves_;
-    size_t size_ = 0;
+    TableTree::Builder builder_;
 };
 
 }  // namespace drover::server
