@@ -28,8 +28,6 @@ constexpr int kReadThreadsMax = 8;        // for the pieces of all files and fol
 constexpr size_t kQueuedCallsMax = 1024;  // waiting for one of the above
 constexpr size_t kAuditLinesMax = 16'384;  // that wait to be written
 constexpr size_t kGzipBytesMin = 1024;    // smaller bodies are not worth it
-constexpr int64_t kReadAtBytesMax =
-    64 << 20;  // one /client/fs/readat or cat piece is streamed, never held whole
 
 static_assert(kPathBytesMax < kHeaderBytesMax);
 static_assert(kConnectionsPerClientMax < kConnectionsMax);

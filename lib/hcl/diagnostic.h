@@ -29,7 +29,6 @@ struct Range {
     std::string text() const;
     // The smallest range holding both.
     static Range between(const Range& first, const Range& last);
-    Range at_start() const { return {filename, start, start}; }
     Range at_end() const { return {filename, end, end}; }
     friend bool operator==(const Range&, const Range&) = default;
 };

@@ -37,7 +37,6 @@ struct Traversal {
     std::string text;  // as written in the source: `attr.cpu.arch`
 
     const std::string& root() const { return steps.front().name; }
-    bool is_relative() const { return steps.empty() || steps.front().kind != TraversalStep::Kind::Root; }
 };
 
 // How a function takes its arguments.

@@ -29,7 +29,6 @@ inline constexpr std::string_view kJobStatusDead = "dead";
 
 inline constexpr int64_t kJobPriorityMin = 1;
 inline constexpr int64_t kJobPriorityDefault = 50;
-inline constexpr int64_t kJobPriorityMax = 100;
 inline constexpr int64_t kCorePriority = 32767;
 
 inline constexpr std::string_view kNamespaceDefault = "default";

@@ -41,11 +41,6 @@ DecayedUsage decayed_usage(const State& state, std::string_view ns, int64_t now_
     return out;
 }
 
-UsageRate usage_rate(const State& state, std::string_view ns) {
-    const auto account = state.usage_accounts.get(job_key(ns, ""));
-    return account ? UsageRate{account->milligpus(), account->millicores()} : UsageRate{};
-}
-
 double fair_share_weight(const State& state, std::string_view ns) {
     const auto found = state.namespaces.get(ns);
     return found && found->fair_share_weight() > 0 ? found->fair_share_weight() : 1;

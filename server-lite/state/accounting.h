@@ -22,9 +22,6 @@ struct DecayedUsage {
 // allocations.
 DecayedUsage decayed_usage(const State& state, std::string_view ns, int64_t now_ns, int64_t half_life_ns);
 
-// Returns what the namespace's allocations hold now.
-UsageRate usage_rate(const State& state, std::string_view ns);
-
 // Returns the namespace's fair-share weight, which is positive and 1 by default.
 double fair_share_weight(const State& state, std::string_view ns);
 
