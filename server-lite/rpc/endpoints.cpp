@@ -68,6 +68,39 @@ Result<ListFilter> Endpoints::list_filter(const cluster::QueryOptions& query, st
     return ListFilter(std::move(caller), acl::RequiredCapability::parse(right).value(), namespace_of(query));
 }
 
+Endpoints::Reader& Endpoints::add_reader(RpcName rpc) {
+    DROVER_ASSERT(rpc.run_on != RunOn::Caller);  // a query that blocks resumes in a pool
+    const auto [entry, added] = readers_.try_emplace(&ports::cluster_method(rpc.name));
+    DROVER_ASSERT(added);
+    entry->second.pool = rpc.run_on == RunOn::WritePool ? &replica_.pool : &read_pool_;
+    entry->second.one_row = rpc.run_on == RunOn::CallerIfSmall;
+    return entry->second;
+}
+
+void Endpoints::make_list(Reader& reader, std::string_view name, std::vector<TableId> tables, Fill fill) {
+    Keys keys;
+    for (const auto table : tables) keys.push_back(watch::table(table));
+    reader.tables = std::move(tables);
+    reader.keys = [keys](const Message&) { return keys; };
+    reader.answer = [this, &reader, right = capability_of(name), fill = std::move(fill)](
+                        const Message& request, const State& state, Message& response) -> Result<uint64_t> {
+        DROVER_TRY(const auto seen, list_filter(reader.query(request), right));
+        DROVER_CHECK(fill(request, state, seen, response));
+        return index_of(state, reader.tables);
+    };
+}
+
+Endpoints::Writer& Endpoints::add_writer(RpcName rpc, const google::protobuf::Descriptor* request_type) {
+    const auto& method = ports::cluster_method(rpc.name);
+    DROVER_ASSERT(method.input_type() == request_type);
+    const auto [entry, added] = writers_.try_emplace(&method);
+    DROVER_ASSERT(added);
+    if (rpc.run_on != RunOn::Caller)
+        entry->second.pool = rpc.run_on == RunOn::ReadPool ? &read_pool_ : &replica_.pool;
+    entry->second.at_once = rpc.run_on == RunOn::CallerIfSmall;
+    return entry->second;
+}
+
 Endpoints::~Endpoints() {
     stop();
 }

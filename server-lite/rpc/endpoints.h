@@ -42,6 +42,23 @@ concept ActFn =
 template <class Fn, class Request, class Response>
 concept RetryFn = std::is_invocable_r_v<Response, Fn, const Request&, const State&, uint64_t>;
 
+// Selects the thread on which a handler runs.
+enum class RunOn {
+    Default,        // ReadPool for read() and list(); WritePool for write() and handle()
+    ReadPool,       // for work that may be slow
+    WritePool,      // for what must not queue behind users' reads, such as the queries of nodes
+    Caller,         // for work that takes less time than waking a thread
+    CallerIfSmall,  // Caller for a read that neither blocks nor filters, or a small write; otherwise Default
+};
+
+// An RPC to register: "Job.List", or {"Job.Get", RunOn::CallerIfSmall}.
+struct RpcName {
+    RpcName(const char* method, RunOn thread = RunOn::Default) : name(method), run_on(thread) {}
+    RpcName(std::string_view method) : name(method) {}
+    std::string_view name;
+    RunOn run_on = RunOn::Default;
+};
+
 class Endpoints {
  public:
     using Message = ports::ClusterPort::Message;
@@ -63,60 +80,21 @@ class Endpoints {
     // answered at once. What does not exist is no error: the response is without it, at the index of its
     // table, so that one can wait for it to be made.
     template <class Request, class Response>
-    void read(std::string_view name, KeysFn<Request> auto keys, ReadFn<Request, Response> auto answer);
-    // The same for one row. That is looked up sooner than another thread wakes, so where there is nothing to
-    // wait for the caller's does it.
-    template <class Request, class Response>
-    void look_up(std::string_view name, KeysFn<Request> auto keys, ReadFn<Request, Response> auto answer) {
-        read<Request, Response>(name, std::move(keys), std::move(answer));
-        readers_.at(&ports::cluster_method(name)).one_row = true;
-    }
-    // The same for what nodes ask to do their work: it waits for nobody who only wants to look.
-    template <class Request, class Response>
-    void poll(std::string_view name, KeysFn<Request> auto keys, ReadFn<Request, Response> auto answer) {
-        read<Request, Response>(name, std::move(keys), std::move(answer));
-        readers_.at(&ports::cluster_method(name)).pool = &replica_.pool;
-    }
+    void read(RpcName rpc, KeysFn<Request> auto keys, ReadFn<Request, Response> auto answer);
     // A read of whole tables, which is at their index: what is left in a list tells of no removal. `fill` is
     // called when there is something to answer, and before that with an empty state: what is wrong with a
     // question is said at once. It puts into the list what `scope` sees.
     template <class Request, class Response>
-    void list(std::string_view name, std::vector<TableId> tables, ListFn<Request, Response> auto fill);
-    // What this server knows of itself; the caller's thread says it.
-    template <class Request, class Response>
-    void tell(std::string_view name, std::function<Response()> what) {
-        answer_later<Request, Response>(nullptr, name,
-                                        [what = std::move(what)](auto, auto done) { done(what()); });
-    }
-    // What is answered as quickly as a write.
-    template <class Request, class Response>
-    void answer(std::string_view name, ActFn<Request, Response> auto act) {
-        answer_later<Request, Response>(&replica_.pool, name, std::move(act));
-    }
+    void list(RpcName rpc, std::vector<TableId> tables, ListFn<Request, Response> auto fill);
     // A write. What it puts into the log has the request's id (Command.request_id), unless it does no harm
     // twice. `again` answers who sends the same once more, from the index of the entry that did it.
     template <class Request, class Response,
               RetryFn<Request, Response> Again = decltype(&only_index<Response>)>
-    void write(std::string_view name, ActFn<Request, Response> auto act, Again again = only_index<Response>) {
-        answer_later<Request, Response>(&replica_.pool, name, std::move(act));
-        writers_.at(&ports::cluster_method(name)).again = [again = std::move(again)](
-                                                              const Message& request, const State& state,
-                                                              uint64_t index) -> std::unique_ptr<Message> {
-            return std::make_unique<Response>(again(static_cast<const Request&>(request), state, index));
-        };
-    }
-    // The same for what is ready for the log sooner than another thread wakes, unless the request is large:
-    // the caller's does it.
+    void write(RpcName rpc, ActFn<Request, Response> auto act, Again again = only_index<Response>);
+    // Registers any other RPC: one that is not a blocking query, and that runs again if it is retried.
     template <class Request, class Response>
-    void write_at_once(std::string_view name, ActFn<Request, Response> auto act,
-                       RetryFn<Request, Response> auto again) {
-        write<Request, Response>(name, std::move(act), std::move(again));
-        writers_.at(&ports::cluster_method(name)).at_once = true;
-    }
-    // What changes nothing and is asked once: figures, a dry run of the scheduler.
-    template <class Request, class Response>
-    void inquire(std::string_view name, ActFn<Request, Response> auto act) {
-        answer_later<Request, Response>(&read_pool_, name, std::move(act));
+    void handle(RpcName rpc, ActFn<Request, Response> auto act) {
+        add_handler<Request, Response>(rpc, std::move(act));
     }
 
     // Constructs an object that a service's handlers share. It lives as long as they do.
@@ -149,14 +127,20 @@ class Endpoints {
         WorkPool* pool = nullptr;
     };
     struct Writer {
-        WorkPool* pool;  // null: the caller's thread
+        WorkPool* pool = nullptr;  // null: the caller's thread
         std::function<void(std::shared_ptr<const Message>, Done)> act;
         std::function<std::unique_ptr<Message>(const Message&, const State&, uint64_t index)> again;
         bool at_once = false;
     };
 
     template <class Request, class Response>
-    void answer_later(WorkPool* pool, std::string_view name, ActFn<Request, Response> auto act);
+    Reader& add_query(RpcName rpc);
+    template <class Request, class Response>
+    Writer& add_handler(RpcName rpc, ActFn<Request, Response> auto act);
+    using Fill = std::function<Status(const Message&, const State&, const ListFilter&, Message&)>;
+    Reader& add_reader(RpcName rpc);
+    void make_list(Reader& reader, std::string_view name, std::vector<TableId> tables, Fill fill);
+    Writer& add_writer(RpcName rpc, const google::protobuf::Descriptor* request_type);
     bool is_small(const Reader& reader, const cluster::QueryOptions& query) const;
     void run(const std::shared_ptr<Waiting>& waiting);
     void finish(const std::shared_ptr<Waiting>& waiting, Result<std::unique_ptr<Message>> result);
@@ -183,30 +167,34 @@ std::string namespace_of(const Options& options) {
 const std::string& capability_of(std::string_view method);
 
 // ---- templates
+// They avoid make_unique, which would instantiate unique_ptr for each response type.
 
 template <class Response>
 std::function<void(Result<Response>)> typed_callback(Endpoints::Done done) {
     return [done = std::move(done)](Result<Response> result) {
         if (!result) return done(std::move(result).error());
-        done(std::unique_ptr<Endpoints::Message>(std::make_unique<Response>(std::move(*result))));
+        done(std::unique_ptr<Endpoints::Message>(new Response(std::move(*result))));
     };
 }
 
 template <class Request, class Response>
-void Endpoints::read(std::string_view name, KeysFn<Request> auto keys,
-                     ReadFn<Request, Response> auto answer) {
-    Reader reader;
-    reader.keys = [keys = std::move(keys)](const Message& m) { return keys(static_cast<const Request&>(m)); };
-    reader.answer = [answer = std::move(answer)](const Message& m, const State& state, Message& out) {
-        return answer(static_cast<const Request&>(m), state, static_cast<Response&>(out));
-    };
-    reader.make = [](const Message&) -> std::unique_ptr<Message> { return std::make_unique<Response>(); };
+Endpoints::Reader& Endpoints::add_query(RpcName rpc) {
+    Reader& reader = add_reader(rpc);
+    reader.make = [](const Message&) { return std::unique_ptr<Message>(new Response); };
     reader.query = [](const Message& m) -> const cluster::QueryOptions& {
         return static_cast<const Request&>(m).query();
     };
     reader.meta = [](Message& m) -> cluster::QueryMeta& { return *static_cast<Response&>(m).mutable_meta(); };
-    reader.pool = &read_pool_;
-    readers_.emplace(&ports::cluster_method(name), std::move(reader));
+    return reader;
+}
+
+template <class Request, class Response>
+void Endpoints::read(RpcName rpc, KeysFn<Request> auto keys, ReadFn<Request, Response> auto answer) {
+    Reader& reader = add_query<Request, Response>(rpc);
+    reader.keys = [keys = std::move(keys)](const Message& m) { return keys(static_cast<const Request&>(m)); };
+    reader.answer = [answer = std::move(answer)](const Message& m, const State& state, Message& out) {
+        return answer(static_cast<const Request&>(m), state, static_cast<Response&>(out));
+    };
 }
 
 inline uint64_t index_of(const State& state, const std::vector<TableId>& tables) {
@@ -216,30 +204,29 @@ inline uint64_t index_of(const State& state, const std::vector<TableId>& tables)
 }
 
 template <class Request, class Response>
-void Endpoints::list(std::string_view name, std::vector<TableId> tables,
-                     ListFn<Request, Response> auto fill) {
-    Keys keys;
-    for (const auto table : tables) keys.push_back(watch::table(table));
-    read<Request, Response>(
-        name, [keys](const Request&) { return keys; },
-        [this, tables, right = capability_of(name), fill = std::move(fill)](
-            const Request& request, const State& state, Response& response) -> Result<uint64_t> {
-            DROVER_TRY(const auto seen, list_filter(request.query(), right));
-            DROVER_CHECK(fill(request, state, seen, response));
-            return index_of(state, tables);
-        });
-    readers_.at(&ports::cluster_method(name)).tables = std::move(tables);
+void Endpoints::list(RpcName rpc, std::vector<TableId> tables, ListFn<Request, Response> auto fill) {
+    make_list(add_query<Request, Response>(rpc), rpc.name, std::move(tables),
+              [fill = std::move(fill)](const Message& m, const State& state, const ListFilter& seen, Message& out) {
+                  return fill(static_cast<const Request&>(m), state, seen, static_cast<Response&>(out));
+              });
 }
 
 template <class Request, class Response>
-void Endpoints::answer_later(WorkPool* pool, std::string_view name, ActFn<Request, Response> auto act) {
-    auto call = [act = std::move(act)](std::shared_ptr<const Message> request, Done done) {
+Endpoints::Writer& Endpoints::add_handler(RpcName rpc, ActFn<Request, Response> auto act) {
+    // Naming the type also makes the linker keep the file that declares the method.
+    Writer& writer = add_writer(rpc, Request::descriptor());
+    writer.act = [act = std::move(act)](std::shared_ptr<const Message> request, Done done) {
         act(std::static_pointer_cast<const Request>(request), typed_callback<Response>(std::move(done)));
     };
-    const auto& method = ports::cluster_method(name);
-    // Naming the type also makes the linker take the file along that declares the method.
-    DROVER_ASSERT(method.input_type() == Request::descriptor());
-    writers_.emplace(&method, Writer{pool, std::move(call), nullptr});
+    return writer;
+}
+
+template <class Request, class Response, RetryFn<Request, Response> Again>
+void Endpoints::write(RpcName rpc, ActFn<Request, Response> auto act, Again again) {
+    add_handler<Request, Response>(rpc, std::move(act)).again =
+        [again = std::move(again)](const Message& request, const State& state, uint64_t index) {
+            return std::unique_ptr<Message>(new Response(again(static_cast<const Request&>(request), state, index)));
+        };
 }
 
 }  // namespace drover::server

@@ -208,9 +208,9 @@ void sign_identity(Replica& replica, const DutyRef<Signer>& current_signer, cons
 void register_identity_endpoints(Endpoints& e, const DutyRef<Signer>& current_signer) {
     using namespace cluster;
     auto& replica = e.replica();
-    e.answer<SignIdentityRequest, SignIdentityResponse>("Identities.Sign",
+    e.handle<SignIdentityRequest, SignIdentityResponse>("Identities.Sign",
                                                         bind_handler(sign_identity, replica, current_signer));
-    e.answer<IdentityKeysRequest, IdentityKeysResponse>(
+    e.handle<IdentityKeysRequest, IdentityKeysResponse>(
         "Identities.Keys", [&replica, current_signer](auto, auto done) {
             const auto respond = [&replica, done] {
                 IdentityKeysResponse response;

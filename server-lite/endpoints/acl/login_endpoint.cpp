@@ -411,12 +411,12 @@ void register_login_endpoints(Endpoints& e, Keyring& keyring, IdentityProviders&
 
     e.write<JwtLoginRequest, TokenResponse>("Login.WithJwt", bind_handler(jwt_login, replica, providers),
                                             again);
-    e.answer<OidcUrlRequest, OidcUrlResponse>(
+    e.handle<OidcUrlRequest, OidcUrlResponse>(
         "Login.OidcUrl", bind_handler(begin_oidc, replica, keyring, providers, current_keys));
     e.write<OidcCompleteRequest, TokenResponse>(
         "Login.OidcComplete", bind_handler(complete_oidc, replica, keyring, providers, current_signer),
         again);
-    e.answer<StatusRequest, OneTimeTokenResponse>("Login.MakeOneTimeToken",
+    e.handle<StatusRequest, OneTimeTokenResponse>("Login.MakeOneTimeToken",
                                                   bind_handler(make_one_time, replica, resolver));
     e.write<OneTimeExchangeRequest, TokenResponse>(
         "Login.ExchangeOneTimeToken", bind_handler(exchange_one_time, replica),

@@ -130,10 +130,10 @@ class HealthService {
 void register_health_endpoints(Endpoints& e, ServerReporter& reporter,
                                const DutyRef<Leader>& current_leader) {
     auto& service = e.own<HealthService>(e, reporter, current_leader);
-    e.inquire<cluster::ListRequest, cluster::ProblemsResponse>(
-        "ClusterHealth.Problems", [&service](auto request, auto done) { done(service.problems(*request)); });
-    e.inquire<cluster::UtilizationRequest, cluster::UtilizationResponse>(
-        "ClusterHealth.Utilization",
+    e.handle<cluster::ListRequest, cluster::ProblemsResponse>(
+        {"ClusterHealth.Problems", RunOn::ReadPool}, [&service](auto request, auto done) { done(service.problems(*request)); });
+    e.handle<cluster::UtilizationRequest, cluster::UtilizationResponse>(
+        {"ClusterHealth.Utilization", RunOn::ReadPool},
         [&service](auto request, auto done) { done(service.utilization(*request)); });
 }
 

@@ -70,8 +70,8 @@ void register_alloc_endpoints(Endpoints& e, const DutyRef<RollingRestart>& curre
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
     auto& resolver = e.resolver();
-    e.look_up<AllocGetRequest, AllocGetResponse>(
-        "Alloc.Get", [](const auto& r) { return Keys{watch::row<Allocs>(r.alloc_id())}; },
+    e.read<AllocGetRequest, AllocGetResponse>(
+        {"Alloc.Get", RunOn::CallerIfSmall}, [](const auto& r) { return Keys{watch::row<Allocs>(r.alloc_id())}; },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto record = s.alloc(r.alloc_id());
             if (!record) return s.table(TableId::Allocs);
@@ -83,8 +83,8 @@ void register_alloc_endpoints(Endpoints& e, const DutyRef<RollingRestart>& curre
         [&e](const auto& r, const State& s, const ListFilter& scope, auto& out) {
             return alloc_list(r, s, scope, e.redactor(r.query(), s), out);
         });
-    e.poll<AllocGetManyRequest, AllocGetManyResponse>(
-        "Alloc.GetMany",
+    e.read<AllocGetManyRequest, AllocGetManyResponse>(
+        {"Alloc.GetMany", RunOn::WritePool},
         [](const auto& r) {
             Keys keys;
             for (const auto& id : r.alloc_ids()) keys.push_back(watch::row<Allocs>(id));

@@ -163,8 +163,8 @@ void register_deployment_endpoints(Endpoints& e) {
     add_deployment_action(e, "Rollouts.Fail", fail_rollout);
     add_deployment_action(e, "Rollouts.Unblock", unblock_rollout);
     add_deployment_action(e, "Deployment.SetAllocHealth", set_alloc_health);
-    e.inquire<cluster::RolloutProgressRequest, cluster::RolloutProgressResponse>(
-        "Rollouts.Progress", [&replica = e.replica()](auto r, auto done) {
+    e.handle<cluster::RolloutProgressRequest, cluster::RolloutProgressResponse>(
+        {"Rollouts.Progress", RunOn::ReadPool}, [&replica = e.replica()](auto r, auto done) {
             cluster::RolloutProgressResponse response;
             response.set_status(multiregion_progress(*replica.store.snapshot(), namespace_of(r->query()),
                                                      r->job_id(), r->digest()));

@@ -174,8 +174,8 @@ void register_eval_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_e
     using namespace cluster;
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
-    e.look_up<EvalGetRequest, EvalGetResponse>(
-        "Eval.Get", [](const auto& r) { return Keys{watch::row<Evals>(r.eval_id())}; },
+    e.read<EvalGetRequest, EvalGetResponse>(
+        {"Eval.Get", RunOn::CallerIfSmall}, [](const auto& r) { return Keys{watch::row<Evals>(r.eval_id())}; },
         [&e, current_evaluations](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto eval = s.eval(r.eval_id());
             if (!eval) return s.table(TableId::Evals);
@@ -211,8 +211,8 @@ void register_eval_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_e
                 add_stubs(s.eval_allocs(r.eval_id()), redactor, out);
             return s.table(TableId::Allocs);
         });
-    e.look_up<DeploymentGetRequest, DeploymentGetResponse>(
-        "Deployment.Get", [](const auto& r) { return Keys{watch::row<Deployments>(r.deployment_id())}; },
+    e.read<DeploymentGetRequest, DeploymentGetResponse>(
+        {"Deployment.Get", RunOn::CallerIfSmall}, [](const auto& r) { return Keys{watch::row<Deployments>(r.deployment_id())}; },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto deployment = s.deployment(r.deployment_id());
             if (!deployment) return s.table(TableId::Deployments);

@@ -366,8 +366,8 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
     auto& resolver = e.resolver();
     auto& driver_configs = e.own<DriverConfigs>(replica.options);
     register_job_plan_endpoints(e, driver_configs, current_evaluations);
-    e.write_at_once<JobRegisterRequest, JobRegisterResponse>(
-        "Job.Register",
+    e.write<JobRegisterRequest, JobRegisterResponse>(
+        {"Job.Register", RunOn::CallerIfSmall},
         [&replica, &resolver, &driver_configs](auto r, auto done) {
             // The calling thread may be one that serves connections.
             if (!model::has_expressions(r->job()) && replica.store.snapshot()->admission_policies.size() == 0)
@@ -390,8 +390,8 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
     e.write<JobRevertRequest, JobRegisterResponse>("Job.Revert", bind_handler(job_revert, replica, resolver),
                                                    changed_before<JobRegisterResponse, JobRevertRequest>);
 
-    e.look_up<JobGetRequest, JobGetResponse>(
-        "Job.Get", [](const auto& r) { return Endpoints::Keys{watch::row<Jobs>(key_of(r))}; },
+    e.read<JobGetRequest, JobGetResponse>(
+        {"Job.Get", RunOn::CallerIfSmall}, [](const auto& r) { return Endpoints::Keys{watch::row<Jobs>(key_of(r))}; },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto job = s.job(ns_of(r), r.job_id());
             if (!job) return s.table(TableId::Jobs);
@@ -407,8 +407,8 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
         "Job.Versions",
         [](const auto& r) { return Endpoints::Keys{watch::group<Versions>(Versions::ByJob, key_of(r))}; },
         job_versions);
-    e.look_up<JobSubmissionRequest, JobSubmissionResponse>(
-        "Job.Submission",
+    e.read<JobSubmissionRequest, JobSubmissionResponse>(
+        {"Job.Submission", RunOn::CallerIfSmall},
         [](const auto& r) {
             return Endpoints::Keys{
                 watch::row<Submissions>(version_key(namespace_of(r.query()), r.job_id(), r.version()))};
@@ -418,8 +418,8 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
             if (found && source_bytes_max(replica.config) > 0) *out.mutable_submission() = *found;
             return s.table(TableId::Submissions);
         });
-    e.look_up<JobGetRequest, JobSummaryResponse>(
-        "Job.Summary", [](const auto& r) { return Endpoints::Keys{watch::row<Summaries>(key_of(r))}; },
+    e.read<JobGetRequest, JobSummaryResponse>(
+        {"Job.Summary", RunOn::CallerIfSmall}, [](const auto& r) { return Endpoints::Keys{watch::row<Summaries>(key_of(r))}; },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto summary = s.summary(ns_of(r), r.job_id());
             if (!summary) return s.table(TableId::Summaries);

@@ -164,10 +164,10 @@ void register_job_plan_endpoints(Endpoints& e, DriverConfigs& driver_configs,
     using namespace cluster;
     auto& replica = e.replica();
     auto& resolver = e.resolver();
-    e.inquire<JobPlanRequest, JobPlanResponse>(
-        "Job.Plan", bind_handler(job_plan, replica, resolver, driver_configs, current_evaluations));
-    e.inquire<JobValidateRequest, JobValidateResponse>(
-        "Job.Validate", bind_handler(job_validate, replica, resolver, driver_configs));
+    e.handle<JobPlanRequest, JobPlanResponse>(
+        {"Job.Plan", RunOn::ReadPool}, bind_handler(job_plan, replica, resolver, driver_configs, current_evaluations));
+    e.handle<JobValidateRequest, JobValidateResponse>(
+        {"Job.Validate", RunOn::ReadPool}, bind_handler(job_validate, replica, resolver, driver_configs));
 }
 
 }  // namespace drover::server

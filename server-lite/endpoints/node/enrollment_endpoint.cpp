@@ -252,7 +252,7 @@ void register_enrollment_endpoints(Endpoints& e, const Keyring& keyring, const M
         manager->rotate(*ca, *r, reply_with_index(done));
     });
 
-    e.answer<CreateJoinTokenRequest, CreateJoinTokenResponse>(
+    e.handle<CreateJoinTokenRequest, CreateJoinTokenResponse>(
         "JoinTokens.Create", bind_handler(create_join_token, replica, membership));
     e.write<DeleteByNameRequest, WriteMeta>("JoinTokens.Revoke", bind_handler(revoke_join_token, replica));
     e.list<ListRequest, JoinTokenListResponse>(
@@ -261,7 +261,7 @@ void register_enrollment_endpoints(Endpoints& e, const Keyring& keyring, const M
         });
 
     // Anybody can call this, so it must not share the threads that serve heartbeats.
-    e.inquire<EnrollRequest, EnrollResponse>("Machines.Enroll",
+    e.handle<EnrollRequest, EnrollResponse>({"Machines.Enroll", RunOn::ReadPool},
                                              bind_handler(enroll, replica, keyring, membership));
     e.write<DeleteByNameRequest, WriteMeta>("Machines.Remove", bind_handler(remove_machine, replica));
     e.list<ListRequest, MachineListResponse>(

@@ -59,11 +59,11 @@ void sign_node_token(const DutyRef<Signer>& current_signer, const Result<jwt::Cl
 
 void register_node_identity_endpoints(Endpoints& e, const DutyRef<Signer>& current_signer) {
     auto& replica = e.replica();
-    e.answer<cluster::NodeIntroductionRequest, cluster::NodeTokenResponse>(
+    e.handle<cluster::NodeIntroductionRequest, cluster::NodeTokenResponse>(
         "NodeIdentities.Introduce", [&replica, current_signer](auto r, auto done) {
             sign_node_token(current_signer, requested_introduction(replica, *r), done);
         });
-    e.answer<cluster::NodeIdentityRequest, cluster::NodeTokenResponse>(
+    e.handle<cluster::NodeIdentityRequest, cluster::NodeTokenResponse>(
         "NodeIdentities.Renew", [&replica, current_signer](auto r, auto done) {
             sign_node_token(current_signer, requested_node_identity(replica, *r), done);
         });

@@ -44,8 +44,8 @@ void register_admission_endpoints(Endpoints& e) {
                                              });
             return {};
         });
-    e.look_up<NameRequest, AdmissionPolicyResponse>(
-        "Admission.Get",
+    e.read<NameRequest, AdmissionPolicyResponse>(
+        {"Admission.Get", RunOn::CallerIfSmall},
         [](const auto& r) { return Endpoints::Keys{watch::row<AdmissionPolicies>(r.name())}; },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto policy = s.admission_policies.get(r.name());

@@ -270,30 +270,30 @@ void register_cluster_endpoints(Endpoints& e, const Membership& membership, Serv
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
     auto& resolver = e.resolver();
-    e.tell<StatusRequest, LeaderResponse>("Cluster.Leader", [&replica, current_leader] {
+    e.handle<StatusRequest, LeaderResponse>({"Cluster.Leader", RunOn::Caller}, [&replica, current_leader](auto, auto done) {
         LeaderResponse response;
         response.set_address(leader_of(replica, current_leader));
-        return response;
+        done(std::move(response));
     });
-    e.tell<StatusRequest, PeersResponse>("Cluster.Peers", [&replica, current_leader] {
+    e.handle<StatusRequest, PeersResponse>({"Cluster.Peers", RunOn::Caller}, [&replica, current_leader](auto, auto done) {
         PeersResponse response;
         for (auto& address : replica.server_addresses()) response.add_addresses(std::move(address));
         if (response.addresses().empty() && current_leader()) response.add_addresses(own_address(replica));
-        return response;
+        done(std::move(response));
     });
-    e.answer<StatusRequest, model::ServerMembers>(
+    e.handle<StatusRequest, model::ServerMembers>(
         "Cluster.Members", [&membership](auto, auto done) { done(membership.members()); });
-    e.answer<FindServerRequest, FindServerResponse>(
+    e.handle<FindServerRequest, FindServerResponse>(
         "Cluster.FindServer", [&replica, &membership](auto r, auto done) {
             done(find_server(replica, membership, r->server_id()));
         });
-    e.answer<StatusRequest, RegionListResponse>("Regions.List", [&membership](auto, auto done) {
+    e.handle<StatusRequest, RegionListResponse>("Regions.List", [&membership](auto, auto done) {
         RegionListResponse response;
         for (auto& region : membership.regions()) response.add_names(std::move(region));
         done(std::move(response));
     });
-    e.look_up<ListRequest, SchedulerConfigResponse>(
-        "Cluster.SchedulerConfig", [](const auto&) { return Keys{watch::table(TableId::Config)}; },
+    e.read<ListRequest, SchedulerConfigResponse>(
+        {"Cluster.SchedulerConfig", RunOn::CallerIfSmall}, [](const auto&) { return Keys{watch::table(TableId::Config)}; },
         [](const auto&, const State& s, auto& out) -> Result<uint64_t> {
             *out.mutable_scheduler_config() = s.config();
             return s.config().modify_index();
@@ -306,12 +306,12 @@ void register_cluster_endpoints(Endpoints& e, const Membership& membership, Serv
             response.mutable_meta()->set_index(index);
             return response;
         });
-    e.answer<StatusRequest, StatsResponse>("Cluster.Stats",
+    e.handle<StatusRequest, StatsResponse>("Cluster.Stats",
                                            [&replica, &membership, current_leader](auto, auto done) {
                                                done(stats(replica, membership, current_leader));
                                            });
-    e.inquire<MetricsRequest, MetricsResponse>(
-        "Cluster.Metrics", [&replica, &resolver, &metrics, current_leader](auto r, auto done) {
+    e.handle<MetricsRequest, MetricsResponse>(
+        {"Cluster.Metrics", RunOn::ReadPool}, [&replica, &resolver, &metrics, current_leader](auto r, auto done) {
             done(collect_metrics(replica, resolver, metrics, current_leader, *r));
         });
     e.write<StatusRequest, WriteMeta>("Cluster.GarbageCollect", [current_leader](auto, auto done) {

@@ -60,11 +60,11 @@ void register_keyring_endpoints(Endpoints& e, Keyring& keyring, const DutyRef<Ke
     e.write<KeyringRotateRequest, KeyringRotateResponse>(
         "Keyring.Rotate", bind_handler(rotate, replica, current_keys), rotated_at);
     // Only servers may call RootKeys.Store and RootKeys.Fetch; rpc/grpc_listener.cpp enforces that.
-    e.answer<RootKeyBytes, RootKeyStored>("RootKeys.Store", [&keyring](auto r, auto done) {
+    e.handle<RootKeyBytes, RootKeyStored>("RootKeys.Store", [&keyring](auto r, auto done) {
         if (auto taken = keyring.import_key(*r); !taken) return done(std::move(taken).error());
         done(RootKeyStored());
     });
-    e.answer<RootKeyIds, RootKeysFetched>("RootKeys.Fetch", [&keyring](auto r, auto done) {
+    e.handle<RootKeyIds, RootKeysFetched>("RootKeys.Fetch", [&keyring](auto r, auto done) {
         RootKeysFetched response;
         for (const auto& id : r->key_ids())
             if (keyring.load(id)) (void)keyring.export_key(id, *response.add_keys());

@@ -116,14 +116,14 @@ void register_operator_endpoints(Endpoints& e, const Membership& membership,
                                  const DutyRef<UpgradeWatcher>& current_upgrades, ServerReporter& reporter) {
     using namespace cluster;
     auto& replica = e.replica();
-    e.answer<ListRequest, RaftConfiguration>("Operator.Peers", [&replica, &membership](auto, auto done) {
+    e.handle<ListRequest, RaftConfiguration>("Operator.Peers", [&replica, &membership](auto, auto done) {
         done(raft_configuration(replica, membership));
     });
-    e.answer<RemovePeerRequest, WriteMeta>("Operator.RemovePeer",
+    e.handle<RemovePeerRequest, WriteMeta>("Operator.RemovePeer",
                                            bind_handler(remove_peer, replica, membership, current_upgrades));
-    e.answer<TransferLeadershipRequest, TransferLeadershipResponse>(
+    e.handle<TransferLeadershipRequest, TransferLeadershipResponse>(
         "Operator.TransferLeadership", bind_handler(transfer_leadership, replica, membership));
-    e.answer<StatusRequest, ProgressResponse>("Operator.Progress", [&replica, &reporter](auto, auto done) {
+    e.handle<StatusRequest, ProgressResponse>("Operator.Progress", [&replica, &reporter](auto, auto done) {
         const auto standing = replica.log().standing();
         ProgressResponse response;
         response.set_feature_level(model::kFeatureLevel);
@@ -150,7 +150,7 @@ void register_operator_endpoints(Endpoints& e, const Membership& membership,
             response.mutable_meta()->set_index(index);
             return response;
         });
-    e.answer<ListRequest, OperatorHealth>("Operator.Health", [current_health](auto, auto done) {
+    e.handle<ListRequest, OperatorHealth>("Operator.Health", [current_health](auto, auto done) {
         const auto health = current_health();
         if (!health) return done(no_leader_error());
         done(health->report());

@@ -99,23 +99,23 @@ void register_snapshot_endpoints(Endpoints& e, Keyring& keyring, KeyExchange* ke
     auto& read_pool = e.read_pool();
     const auto files = std::make_shared<Transfers>(
         replica.options.data_dir.empty() ? "" : join_path(replica.options.data_dir, "server"));
-    e.inquire<ListRequest, SaveResponse>("Operator.Save", [&replica, &keyring, files](auto, auto done) {
+    e.handle<ListRequest, SaveResponse>({"Operator.Save", RunOn::ReadPool}, [&replica, &keyring, files](auto, auto done) {
         done(offer_snapshot(replica, keyring, files, std::nullopt));
     });
-    e.inquire<SaveWithKeysRequest, SaveResponse>("Operator.SaveWithKeys",
+    e.handle<SaveWithKeysRequest, SaveResponse>({"Operator.SaveWithKeys", RunOn::ReadPool},
                                                  [&replica, &keyring, files](auto r, auto done) {
                                                      auto key = data_key_of(*r);
                                                      if (!key) return done(std::move(key).error());
                                                      done(offer_snapshot(replica, keyring, files, *key));
                                                  });
-    e.inquire<ReadPieceRequest, Piece>("Operator.ReadPiece", [&replica, files](auto r, auto done) {
+    e.handle<ReadPieceRequest, Piece>({"Operator.ReadPiece", RunOn::ReadPool}, [&replica, files](auto r, auto done) {
         auto data = files->read(r->id(), r->offset(), replica.runtime.mono_now());
         if (!data) return done(std::move(data).error());
         Piece piece;
         piece.set_data(std::move(*data));
         done(std::move(piece));
     });
-    e.inquire<WritePieceRequest, Empty>("Operator.WritePiece", [&replica, files](auto r, auto done) {
+    e.handle<WritePieceRequest, Empty>({"Operator.WritePiece", RunOn::ReadPool}, [&replica, files](auto r, auto done) {
         auto written = files->write(r->id(), r->offset(), r->data(), replica.runtime.mono_now());
         if (r->offset() == 0) expire_transfer(replica, files, r->id());
         if (!written) return done(std::move(written).error());

@@ -324,8 +324,8 @@ void register_variable_endpoints(Endpoints& e, Keyring& keyring, const DutyRef<V
             return stored->meta().modify_index();
         });
     e.list<ListRequest, VariableListResponse>("Variable.List", {TableId::Variables}, list);
-    e.poll<TaskVariablesRequest, TaskVariablesResponse>(
-        "Variable.OfTask",
+    e.read<TaskVariablesRequest, TaskVariablesResponse>(
+        {"Variable.OfTask", RunOn::WritePool},
         [&replica](const auto& r) {
             Keys keys{watch::table(TableId::AccessPolicies)};
             if (r.has_prefix())

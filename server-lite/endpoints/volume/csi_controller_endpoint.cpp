@@ -481,11 +481,11 @@ void register_csi_controller_endpoints(Endpoints& e, const DutyRef<CsiCalls>& cu
         };
     };
     e.write<CSIRequest, WriteMeta>("CSIController.Delete", adapt(delete_csi_volume));
-    e.answer<CSISnapshotRequest, CSISnapshotsResponse>("CSIController.CreateSnapshot",
+    e.handle<CSISnapshotRequest, CSISnapshotsResponse>("CSIController.CreateSnapshot",
                                                        adapt(create_csi_snapshot));
-    e.answer<CSIRequest, WriteMeta>("CSIController.DeleteSnapshot", adapt(delete_csi_snapshot));
-    e.answer<CSIQuery, CSISnapshotsResponse>("CSIController.ListSnapshots", adapt(list_csi_snapshots));
-    e.answer<CSIQuery, CSIExternalVolumesResponse>("CSIController.ListExternal",
+    e.handle<CSIRequest, WriteMeta>("CSIController.DeleteSnapshot", adapt(delete_csi_snapshot));
+    e.handle<CSIQuery, CSISnapshotsResponse>("CSIController.ListSnapshots", adapt(list_csi_snapshots));
+    e.handle<CSIQuery, CSIExternalVolumesResponse>("CSIController.ListExternal",
                                                    adapt(list_external_volumes));
 }
 

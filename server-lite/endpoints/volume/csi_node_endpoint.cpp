@@ -130,15 +130,15 @@ Result<std::shared_ptr<CsiCalls>> csi_calls_for_node(const Replica& replica,
 void register_csi_node_endpoints(Endpoints& e, const DutyRef<CsiCalls>& current_csi_calls) {
     using namespace cluster;
     auto& replica = e.replica();
-    e.answer<CSIClaimRequest, CSIClaimResponse>(
+    e.handle<CSIClaimRequest, CSIClaimResponse>(
         "CSI.Claim", [&replica](auto r, auto done) { claim_csi_volume(replica, r, done); });
     e.write<CSIClaimRequest, WriteMeta>("CSI.Release", bind_handler(release_csi_volume, replica));
-    e.answer<CSICallsRequest, CSICallsResponse>(
+    e.handle<CSICallsRequest, CSICallsResponse>(
         "CSI.Calls", [&replica, current_csi_calls](auto r, auto done) {
             const auto calls = csi_calls_for_node(replica, current_csi_calls, *r);
             calls ? (*calls)->poll(*r, std::move(done)) : done(calls.error());
         });
-    e.answer<CSIAnswerRequest, Empty>("CSI.Answer", [&replica, current_csi_calls](auto r, auto done) {
+    e.handle<CSIAnswerRequest, Empty>("CSI.Answer", [&replica, current_csi_calls](auto r, auto done) {
         const auto calls = csi_calls_for_node(replica, current_csi_calls, *r);
         if (!calls) return done(calls.error());
         (*calls)->complete(*r);
