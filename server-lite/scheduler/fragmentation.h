@@ -3,6 +3,7 @@
 // Placer prefers the node and the GPU where that amount grows least. docs/decisions/0018 has the method and
 // its source. Pure.
 #pragma once
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <span>
 
 #include "server-lite/scheduler/hardware.h"

@@ -2,6 +2,7 @@
 // Selects the cores and devices of a node for a task group. Used for feasibility (feasible.cpp), scoring
 // (place.cpp) and assignment (assign.cpp). Pure.
 #pragma once
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <functional>
 #include <optional>
 #include <span>
