@@ -15,7 +15,7 @@
 #include "server-lite/fsm/apply.h"
 #include "server-lite/scheduler/feasible.h"
 #include "server-lite/scheduler/scheduler.h"
-#include "server-lite/sim/machine.h"
+#include "simulator/machine.h"
 #include "server-lite/testing/testing.h"
 
 using namespace drover;

@@ -21,7 +21,7 @@
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/fsm.h"
 #include "server-lite/log/raft_io/snapshot_file.h"
-#include "server-lite/sim/machine.h"
+#include "simulator/machine.h"
 #include "server-lite/testing/testing.h"
 
 using namespace drover;

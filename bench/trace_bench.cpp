@@ -5,7 +5,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "model/json/json.h"
-#include "server-lite/replay/replay.h"
+#include "simulator/replay/replay.h"
 
 using namespace drover;
 using namespace drover::server::replay;

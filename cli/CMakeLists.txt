@@ -98,7 +98,7 @@ drover_room(NAME cli PCH FULL
     volume/csi_commands.cpp
     volume/volume_commands.cpp
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls
-  LIBS re2 drover_daemon_config drover_simulation drover_server_replay drover_agent_host drover_agent_store drover_agent_task drover_sdk_testing)
+  LIBS re2 drover_daemon_config drover_simulation drover_replay drover_agent_host drover_agent_store drover_agent_task drover_sdk_testing)
 
 # Sets up a machine or a user's CLI for a cluster.
 drover_room(NAME cli_setup ROOM cli PCH FULL

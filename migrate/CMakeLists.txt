@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 pkg_check_modules(SNAPPY REQUIRED IMPORTED_TARGET snappy)
 
-add_subdirectory(adopt)
-
 drover_room(NAME migrate_codec ROOM migrate PCH FULL
   SRCS
     codec/job.cpp
@@ -47,5 +45,5 @@ drover_room(NAME migrate_node ROOM migrate PCH FULL
     node/move.cpp
     node/settings.cpp
     node/teardown.cpp
-  DEPS agent net
-  SUBS migrate_adopt migrate_node_reader)
+  DEPS adopt agent net
+  SUBS migrate_node_reader)

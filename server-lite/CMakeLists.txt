@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 find_package(ZLIB REQUIRED)
-set(modules runtime log state fsm scheduler telemetry replica broker replay membership keyring ca auth admission backup leader workers rpc endpoints)
+set(modules runtime log state fsm scheduler telemetry replica broker membership keyring ca auth admission backup leader workers rpc endpoints)
 set(libraries ${DROVER_ALLOWED_server-lite})
 list(FILTER libraries EXCLUDE REGEX "^\\.")
 
@@ -31,12 +31,6 @@ drover_room(NAME server-lite PCH SERVER SUBS server_endpoints
     server.cpp
     unused_cluster.cpp
 )
-drover_room(NAME simulation ROOM server-lite PCH SERVER DEPS base proto model ports server-lite
-  SRCS
-    runtime/simulated_runtime.cpp
-    sim/machine.cpp
-    sim/servers.cpp
-)
 
 drover_test(NAME server_leader PCH SERVER DEPS server-lite simulation jobspec
   SRCS
@@ -53,7 +47,7 @@ drover_test(NAME server_leader PCH SERVER DEPS server-lite simulation jobspec
     rpc/rpc_router_test.cpp
     runtime/suspend_detector_test.cpp
 )
-drover_test(NAME server_parts PCH SERVER DEPS server-lite server_replay simulation
+drover_test(NAME server_parts PCH SERVER DEPS server-lite replay simulation
   SRCS
     auth/login/claims_test.cpp
     broker/batch_queue_test.cpp
@@ -87,7 +81,6 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite server_replay simulati
     state/tables_test.cpp
 )
 drover_fuzz(NAME alloc_record PCH SERVER SRCS state/alloc_record_fuzz.cpp DEPS server-lite)
-drover_fuzz(NAME trace_files PCH FULL SRCS replay/trace_files_fuzz.cpp DEPS server_replay SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/trace_files)
 drover_fuzz(NAME server_input PCH SERVER SRCS input_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/server_input)
 drover_fuzz(NAME snapshot_archive PCH SERVER SRCS backup/archive_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/snapshot_archive)
 drover_test(NAME server_backup PCH SERVER DEPS server-lite simulation jobspec

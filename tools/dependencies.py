@@ -35,7 +35,7 @@ def expand(module: str, word: str, rows: Rows) -> set[str]:
     if word == "..":
         return {name for outer in rows[top] if not outer.startswith(".") for name in expand(top, outer, rows)}
     if word == "./*":
-        return {name for name in rows if name.startswith(f"{top}/")} - {f"{top}/testing", f"{top}/sim"}
+        return {name for name in rows if name.startswith(f"{top}/")} - {f"{top}/testing"}
     target = top + word[1:] if word.startswith("./") else word
     if target not in rows:
         sys.exit(f"{TABLE}: {module} depends on {target}, which has no row")

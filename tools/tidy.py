@@ -22,7 +22,7 @@ HEADED = (".hcl", ".mod")  # have an SPDX line too, but for the tests' data, whi
 DATA = ("/seeds/", "/fuzz_seeds/", "tests/golden/", "tests/released/e55347d7/")
 # Banned in rooms that must be pure: no clock, thread, randomness, environment or file of their own.
 PURE = ("server-lite/membership/gossip/", "server-lite/log/raft/", "server-lite/fsm/", "server-lite/state/",
-        "server-lite/admission/", "server-lite/replay/",
+        "server-lite/admission/", "server-lite/testing/gossip_simulation", "simulator/replay/",
         "server-lite/scheduler/", "lib/hcl/", "lib/template/", "agent/task/task_machine", "agent/task/restart_policy",
         "agent/alloc/alloc_machine", "agent/alloc/coordinator", "agent/alloc/diff", "agent/alloc/health")
 IMPURE = re.compile(r"\b(unix_now|mono_now|new_uuid|getenv|std::thread|random_device|system_clock::now|"
@@ -70,7 +70,7 @@ def check_source(path, text, findings):
     if path.endswith(".h") and "#pragma once" not in text:
         findings.append(f"{path}:1: no #pragma once")
     pure = any(path.startswith(p) for p in PURE) and not path.endswith("_test.cpp")
-    given = (path.startswith("server-lite/") and not path.startswith(RUNTIME)
+    given = (path.startswith(("server-lite/", "simulator/")) and not path.startswith(RUNTIME)
              and not path.endswith(("_test.cpp", "_bench.cpp", "_fixture.h", "/testing.h")))
     for number, line in enumerate(lines, 1):
         if len(line) > 120:

@@ -17,7 +17,7 @@ drover_test(NAME agent_task_machine PCH FULL DEPS agent_task_machine
 
 drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model oneshot ports SUBS agent_artifacts
   agent_csi agent_common agent_task_machine agent_store agent_allocdir agent_logs agent_services agent_templates
-  agent_volumes LIBS drover_migrate_adopt
+  agent_volumes LIBS drover_adopt
   SRCS
     env.cpp
     hooks/adoption_hook.cpp

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Presents the result of a replay.
 #pragma once
-#include "server-lite/replay/replay.h"
+#include "simulator/replay/replay.h"
 
 namespace drover::cli {
 

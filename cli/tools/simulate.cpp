@@ -14,8 +14,8 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/namespaces.pb.h"
-#include "server-lite/sim/machine.h"
-#include "server-lite/sim/servers.h"
+#include "simulator/machine.h"
+#include "simulator/servers.h"
 
 namespace drover::cli {
 namespace {

@@ -6,7 +6,7 @@ set_source_files_properties(pause_image.cpp PROPERTIES
   OBJECT_DEPENDS ${pause_file} COMPILE_DEFINITIONS DROVER_PAUSE_FILE="${pause_file}")
 
 drover_room(NAME drivers_docker ROOM drivers DEPS base cdi cgroup http plugin-sdk LIBS drover_drivers_common
-  drover_drivers_container drover_drivers_registry drover_migrate_adopt
+  drover_drivers_container drover_drivers_registry drover_adopt
   SRCS
     docker_adopted.cpp
     docker_driver.cpp

@@ -3,8 +3,8 @@
 
 #include "base/clock.h"
 #include "base/files.h"
-#include "migrate/adopt/logs.h"
-#include "migrate/adopt/process.h"
+#include "adopt/logs.h"
+#include "adopt/process.h"
 
 namespace drover::drivers {
 namespace {

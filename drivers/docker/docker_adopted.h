@@ -4,7 +4,7 @@
 #pragma once
 #include <optional>
 
-#include "migrate/adopt/handle.h"
+#include "adopt/handle.h"
 
 namespace drover::drivers {
 

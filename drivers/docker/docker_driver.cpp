@@ -16,7 +16,7 @@
 #include "drivers/docker/docker_adopted.h"
 #include "drover/process_task.h"
 #include "drover/signals.h"
-#include "migrate/adopt/logs.h"
+#include "adopt/logs.h"
 
 namespace drover::drivers {
 namespace {

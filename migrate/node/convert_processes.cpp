@@ -7,9 +7,9 @@
 #include "base/strings.h"
 #include "base/sys/proc.h"
 #include "drover/process_task.h"
-#include "migrate/adopt/cgroups.h"
-#include "migrate/adopt/logs.h"
-#include "migrate/adopt/process.h"
+#include "adopt/cgroups.h"
+#include "adopt/logs.h"
+#include "adopt/process.h"
 #include "migrate/node/convert.h"
 
 namespace drover::migrate {

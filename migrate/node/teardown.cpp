@@ -17,7 +17,7 @@
 #include "agent/task/adopted.h"
 #include "agent/task/task_scope.h"
 #include "agent/task/task_spec.h"
-#include "migrate/adopt/process.h"
+#include "adopt/process.h"
 #include "model/status.h"
 
 namespace drover::migrate {

@@ -2,7 +2,7 @@
 // Tests the batch queue together with the real scheduler, on simulated time.
 #include <gtest/gtest.h>
 
-#include "server-lite/replay/cluster.h"
+#include "simulator/replay/cluster.h"
 
 namespace drover::server::replay {
 namespace {

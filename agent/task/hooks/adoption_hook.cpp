@@ -4,8 +4,8 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/task/adopted.h"
-#include "migrate/adopt/leftovers.h"
-#include "migrate/adopt/logs.h"
+#include "adopt/leftovers.h"
+#include "adopt/logs.h"
 
 namespace drover::agent {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The agent's part in running a task that Nomad started, whatever its driver. See migrate/adopt/README.md.
+// The agent's part in running a task that Nomad started, whatever its driver. See adopt/README.md.
 #pragma once
 #include "agent/task/hooks/hook.h"
 

@@ -4,7 +4,7 @@
 // refutes in time. A server that is slow itself extends its timeouts. Updates piggyback on all messages, and
 // periodic full state exchanges heal partitions.
 //
-// Pure: it has no socket, clock, thread or random source. gossip_io/ (or simulation.h) feeds it messages and
+// Pure: it has no socket, clock, thread or random source. gossip_io/ (or a simulation) feeds it messages and
 // time, and carries out ready() after each call. The update with the highest (incarnation, state) wins, so
 // views converge in whatever order updates arrive.
 #pragma once

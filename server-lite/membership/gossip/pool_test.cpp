@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <gtest/gtest.h>
 
-#include "server-lite/membership/gossip/simulation.h"
+#include "server-lite/testing/gossip_simulation.h"
 
 namespace drover::server::gossip {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Simulates up to hundreds of servers with packet loss, delays and partitions. A failure prints its seed.
 // DROVER_GOSSIP_SEEDS=N runs one seed, and DROVER_GOSSIP_SEEDS=1-10000 a range.
-#include "server-lite/membership/gossip/simulation.h"
+#include "server-lite/testing/gossip_simulation.h"
 
 #include <gtest/gtest.h>
 

@@ -9,8 +9,8 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/fsm/snapshot.h"
-#include "server-lite/sim/machine.h"
-#include "server-lite/sim/servers.h"
+#include "simulator/machine.h"
+#include "simulator/servers.h"
 #include "server-lite/testing/server_fixture.h"
 #include "tests/sim/cluster/checks.h"
 

@@ -15,8 +15,8 @@
 #include "proto/cluster/scaling.pb.h"
 #include "proto/cluster/scheduling.pb.h"
 #include "proto/raft/command.pb.h"
-#include "server-lite/sim/machine.h"
-#include "server-lite/sim/servers.h"
+#include "simulator/machine.h"
+#include "simulator/servers.h"
 #include "server-lite/testing/server_fixture.h"
 #include "tests/sim/cluster/checks.h"
 

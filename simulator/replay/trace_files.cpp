@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/replay/trace_files.h"
+#include "simulator/replay/trace_files.h"
 
 #include <algorithm>
 #include <set>
@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/unicode.h"
-#include "server-lite/replay/csv.h"
-#include "server-lite/replay/limits.h"
+#include "simulator/replay/csv.h"
+#include "simulator/replay/limits.h"
 
 namespace drover::server::replay {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/replay/cluster.h"
+#include "simulator/replay/cluster.h"
 
 #include "base/strings.h"
 #include "model/canonicalize.h"

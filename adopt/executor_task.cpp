@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "migrate/adopt/executor_task.h"
+#include "adopt/executor_task.h"
 
 #include <signal.h>
 #include <sys/mman.h>
@@ -14,10 +14,10 @@
 #include "base/strings.h"
 #include "base/sys/proc.h"
 #include "drover/signals.h"
-#include "migrate/adopt/cgroups.h"
-#include "migrate/adopt/leftovers.h"
-#include "migrate/adopt/logs.h"
-#include "migrate/adopt/process.h"
+#include "adopt/cgroups.h"
+#include "adopt/leftovers.h"
+#include "adopt/logs.h"
+#include "adopt/process.h"
 
 namespace drover::migrate {
 namespace {

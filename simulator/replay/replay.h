@@ -6,7 +6,7 @@
 #include <map>
 
 #include "proto/model/operator.pb.h"
-#include "server-lite/replay/trace_files.h"
+#include "simulator/replay/trace_files.h"
 
 namespace drover::server::replay {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "migrate/adopt/logs.h"
+#include "adopt/logs.h"
 
 #include <sys/file.h>
 #include <sys/wait.h>
@@ -10,7 +10,7 @@
 #include "base/directory.h"
 #include "base/launch.h"
 #include "base/sys/proc.h"
-#include "migrate/adopt/process.h"
+#include "adopt/process.h"
 
 namespace drover::migrate {
 namespace {

@@ -12,7 +12,7 @@
 #include "drover/driver.h"
 #include "drover/exec_process.h"
 #include "drover/usage.h"
-#include "migrate/adopt/handle.h"
+#include "adopt/handle.h"
 
 namespace drover::migrate {
 

@@ -2,7 +2,7 @@
 #include <cstdio>
 #include <cstring>
 
-#include "migrate/adopt/helper/commands.h"
+#include "adopt/helper/commands.h"
 
 int main(int argc, char** argv) {
     if (argc >= 8 && std::strcmp(argv[1], "enter") == 0) return drover::migrate::enter_task(argv + 2);

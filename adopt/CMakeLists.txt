@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME migrate_adopt ROOM migrate
+drover_room(NAME adopt
   SRCS
     leftovers.cpp
     logs.cpp
     process.cpp
   DEPS base cgroup
   LIBS drover_proto_migrate)
-drover_room(NAME migrate_executor ROOM migrate SRCS executor_task.cpp DEPS plugin-sdk SUBS migrate_adopt)
+drover_room(NAME adopt_executor ROOM adopt SRCS executor_task.cpp DEPS plugin-sdk SUBS adopt)
 
 # Static, because one runs for each adopted task, and because it enters root file systems that jobs control.
 add_executable(drover-adopt helper/enter.cpp helper/main.cpp helper/relay.cpp)

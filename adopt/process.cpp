@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "migrate/adopt/process.h"
+#include "adopt/process.h"
 
 #include <grpcpp/create_channel_posix.h>
 #include <grpcpp/grpcpp.h>

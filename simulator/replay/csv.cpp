@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/replay/csv.h"
+#include "simulator/replay/csv.h"
 
 #include <algorithm>
 #include <cmath>
@@ -8,7 +8,7 @@
 #include "base/strings.h"
 #include "base/text_file.h"
 #include "base/unicode.h"
-#include "server-lite/replay/limits.h"
+#include "simulator/replay/limits.h"
 
 namespace drover::server::replay {
 namespace {

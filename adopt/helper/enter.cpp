@@ -14,7 +14,7 @@
 #include <iterator>
 
 #include "base/sys/proc.h"
-#include "migrate/adopt/helper/commands.h"
+#include "adopt/helper/commands.h"
 
 namespace drover::migrate {
 namespace {

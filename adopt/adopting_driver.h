@@ -4,7 +4,7 @@
 #pragma once
 #include <atomic>
 
-#include "migrate/adopt/executor_task.h"
+#include "adopt/executor_task.h"
 
 namespace drover::migrate {
 

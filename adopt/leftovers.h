@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Removes what Nomad created for a task. Both functions block, and can be repeated after a crash.
 #pragma once
-#include "migrate/adopt/handle.h"
+#include "adopt/handle.h"
 
 namespace drover::migrate {
 

@@ -4,7 +4,7 @@
 #pragma once
 #include <functional>
 
-#include "migrate/adopt/handle.h"
+#include "adopt/handle.h"
 
 namespace drover::migrate {
 

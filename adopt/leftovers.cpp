@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "migrate/adopt/leftovers.h"
+#include "adopt/leftovers.h"
 
 #include "base/clock.h"
-#include "migrate/adopt/cgroups.h"
-#include "migrate/adopt/logs.h"
-#include "migrate/adopt/process.h"
+#include "adopt/cgroups.h"
+#include "adopt/logs.h"
+#include "adopt/process.h"
 
 namespace drover::migrate {
 namespace {

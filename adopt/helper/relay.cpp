@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/sys/proc.h"
-#include "migrate/adopt/helper/commands.h"
+#include "adopt/helper/commands.h"
 
 namespace drover::migrate {
 namespace {

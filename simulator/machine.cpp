@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/sim/machine.h"
+#include "simulator/machine.h"
 
 #include "model/status.h"
 #include "model/wire_fields.h"

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Measures how much of a cluster's GPU capacity the scheduler can allocate.
 #include "model/status.h"
-#include "server-lite/replay/cluster.h"
-#include "server-lite/replay/limits.h"
+#include "simulator/replay/cluster.h"
+#include "simulator/replay/limits.h"
 
 namespace drover::server::replay {
 namespace {

@@ -4,7 +4,7 @@
 #pragma once
 #include "base/clock.h"
 #include "server-lite/broker/queue_report.h"
-#include "server-lite/replay/replay.h"
+#include "simulator/replay/replay.h"
 #include "server-lite/scheduler/scheduler.h"
 
 namespace drover::server::replay {

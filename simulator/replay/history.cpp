@@ -2,7 +2,7 @@
 // Measures how long the jobs of a recorded history wait.
 #include <numeric>
 
-#include "server-lite/replay/cluster.h"
+#include "simulator/replay/cluster.h"
 
 namespace drover::server::replay {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/sim/servers.h"
+#include "simulator/servers.h"
 
 #include "base/files.h"
 #include "model/feature_level.h"

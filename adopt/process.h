@@ -3,7 +3,7 @@
 // of them. All functions block.
 #pragma once
 #include "base/fd.h"
-#include "migrate/adopt/handle.h"
+#include "adopt/handle.h"
 
 namespace drover::migrate {
 

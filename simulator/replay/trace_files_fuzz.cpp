@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Any input is either rejected or yields rows within the limits.
-#include "server-lite/replay/limits.h"
-#include "server-lite/replay/trace_files.h"
+#include "simulator/replay/limits.h"
+#include "simulator/replay/trace_files.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using namespace drover::server::replay;
