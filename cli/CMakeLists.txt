@@ -6,6 +6,8 @@ drover_room(NAME cli PCH FULL
     acl/auth_method_commands.cpp
     acl/login.cpp
     acl/login_callback.cpp
+    agent/agent_flags.cpp
+    agent/config_validate.cpp
     alloc/alloc_copy.cpp
     alloc/alloc_download.cpp
     alloc/alloc_exec.cpp
@@ -133,6 +135,17 @@ drover_room(NAME cli_import ROOM cli PCH SERVER
   LIBS drover_cli drover_daemon_config drover_migrate_snapshot)
 target_link_libraries(drover_cli PUBLIC drover_cli_import)
 
+# The commands that need the whole agent, which the CLI tests do not link.
+drover_room(NAME cli_agent ROOM cli PCH FULL
+  SRCS
+    agent/agent_main.cpp
+    doctor/client_checks.cpp
+    doctor/doctor.cpp
+    doctor/network_checks.cpp
+    doctor/plugin_checks.cpp
+    doctor/plugin_probe.cpp
+  DEPS agent base cgroup cli daemon fingerprint jobspec ports proto tls)
+
 if(TARGET drover_agent AND TARGET drover_server-lite)
   add_executable(drover main.cpp migrate/migrate_node.cpp)
   set(revision_header ${CMAKE_CURRENT_BINARY_DIR}/revision/revision.h)
@@ -140,7 +153,7 @@ if(TARGET drover_agent AND TARGET drover_server-lite)
     COMMAND ${CMAKE_COMMAND} -DSOURCE=${PROJECT_SOURCE_DIR} -DOUTPUT=${revision_header} -P ${PROJECT_SOURCE_DIR}/cmake/write_revision.cmake)
   add_dependencies(drover drover_revision)
   target_include_directories(drover PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/revision)
-  target_link_libraries(drover PRIVATE drover_flags drover_doctor drover_daemon drover_cli drover_agent drover_server-lite drover_ui)
+  target_link_libraries(drover PRIVATE drover_flags drover_cli_agent drover_daemon drover_cli drover_agent drover_server-lite drover_ui)
   # Of what the agent does for a short task, a quarter was malloc(3): protobuf messages are made of many small strings.
   if(NOT DROVER_SANITIZE)
     target_link_libraries(drover PRIVATE PkgConfig::JEMALLOC)

@@ -2,8 +2,8 @@
 // Assembles the command table from the groups, the aliases, and each source file's list of commands.
 #include "cli/framework/command.h"
 #include "cli/migrate/migrate_node.h"
-#include "daemon/agent_flags.h"
-#include "daemon/doctor/doctor.h"
+#include "cli/agent/agent_flags.h"
+#include "cli/doctor/doctor.h"
 
 namespace drover::cli {
 

@@ -5,6 +5,7 @@
 # NAME=REGEX, matched against the start of the path; the first match wins. Add a row when a group passes about 40 files.
 set(DROVER_UNITY_GROUPS
   "hooks=agent/task/hooks/"
+  "agent_flags=cli/agent/(agent_flags|config_validate)"
   "plugin_run=cli/plugin/run/"
   "model=.*/gen/proto/model/"
   "routes=api/routes/"

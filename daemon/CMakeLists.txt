@@ -1,26 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
-# Flags and configuration checks are a separate target, so that the CLI tests need not link the whole agent.
+# The configuration checks are a separate target, so that the CLI tests need not link the whole agent.
 drover_room(NAME daemon_config ROOM daemon PCH FULL
   SRCS
     address_template.cpp
     agent_address.cpp
     agent_config.cpp
-    agent_flags.cpp
     agent_nomad_state.cpp
     agent_protection.cpp
     config_findings.cpp
-    config_validate.cpp
     enrollment.cpp
     integration_flags.cpp
     join/plan.cpp
     plugin_findings.cpp
   DEPS base cloud proto template model jobspec api fingerprint server-lite tls
-  LIBS drover_agent_consul drover_agent_vault drover_cli)
+  LIBS drover_agent_consul drover_agent_vault drover_agent_host)
 
 drover_room(NAME daemon PCH FULL
   SRCS
     agent_leave.cpp
-    agent_main.cpp
     agent_process.cpp
     agent_process_join.cpp
     agent_self.cpp
@@ -32,17 +29,8 @@ drover_room(NAME daemon PCH FULL
     join/lookup.cpp
     join/probe.cpp
     syslog_writer.cpp
-  DEPS base cloud proto model jobspec ports api fingerprint)
-
-drover_room(NAME doctor ROOM daemon PCH FULL
-  SRCS
-    doctor/client_checks.cpp
-    doctor/doctor.cpp
-    doctor/network_checks.cpp
-    doctor/plugin_checks.cpp
-    doctor/plugin_probe.cpp
-  DEPS agent base cgroup proto jobspec ports fingerprint tls
-  SUBS agent_host daemon)
+  DEPS agent base cloud proto model jobspec ports api fingerprint server-lite ui
+  SUBS daemon_config)
 
 drover_test(NAME cli_address_template SRCS address_template_test.cpp address_template.cpp DEPS base template)
 target_link_libraries(drover_daemon PUBLIC drover_discovery drover_migrate_node)

@@ -3,7 +3,7 @@
 
 #include "template/sockaddr.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 bool is_address_template(const std::string& text) {
     return text.find("{{") != std::string::npos;
@@ -27,4 +27,4 @@ Result<std::string> expand_addresses(const std::string& text,
     }
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -8,11 +8,11 @@
 #include "base/interfaces.h"
 #include "base/result.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 bool is_address_template(const std::string& text);
 
 // The text with each {{ ... }} replaced; where one fits no address that is NotFound.
 Result<std::string> expand_addresses(const std::string& text, const std::vector<InterfaceAddress>& addresses);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 const std::vector<InterfaceAddress> kMachine = {
@@ -43,4 +43,4 @@ TEST(AddressTemplate, SaysWhatIsWrong) {
 }
 
 }  // namespace
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -6,7 +6,7 @@
 #include "daemon/address_template.h"
 #include "proto/agent/config.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 bool is_loopback(const std::string& host) {
@@ -122,4 +122,4 @@ Status expand_interface_templates(agentconfig::AgentConfig& config) {
     return {};
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -10,7 +10,7 @@ namespace drover::agentconfig {
 class AgentConfig;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // Fills addresses.* (from bind_addr) and advertise.* (host:port) of a merged configuration, templates
 // replaced. FailedPrecondition when the advertised address would be a loopback one that nobody asked for
@@ -25,4 +25,4 @@ Status expand_interface_templates(agentconfig::AgentConfig& config);
 // loopback; NotFound when there is none.
 Result<std::string> private_address();
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -11,7 +11,7 @@
 #include "jobspec/agent_config.h"
 #include "jobspec/client_options.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 using agentconfig::AgentConfig;
@@ -79,4 +79,4 @@ std::vector<agent::PluginBlock> plugin_blocks(const agentconfig::AgentConfig& co
     return blocks;
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -2,10 +2,11 @@
 // Reads an agent's configuration, for `drover agent` and `drover doctor`.
 #pragma once
 #include "agent/options.h"
+#include "base/result.h"
 #include "daemon/agent_flags.h"
 #include "proto/agent/config.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // Merges the files, then `layer`, over the defaults, and validates and completes the result. `files` receives
 // the files that were read, and `unenforced` the protection_problems().
@@ -16,4 +17,4 @@ Result<agentconfig::AgentConfig> read_config(const AgentFlags& flags, const agen
 std::vector<agent::PluginBlock> plugin_blocks(const agentconfig::AgentConfig& config,
                                               const std::vector<std::string>& files);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -8,7 +8,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/cluster.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 constexpr int64_t kAfterDeadlineNs = 2 * kMinute;  // for the client to end what the servers give up on
@@ -84,4 +84,4 @@ Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const
     return make_error(Code::Cancelled, "interrupted; the servers drain the node on");
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

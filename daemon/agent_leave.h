@@ -14,7 +14,7 @@ namespace drover::ports {
 class ClusterPort;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // Drains the node, which proves itself by its secret, and returns when nothing runs on it any more, looking
 // once a second; `interrupted_within` is how it waits (ns), and true when somebody cannot wait any longer.
@@ -24,4 +24,4 @@ Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const
                   const agentconfig::DrainOnShutdown& how,
                   const std::function<bool(int64_t)>& interrupted_within);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -7,7 +7,7 @@
 #include "base/files.h"
 #include "proto/agent/config.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 // Returns true if the file is a bbolt database. This tells Nomad's client state from drover's, which has the
@@ -60,4 +60,4 @@ Status check_no_nomad_state(const agentconfig::AgentConfig& config) {
     return {};
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -7,10 +7,10 @@ namespace drover::agentconfig {
 class AgentConfig;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // Returns FailedPrecondition if the configured directories belong to a Nomad client or server. It changes
 // nothing on disk. Call it before the agent writes anything, including its log file.
 Status check_no_nomad_state(const agentconfig::AgentConfig& config);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -38,7 +38,7 @@
 #include "server-lite/joinable_server.h"
 #include "ui/page.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 // The directory of this binary's installation: <prefix>/bin/drover -> <prefix>.
@@ -374,4 +374,4 @@ std::string AgentProcess::node_id() const {
     return client_ ? client_->node_id() : "";
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

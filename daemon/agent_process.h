@@ -46,7 +46,7 @@ class ClusterTls;
 class TaskSockets;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 class AutoJoiner;
 class CertificateRenewer;
@@ -118,4 +118,4 @@ class AgentProcess {
     std::unique_ptr<agent::ConsulAdvertiser> advert_;
 };
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -12,7 +12,7 @@
 #include "daemon/join/probe.h"
 #include "server-lite/joinable_server.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 Status AgentProcess::advertise_and_join() {
     const auto& config = settings_.config;
@@ -59,4 +59,4 @@ Status AgentProcess::set_servers(std::vector<std::string> addresses) {
     return {};
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -11,7 +11,7 @@
 #include "server-lite/runtime/runtime.h"
 #include "tls/certificate.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 constexpr uint64_t kCertificateFileBytesMax = 4u << 20;
@@ -94,4 +94,4 @@ std::string unused_servers_warning(const agentconfig::AgentConfig& config) {
            "server; set server { enabled = false } on a worker";
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

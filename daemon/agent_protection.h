@@ -14,7 +14,7 @@ namespace drover::server {
 class KeystoreCipher;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // Returns one message for each security setting that would not be enforced. Does not use the network.
 std::vector<std::string> protection_problems(const agentconfig::AgentConfig& config,
@@ -36,4 +36,4 @@ Result<std::shared_ptr<server::KeystoreCipher>> open_keystore_cipher(const agent
 // server. Returns "" otherwise.
 std::string unused_servers_warning(const agentconfig::AgentConfig& config);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

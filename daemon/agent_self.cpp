@@ -13,7 +13,7 @@
 #include "fingerprint/architecture.h"
 #include "ui/page.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 std::string self_config_json(const AgentSettings& settings) {
     const auto& c = settings.config;
@@ -47,4 +47,4 @@ std::map<std::string, std::map<std::string, std::string>> runtime_stats() {
     return {{"runtime", runtime}};
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

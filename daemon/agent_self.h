@@ -4,7 +4,7 @@
 #include "api/server/http_server.h"
 #include "daemon/agent_process.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // The "config" object of /v1/agent/self under Nomad's names. Secrets are never in it.
 std::string self_config_json(const AgentSettings& settings);
@@ -12,4 +12,4 @@ std::string self_config_json(const AgentSettings& settings);
 // uptime and process figures: the "runtime" section of agent-info.
 std::map<std::string, std::map<std::string, std::string>> runtime_stats();
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

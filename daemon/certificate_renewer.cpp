@@ -13,7 +13,7 @@
 #include "server-lite/ca/local_issuer.h"
 #include "tls/authority.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 // Renewal writes no log entry, so it can be frequent. That spreads a new CA quickly, and leaves nearly the
@@ -141,4 +141,4 @@ bool CertificateRenewer::sleep(int64_t ns) {
     return false;
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

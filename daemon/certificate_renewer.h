@@ -14,7 +14,7 @@ namespace drover::server {
 struct ServerOptions;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 class CertificateRenewer {
  public:
@@ -45,4 +45,4 @@ class CertificateRenewer {
     std::thread thread_;  // last, since it uses the other members
 };
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -18,7 +18,7 @@
 #include "server-lite/membership/gossip_io/keys.h"
 #include "tls/protocol.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 using agentconfig::AgentConfig;
@@ -131,4 +131,4 @@ ConfigFindings find_config_problems(AgentConfig config) {
     return findings;
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -6,7 +6,7 @@
 
 #include "proto/agent/config.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 struct ConfigFindings {
     std::vector<std::string> errors;
@@ -17,4 +17,4 @@ struct ConfigFindings {
 // `config` is the result of merging all files over the defaults.
 ConfigFindings find_config_problems(agentconfig::AgentConfig config);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

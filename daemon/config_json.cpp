@@ -7,7 +7,7 @@
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 using google::protobuf::FieldDescriptor;
@@ -183,4 +183,4 @@ nlohmann::json redacted_config_json(const agentconfig::AgentConfig& config) {
     return block_json(config);
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

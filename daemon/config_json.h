@@ -7,9 +7,9 @@ namespace drover::agentconfig {
 class AgentConfig;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // Replaces credentials with "<redacted>", and omits free-form blocks, such as a plugin's `config`.
 nlohmann::json redacted_config_json(const agentconfig::AgentConfig& config);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -11,7 +11,7 @@
 #include "base/sys/unix_socket.h"
 #include "model/image_tasks.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 std::string docker_endpoint(const agentconfig::AgentConfig& config) {
@@ -44,4 +44,4 @@ std::string use_oci_without_daemon(agentconfig::AgentConfig& config) {
                        endpoint);
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

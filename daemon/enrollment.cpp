@@ -12,7 +12,7 @@
 #include "model/json/json.h"
 #include "tls/authority.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 Code code_for_http_status(int status) {
@@ -118,4 +118,4 @@ Status sync_directory(const Directory& directory) {
     return {};
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -11,7 +11,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/enrollment.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // Paths relative to the data directory.
 inline constexpr std::string_view kCredentialsDir = "tls";
@@ -63,4 +63,4 @@ Status store_credentials(const std::string& data_dir, const IssuedCredentials& c
 // Makes the directory's entries durable.
 Status sync_directory(const Directory& directory);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

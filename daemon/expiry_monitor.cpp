@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 constexpr std::chrono::seconds kExpiryCheckInterval(10);
@@ -62,4 +62,4 @@ std::map<std::string, double> ExpiryMonitor::gauges() {
     return values;
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

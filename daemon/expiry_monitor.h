@@ -8,7 +8,7 @@
 
 #include "tls/expiry.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 class ExpiryMonitor {
  public:
@@ -34,4 +34,4 @@ class ExpiryMonitor {
     std::thread thread_;
 };
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -4,7 +4,7 @@
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 constexpr std::string_view kConsulFlagKeys =
@@ -63,4 +63,4 @@ void apply_dev_integrations(const AgentFlags& flags, agentconfig::AgentConfig& d
     }
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -11,7 +11,7 @@ class FieldDescriptor;
 class Message;
 }  // namespace google::protobuf
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // A -consul-KEY or -vault-KEY flag, which sets a key of the default cluster's block.
 struct IntegrationFlag {
@@ -26,4 +26,4 @@ const std::vector<IntegrationFlag>& integration_flags();
 // Applies -dev-connect, -dev-consul and -dev-vault to the defaults, which files and other flags override.
 void apply_dev_integrations(const AgentFlags& flags, agentconfig::AgentConfig& defaults);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -9,7 +9,7 @@
 #include "jobspec/agent_config.h"
 #include "plugin-sdk/testing/plugin_process.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 Result<agent::ConfigSchema> query_config_schema(const std::string& file) {
@@ -47,4 +47,4 @@ void check_plugin_blocks(agentconfig::AgentConfig config, const std::vector<std:
     }
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -3,11 +3,11 @@
 #pragma once
 #include "daemon/config_findings.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // Checks the blocks of bundled plugins against their schemas. Each plugin is launched but never configured,
 // so it cannot affect a running agent's tasks. External plugins are only looked for.
 void check_plugin_blocks(agentconfig::AgentConfig config, const std::vector<std::string>& files,
                          ConfigFindings& findings);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -13,7 +13,7 @@
 #include "jobspec/telemetry_config.h"
 #include "proto/agent/config.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 constexpr size_t kSyslogQueuedMax = 4096;
@@ -101,4 +101,4 @@ void SyslogWriter::configure(const agentconfig::AgentConfig& config) {
                         {json ? log::Format::Json : log::Format::Text, config.log_include_location()});
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

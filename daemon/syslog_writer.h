@@ -9,7 +9,7 @@ namespace drover::agentconfig {
 class AgentConfig;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 class SyslogWriter {
  public:
@@ -27,4 +27,4 @@ class SyslogWriter {
     int tap_ = 0;
 };
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -76,10 +76,15 @@ def check_includes(root: Path, path: str, rows: Rows, allowed: dict[str, set[str
 def check(root: Path) -> Iterator[str]:
     rows = read_rows(root)
     allowed = {module: {name for word in rows[module] for name in expand(module, word, rows)} for module in rows}
-    try:
-        graphlib.TopologicalSorter(allowed).prepare()
-    except graphlib.CycleError as error:
-        yield f"{TABLE}: dependency cycle: {' -> '.join(reversed(error.args[1]))}"
+    folders: dict[str, set[str]] = {}  # top-level folders must not depend on each other through their modules either
+    for module, targets in allowed.items():
+        top = module.split("/")[0]
+        folders.setdefault(top, set()).update({target.split("/")[0] for target in targets} - {top})
+    for graph in (allowed, folders):
+        try:
+            graphlib.TopologicalSorter(graph).prepare()
+        except graphlib.CycleError as error:
+            yield f"{TABLE}: dependency cycle: {' -> '.join(reversed(error.args[1]))}"
     paths = sources(root, rows)
     parents = {os.path.dirname(module) for module in rows}
     for module in sorted(rows.keys() - parents - {module_of(path, rows) for path in paths}):

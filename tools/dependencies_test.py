@@ -48,6 +48,11 @@ class PlantedViolations(unittest.TestCase):
                 table.write_text(original.replace(f"\n{lower}:", f"\n{lower}: {upper}"))
                 self.assertRegex(self.findings(), f"dependency cycle: .*{lower} -> {upper}")
 
+    def test_a_cycle_between_top_level_folders(self) -> None:
+        table = self.root / dependencies.TABLE
+        table.write_text(table.read_text().replace("\ndaemon:", "\ndaemon: cli/output"))
+        self.assertRegex(self.findings(), "dependency cycle: .*daemon -> cli")
+
     def test_a_renamed_module(self) -> None:
         (self.root / "lib/oneshot").rename(self.root / "lib/other")
         findings = self.findings()

@@ -61,7 +61,7 @@ Status run_cluster_init(Invocation& in) {
     const bool repeated = machine->is_committed();
     auto known = api::ClientOptions::from_environment();
     for (const auto& address :
-         {local_http_address(machine->config()), machine->config().advertise().http()}) {
+         {daemon::local_http_address(machine->config()), machine->config().advertise().http()}) {
         known.address = "https://" + address;
         DROVER_CHECK(apply_profile(known));
     }

@@ -59,9 +59,9 @@ Status check_new_config(const AgentConfig& config) {
         return Error(
             Code::InvalidArgument,
             "tls.verify_https_client locks out joining machines, which have no certificate: remove it");
-    if (const auto problems = protection_problems(config, {}); !problems.empty())
+    if (const auto problems = daemon::protection_problems(config, {}); !problems.empty())
         return Error(Code::InvalidArgument, join(problems, "\n"));
-    DROVER_CHECK(tls::agent_certificate_names(tls::kServerRole, config.region(), certificate_hosts(config)));
+    DROVER_CHECK(tls::agent_certificate_names(tls::kServerRole, config.region(), daemon::certificate_hosts(config)));
     return {};
 }
 
@@ -71,7 +71,7 @@ Result<std::string> render_addresses(const AgentConfig& existing, const MachineS
     const bool binds_all = is_loopback_host(bind) || bind == "0.0.0.0" || bind == "::";
     std::string host = machine.advertise;
     if (host.empty() && binds_all && configured.rpc().empty()) {
-        const auto usual = private_address().value_or("");
+        const auto usual = daemon::private_address().value_or("");
         host = machine.detected.empty() || is_loopback_host(machine.detected) ? usual : machine.detected;
         if (host.empty())
             return Error(
@@ -157,7 +157,7 @@ Result<AgentConfig> ConfigDirectory::effective(const std::string& cluster_hcl) c
         jobspec::merge_agent_config(config, ours);
     }
     DROVER_CHECK(jobspec::validate_agent_config(config, false).context(path));
-    DROVER_CHECK(complete_addresses(config, false).context(path));
+    DROVER_CHECK(daemon::complete_addresses(config, false).context(path));
     if (!cluster_hcl.empty()) DROVER_CHECK(check_new_config(config).context(path));
     return config;
 }
@@ -190,7 +190,7 @@ tls {{
   key_file  = {1}
 }}
 )",
-                        in_data_dir(kTrustBundleFile), in_data_dir(kAgentCertificateFile));
+                        in_data_dir(daemon::kTrustBundleFile), in_data_dir(daemon::kAgentCertificateFile));
     if (machine.log_to_file && existing.log_file().empty())
         text += fmt::format(
             "\nlog_file             = {}\nlog_rotate_bytes     = 10000000\nlog_rotate_max_files = 5\n",

@@ -70,7 +70,7 @@ tls {{
     return machine.service().launch_temporary(directory.path(), machine.lock_fd());
 }
 
-Status ensure_acl_bootstrap(AgentEndpoint server) {
+Status ensure_acl_bootstrap(daemon::AgentEndpoint server) {
     auto known = server.call("/v1/acl/token/self");
     if (known || is_transient(known.error())) return known;
     std::string secret;
@@ -78,7 +78,7 @@ Status ensure_acl_bootstrap(AgentEndpoint server) {
     return server.call("/v1/acl/bootstrap", fmt::format(R"({{"BootstrapSecret":{}}})", secret));
 }
 
-Status ensure_cluster_ca(const AgentEndpoint& server, int64_t certificate_ttl_ns) {
+Status ensure_cluster_ca(const daemon::AgentEndpoint& server, int64_t certificate_ttl_ns) {
     auto existing = server.call("/v1/cluster/ca");
     if (existing || existing.error().code() != Code::NotFound) return existing;
     DROVER_TRY(const auto ca, tls::create_cluster_ca());
@@ -89,9 +89,9 @@ Status ensure_cluster_ca(const AgentEndpoint& server, int64_t certificate_ttl_ns
     return server.call("/v1/cluster/ca", model::json::encode(request));
 }
 
-Result<IssuedCredentials> enroll_local_server(const MachineSetup& machine, const AgentEndpoint& server) {
+Result<daemon::IssuedCredentials> enroll_local_server(const MachineSetup& machine, const daemon::AgentEndpoint& server) {
     DROVER_TRY(const auto token, request_join_token(server, tls::kServerRole, 1));
-    return request_credentials(server, machine.config(), token);
+    return daemon::request_credentials(server, machine.config(), token);
 }
 
 Status create_cluster(MachineSetup& machine, int64_t certificate_ttl_ns) {
@@ -102,12 +102,12 @@ Status create_cluster(MachineSetup& machine, int64_t certificate_ttl_ns) {
     DROVER_CHECK(machine.create_identity());
     DROVER_TRY(const auto user, machine.transfer_ownership());
     if (!resumed) DROVER_CHECK(data.write(kPendingTokenFile, new_uuid(), {}));
-    DROVER_CHECK(sync_directory(data));
+    DROVER_CHECK(daemon::sync_directory(data));
     auto server = machine.service().socket();
-    DROVER_TRY(server.acl_token, data.read(kPendingTokenFile, kCredentialBytesMax));
+    DROVER_TRY(server.acl_token, data.read(kPendingTokenFile, daemon::kCredentialBytesMax));
 
     DROVER_TRY(const auto process, start_temporary_agent(machine, user));
-    auto issued = retry_while_unavailable([&]() -> Result<IssuedCredentials> {
+    auto issued = retry_while_unavailable([&]() -> Result<daemon::IssuedCredentials> {
         if (exits_within(process, 0)) return machine.service().exit_error();
         DROVER_CHECK(server.call("/v1/agent/health"));
         DROVER_CHECK(ensure_acl_bootstrap(server).context("bootstrap ACLs"));
@@ -123,18 +123,18 @@ Status create_cluster(MachineSetup& machine, int64_t certificate_ttl_ns) {
 }
 
 // Renews the certificate, since a restored snapshot may have replaced the CA. Readmits a removed server.
-Status refresh_local_server(const MachineSetup& machine, const AgentEndpoint& server) {
-    auto issued = request_credentials(server, machine.config());
+Status refresh_local_server(const MachineSetup& machine, const daemon::AgentEndpoint& server) {
+    auto issued = daemon::request_credentials(server, machine.config());
     if (!issued && issued.error().code() == Code::PermissionDenied)
         issued = enroll_local_server(machine, server);
     if (!issued) return issued.error();
-    DROVER_CHECK(store_credentials(machine.config().data_dir(), *issued));
+    DROVER_CHECK(daemon::store_credentials(machine.config().data_dir(), *issued));
     return machine.service().start();
 }
 
 }  // namespace
 
-Result<std::string> request_join_token(const AgentEndpoint& server, std::string_view role,
+Result<std::string> request_join_token(const daemon::AgentEndpoint& server, std::string_view role,
                                        uint32_t max_uses) {
     cluster::CreateJoinTokenRequest request;
     request.set_role(std::string(role));
@@ -158,7 +158,7 @@ Result<std::string> init_cluster(MachineSetup& machine, int64_t certificate_ttl_
     agent::failpoint("setup_started");
     DROVER_CHECK(service.wait_until_healthy());
     auto server = service.socket();
-    server.acl_token = machine.data().read(kPendingTokenFile, kCredentialBytesMax).value_or(known_token);
+    server.acl_token = machine.data().read(kPendingTokenFile, daemon::kCredentialBytesMax).value_or(known_token);
     if (repeated)
         DROVER_CHECK(retry_while_unavailable([&] { return refresh_local_server(machine, server); }));
     return server.acl_token;

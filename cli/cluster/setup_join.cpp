@@ -16,7 +16,7 @@ Status enroll_new_machine(MachineSetup& machine, const std::string& origin, cons
     DROVER_CHECK(machine.plan(server.ca.region(), local_address_towards(server.endpoint)));
     DROVER_CHECK(machine.create_identity());
     const auto issued = retry_while_unavailable([&] {
-        auto result = request_credentials(server.endpoint, machine.config(), tls::format_join_token(token));
+        auto result = daemon::request_credentials(server.endpoint, machine.config(), tls::format_join_token(token));
         // Without a definite refusal the servers may have used up the token for this identity.
         if (result || is_transient(result.error())) machine.keep();
         return result;
@@ -31,7 +31,7 @@ Status enroll_new_machine(MachineSetup& machine, const std::string& origin, cons
 // Renews the certificate and the list of servers. Uses the token only if the machine has been removed.
 Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::string& token) {
     const auto& config = machine.config();
-    DROVER_TRY(const auto trusted, machine.data().read(kTrustBundleFile, kCredentialBytesMax));
+    DROVER_TRY(const auto trusted, machine.data().read(daemon::kTrustBundleFile, daemon::kCredentialBytesMax));
     const auto is_trusted = [&](const auto& ca) {
         return trusted.find(ca.certificate()) != std::string::npos;
     };
@@ -43,9 +43,9 @@ Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::st
     server.endpoint.options.tls.ca_pem = trusted;  // only the machine's own cluster may see its secret
     DROVER_CHECK(machine.create_identity());
     DROVER_CHECK(machine.transfer_ownership());
-    auto issued = request_credentials(server.endpoint, config);
+    auto issued = daemon::request_credentials(server.endpoint, config);
     if (!issued && issued.error().code() == Code::PermissionDenied)
-        issued = request_credentials(server.endpoint, config, token);
+        issued = daemon::request_credentials(server.endpoint, config, token);
     if (!issued) return issued.error();
     if (const auto& pool = issued->response.node_pool();
         config.client().enabled() && pool != config.client().node_pool())
@@ -53,7 +53,7 @@ Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::st
                           "this machine is enrolled in the node pool {:?}: set client.node_pool in {}, and "
                           "restart the agent",
                           pool, machine.cluster_file());
-    return store_credentials(config.data_dir(), *issued);
+    return daemon::store_credentials(config.data_dir(), *issued);
 }
 
 }  // namespace

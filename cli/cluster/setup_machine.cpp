@@ -85,7 +85,7 @@ Status MachineSetup::lock() {
 }
 
 Status MachineSetup::check_committed() const {
-    if (!uses_enrolled_certificate(config_) || !data_->exists(kAgentCertificateFile))
+    if (!daemon::uses_enrolled_certificate(config_) || !data_->exists(daemon::kAgentCertificateFile))
         return make_error(
             Code::FailedPrecondition,
             "{} exists, but this machine has no certificate from a cluster: remove the file to set "
@@ -97,7 +97,7 @@ Status MachineSetup::check_committed() const {
             "this machine is already set up as a {}: to change its role, stop the agent and remove {} and {}",
             config_.server().enabled() ? "server" : "client", cluster_file(), config_.data_dir());
     if (!settings_.advertise.empty() &&
-        std::ranges::count(certificate_hosts(config_), settings_.advertise) == 0)
+        std::ranges::count(daemon::certificate_hosts(config_), settings_.advertise) == 0)
         return make_error(Code::FailedPrecondition,
                           "this machine already advertises {}: edit {} to change that",
                           config_.advertise().http(), cluster_file());
@@ -105,18 +105,18 @@ Status MachineSetup::check_committed() const {
 }
 
 Profile MachineSetup::profile(const std::string& token) const {
-    return {"https://" + local_http_address(config_), config_.tls().ca_file(),
+    return {"https://" + daemon::local_http_address(config_), config_.tls().ca_file(),
             fmt::format("{}.{}.nomad", settings_.server ? "server" : "client", config_.region()), token};
 }
 
 Status MachineSetup::check_vacant() const {
     const auto& path = config_.data_dir();
     DROVER_CHECK(
-        check_holds_only(path, {"client", "server", kCredentialsDir, "plugins", "host_volume_plugins"}));
+        check_holds_only(path, {"client", "server", daemon::kCredentialsDir, "plugins", "host_volume_plugins"}));
     DROVER_CHECK(check_holds_only(join_path(path, "server"), {}));
-    DROVER_CHECK(check_holds_only(join_path(path, kCredentialsDir), {"agent.pem", "ca.pem", "servers"}));
+    DROVER_CHECK(check_holds_only(join_path(path, daemon::kCredentialsDir), {"agent.pem", "ca.pem", "servers"}));
     if (config_.server().data_dir() != path) DROVER_CHECK(check_holds_only(config_.server().data_dir(), {}));
-    return check_holds_only(client_state_dir(config_), {kMachineIdFile, kMachineSecretFile});
+    return check_holds_only(daemon::client_state_dir(config_), {daemon::kMachineIdFile, kMachineSecretFile});
 }
 
 Status MachineSetup::plan(const std::string& region, const std::string& detected_address) {
@@ -140,23 +140,23 @@ Result<Directory> MachineSetup::open_state_directory() const {
 }
 
 Status MachineSetup::create_identity() {
-    DROVER_CHECK(create_directory(client_state_dir(config_), 0700));
+    DROVER_CHECK(create_directory(daemon::client_state_dir(config_), 0700));
     DROVER_TRY(const auto state, open_state_directory());
-    for (const auto name : {kMachineIdFile, kMachineSecretFile}) {
+    for (const auto name : {daemon::kMachineIdFile, kMachineSecretFile}) {
         if (state.exists(name)) continue;
         DROVER_CHECK(state.write(name, new_uuid(), {}));
         created_.push_back(join_path(state.path(), name));
     }
     agent::failpoint("setup_identity");
-    DROVER_CHECK(sync_directory(state));
-    return sync_directory(*data_);
+    DROVER_CHECK(daemon::sync_directory(state));
+    return daemon::sync_directory(*data_);
 }
 
 Result<Owner> MachineSetup::transfer_ownership() {
     DROVER_TRY(const auto user, service().ensure_user());
-    DROVER_TRY(const auto credentials, data_->ensure_dir(kCredentialsDir, {0711}));
+    DROVER_TRY(const auto credentials, data_->ensure_dir(daemon::kCredentialsDir, {0711}));
     DROVER_TRY(const auto state, open_state_directory());
-    for (const auto name : {kMachineIdFile, kMachineSecretFile}) {
+    for (const auto name : {daemon::kMachineIdFile, kMachineSecretFile}) {
         DROVER_TRY(const auto file, state.find(name));
         DROVER_CHECK(file.set_owner(user));
     }
@@ -169,15 +169,15 @@ Result<Owner> MachineSetup::transfer_ownership() {
     for (const auto* directory : {&credentials, &state, &data()})
         DROVER_CHECK(directory->self().set_owner(user));
     keep();
-    DROVER_CHECK(sync_directory(*data_));
+    DROVER_CHECK(daemon::sync_directory(*data_));
     return user;
 }
 
-Status MachineSetup::commit(const IssuedCredentials& credentials) {
+Status MachineSetup::commit(const daemon::IssuedCredentials& credentials) {
     agent::failpoint("setup_enrolled");
     DROVER_TRY(const auto text, render(credentials.response));
     DROVER_TRY(const auto user, transfer_ownership());
-    DROVER_CHECK(store_credentials(config_.data_dir(), credentials));
+    DROVER_CHECK(daemon::store_credentials(config_.data_dir(), credentials));
     // The drop-in comes first, or an enabled unit could start a server as root.
     DROVER_CHECK(service().install());
     agent::failpoint("setup_stored");
@@ -187,7 +187,7 @@ Status MachineSetup::commit(const IssuedCredentials& credentials) {
     DROVER_CHECK(directory.write("cluster.hcl", text, {mode, Owner{::geteuid(), user.gid}}));
     committed_ = true;
     agent::failpoint("setup_committed");
-    return sync_directory(directory);
+    return daemon::sync_directory(directory);
 }
 
 }  // namespace drover::cli

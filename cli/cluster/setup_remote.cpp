@@ -56,7 +56,7 @@ Result<PinnedServer> connect_pinned(const std::string& origin, const std::string
     return server;
 }
 
-std::string local_address_towards(const AgentEndpoint& server) {
+std::string local_address_towards(const daemon::AgentEndpoint& server) {
     const auto connection = http::Client(server.options).dial(server.origin);
     sockaddr_storage storage{};
     auto* address = reinterpret_cast<sockaddr*>(&storage);

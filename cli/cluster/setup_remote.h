@@ -11,7 +11,7 @@
 namespace drover::cli {
 
 struct PinnedServer {
-    AgentEndpoint endpoint;  // accepts only a server certificate from the pinned CA
+    daemon::AgentEndpoint endpoint;  // accepts only a server certificate from the pinned CA
     cluster::ClusterCAResponse ca;
 };
 
@@ -24,7 +24,7 @@ Result<PinnedServer> connect_pinned(const std::string& origin, const std::string
                                     const http::ProxyOptions& proxy = {});
 
 // Returns the local IP address of a connection to the server, or "" if that fails.
-std::string local_address_towards(const AgentEndpoint& server);
+std::string local_address_towards(const daemon::AgentEndpoint& server);
 
 inline bool is_transient(const Error& error) {
     return error.code() == Code::Unavailable || error.code() == Code::DeadlineExceeded;

@@ -224,14 +224,14 @@ Result<Launched> AgentService::launch_agent(Launch how, int lock_fd) const {
 Error AgentService::exit_error() const {
     constexpr size_t kShownBytesMax = 2000;
     const auto data = Directory::open(config_.data_dir() + "/");
-    auto output = data ? data->read("agent.out", kCredentialBytesMax).value_or("") : "";
+    auto output = data ? data->read("agent.out", daemon::kCredentialBytesMax).value_or("") : "";
     if (output.size() > kShownBytesMax) output.erase(0, output.size() - kShownBytesMax);
     return make_error(Code::FailedPrecondition,
                       "the agent exited; correct the error and repeat this command:\n{}", trim(output));
 }
 
-AgentEndpoint AgentService::socket() const {
-    AgentEndpoint endpoint;
+daemon::AgentEndpoint AgentService::socket() const {
+    daemon::AgentEndpoint endpoint;
     endpoint.origin = "http://localhost";
     endpoint.options.unix_socket = join_path(config_.data_dir(), "agent.sock");
     return endpoint;

@@ -35,7 +35,7 @@ class AgentService {
     Result<Launched> launch_temporary(const std::string& extra_config, int lock_fd) const;
     // Returns an error with the last output of an agent that has exited.
     Error exit_error() const;
-    AgentEndpoint socket() const;
+    daemon::AgentEndpoint socket() const;
 
  private:
     bool is_unprivileged() const;

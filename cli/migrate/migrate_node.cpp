@@ -17,7 +17,7 @@ Result<agentconfig::AgentConfig> read_node_config(Invocation& in, std::vector<st
     if (in.given("data-dir")) layer.set_data_dir(in.text("data-dir"));
     layer.mutable_client()->set_enabled(true);  // the agent may get -client as a flag
     std::vector<std::string> unenforced;
-    DROVER_TRY(auto config, read_config({.config_paths = in.list("config")}, layer, files, unenforced));
+    DROVER_TRY(auto config, daemon::read_config({.config_paths = in.list("config")}, layer, files, unenforced));
     agent::complete_directories(*config.mutable_client(), config.data_dir());
     if (config.plugin_dir().empty()) config.set_plugin_dir(config.data_dir() + "/plugins");
     return config;
@@ -73,7 +73,7 @@ int run_migrate_back(Invocation& in) {
         return in.on("offline") ? Status() : announce_return(client->options(), node);
     };
     const auto stopped =
-        migrate::return_node(*config, {plugin_blocks(*config, files), in.on("force"), announce});
+        migrate::return_node(*config, {daemon::plugin_blocks(*config, files), in.on("force"), announce});
     if (!stopped) return fail(in, "Error returning the node: {}", stopped.error().message());
     for (const auto& id : *stopped)
         in.io.line(fmt::format("Stopped task {}, which drover had started. Nomad will start it again.", id));

@@ -68,9 +68,9 @@ Result<migrate::NamedConfig> load_nomad_config(const std::string& path, migrate:
     if (files.empty()) return Error(Code::NotFound, "it has no *.hcl or *.json file");
     auto config = jobspec::default_agent_config();
     jobspec::merge_agent_config(config, from_files);
-    auto findings = find_config_problems(config);
-    check_plugin_blocks(config, files, findings);
-    std::ranges::move(protection_problems(config, switches), std::back_inserter(findings.errors));
+    auto findings = daemon::find_config_problems(config);
+    daemon::check_plugin_blocks(config, files, findings);
+    std::ranges::move(daemon::protection_problems(config, switches), std::back_inserter(findings.errors));
     if (const auto idle = jobspec::idle_keys(config, false); !idle.empty())
         findings.warnings.push_back(
             fmt::format("these keys have no effect in drover: {}.", join(idle, ", ")));
@@ -124,7 +124,7 @@ int import_server_state(Invocation& in) {
     agentconfig::AgentConfig target;
     target.set_data_dir(dir);
     target.mutable_server()->set_enabled(true);
-    if (!check_no_nomad_state(target))
+    if (!daemon::check_no_nomad_state(target))
         return fail(in, "Error: {} is in use as Nomad's data directory. Choose an empty directory", dir);
     const auto imported = load_import(in);
     if (!imported) return kExitError;

@@ -7,8 +7,8 @@
 
 #include "cli/framework/command.h"
 #include "cli/migrate/migrate_node.h"
-#include "daemon/agent_main.h"
-#include "daemon/doctor/doctor.h"
+#include "cli/agent/agent_main.h"
+#include "cli/doctor/doctor.h"
 
 namespace drover::cli {
 int run_agent(const std::vector<std::string>&, Streams&) {

@@ -10,7 +10,7 @@
 #include "base/strings.h"
 #include "daemon/join/lookup.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 constexpr std::string_view kJoinComponent = "agent.joiner";
@@ -152,4 +152,4 @@ Result<int> AutoJoiner::join_some(std::vector<std::string> addresses) {
     return options_.join(addresses, *canceller_);
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -15,7 +15,7 @@ namespace drover::agent {
 class ConsulClient;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 class AutoJoiner {
  public:
@@ -48,4 +48,4 @@ class AutoJoiner {
     std::vector<std::thread> threads_;
 };
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -16,7 +16,7 @@
 #include "daemon/join/plan.h"
 #include "http/url.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 constexpr int64_t kExecQueryTimeoutNs = 2 * kMinute;
@@ -116,4 +116,4 @@ Result<std::vector<std::string>> lookup_consul(const agent::ConsulClient& consul
     return addresses;
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -12,7 +12,7 @@ namespace drover::agent {
 class ConsulClient;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // Resolves an exec= or provider= entry. The addresses may lack ports. Finding none is an error.
 Result<std::vector<std::string>> lookup_query(const std::string& query, http::Canceller& canceller);
@@ -27,4 +27,4 @@ Result<std::vector<std::string>> lookup_consul(const agent::ConsulClient& consul
                                                const std::string& datacenter, std::string_view tag,
                                                const std::shared_ptr<http::Canceller>& canceller);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -8,7 +8,7 @@
 #include "base/host_port.h"
 #include "cloud/discover.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 constexpr std::string_view kExecPrefix = "exec=";
@@ -109,4 +109,4 @@ std::string with_default_port(const std::string& address, int64_t port) {
     return parsed && parsed->port == 0 ? join_host_port(parsed->host, port) : address;
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

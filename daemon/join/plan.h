@@ -7,7 +7,7 @@
 #include "base/result.h"
 #include "proto/agent/config.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // An agent with both roles has the server's plan, since its client uses that server.
 struct JoinPlan {
@@ -43,4 +43,4 @@ std::string with_default_port(const std::string& address, int64_t port);
 
 inline constexpr int kDefaultRpcPort = 4647;
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

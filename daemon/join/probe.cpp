@@ -8,7 +8,7 @@
 #include "base/strings.h"
 #include "proto/cluster/cluster.pb.h"
 
-namespace drover::cli {
+namespace drover::daemon {
 namespace {
 
 constexpr int64_t kProbeTimeoutNs = 10 * kSecond;
@@ -79,4 +79,4 @@ Result<std::vector<std::string>> probe_servers(const std::vector<std::string>& a
     return servers;
 }
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

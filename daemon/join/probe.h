@@ -12,7 +12,7 @@ namespace drover::ports {
 class ClusterTls;
 }
 
-namespace drover::cli {
+namespace drover::daemon {
 
 // Asks the servers at `addresses` for the RPC addresses of `region`'s servers. A server of a federated region
 // can tell them, but is not itself returned. Blocks for a few seconds at most, and fails if it finds none.
@@ -20,4 +20,4 @@ Result<std::vector<std::string>> probe_servers(const std::vector<std::string>& a
                                                const std::shared_ptr<const ports::ClusterTls>& tls,
                                                const std::string& region, const http::Canceller& canceller);
 
-}  // namespace drover::cli
+}  // namespace drover::daemon

@@ -6,7 +6,7 @@
 #include <optional>
 
 #include "agent/host/plugin_host.h"
-#include "daemon/doctor/checks.h"
+#include "cli/doctor/checks.h"
 
 namespace drover::cli::doctor {
 

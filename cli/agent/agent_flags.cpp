@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent_flags.h"
+#include "cli/agent/agent_flags.h"
 
 #include <functional>
 #include <optional>
@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/framework/verb_flags.h"
-#include "daemon/agent_main.h"
+#include "cli/agent/agent_main.h"
 #include "daemon/integration_flags.h"
 #include "proto/agent/config.pb.h"
 
@@ -15,6 +15,7 @@ namespace drover::cli {
 namespace {
 
 using agentconfig::AgentConfig;
+using daemon::AgentFlags;
 
 // One flag: `value` is empty for switches given bare.
 struct AgentFlag {
@@ -85,7 +86,7 @@ AgentFlag dev_mode(std::string_view name, std::string_view help, bool AgentFlags
             }};
 }
 
-AgentFlag integration_row(const IntegrationFlag& flag) {
+AgentFlag integration_row(const daemon::IntegrationFlag& flag) {
     using google::protobuf::FieldDescriptor;
     if (flag.key->type() == FieldDescriptor::TYPE_BOOL)
         return toggle(flag.name, flag.help, [&flag](AgentConfig& c, bool v) {
@@ -208,7 +209,7 @@ std::vector<AgentFlag> make_rows() {
         text("acl-replication-token", "The token with which to replicate from the authoritative region.",
              [](AgentConfig& c) { return c.mutable_acl()->mutable_replication_token(); }),
     };
-    for (const auto& flag : integration_flags()) table.push_back(integration_row(flag));
+    for (const auto& flag : daemon::integration_flags()) table.push_back(integration_row(flag));
     return table;
 }
 

@@ -10,7 +10,7 @@
 #include "agent/link/remote_cluster.h"
 #include "base/fd.h"
 #include "base/host_port.h"
-#include "daemon/doctor/checks.h"
+#include "cli/doctor/checks.h"
 #include "daemon/join/plan.h"
 #include "http/client.h"
 #include "proto/cluster/cluster.pb.h"
@@ -199,7 +199,7 @@ void check_servers(const Host& host, AgentState agent, const std::shared_ptr<por
     const bool server = host.config.server().enabled();
     if (!server && !tls)
         return report.note("servers", "not contacted, since that needs a usable certificate");
-    const auto plan = join_plan(host.config);
+    const auto plan = daemon::join_plan(host.config);
     const auto& addresses = plan.addresses;
     if (addresses.empty() && plan.discovers())
         return report.note("servers", "not contacted, since the agent discovers them when it runs");

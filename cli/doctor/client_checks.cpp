@@ -3,7 +3,7 @@
 #include "agent/network/bridge_config.h"
 #include "base/search_path.h"
 #include "cgroup/controllers.h"
-#include "daemon/doctor/plugin_probe.h"
+#include "cli/doctor/plugin_probe.h"
 #include "fingerprint/detector.h"
 
 namespace drover::cli::doctor {

@@ -5,7 +5,7 @@
 
 #include <cstring>
 
-#include "daemon/doctor/report.h"
+#include "cli/doctor/report.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::ports {

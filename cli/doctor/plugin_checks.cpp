@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/files.h"
-#include "daemon/doctor/plugin_probe.h"
+#include "cli/doctor/plugin_probe.h"
 
 namespace drover::cli::doctor {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent_main.h"
+#include "cli/agent/agent_main.h"
 
 #include <fcntl.h>
 #include <sys/socket.h>
@@ -26,7 +26,7 @@
 #include "cli/framework/flags.h"
 #include "daemon/agent_address.h"
 #include "daemon/agent_config.h"
-#include "daemon/agent_flags.h"
+#include "cli/agent/agent_flags.h"
 #include "daemon/agent_nomad_state.h"
 #include "daemon/agent_process.h"
 #include "daemon/agent_protection.h"
@@ -39,6 +39,9 @@ namespace drover::cli {
 namespace {
 
 using agentconfig::AgentConfig;
+using daemon::AgentFlags;
+using daemon::AgentProcess;
+using daemon::AgentSettings;
 
 // systemd's readiness protocol: one datagram to the socket it names; nothing without it.
 void notify_systemd(std::string_view message) {
@@ -57,7 +60,7 @@ void notify_systemd(std::string_view message) {
 }
 
 // On SIGHUP again: a log file that was renamed by a rotation is made anew.
-Status configure_log(const AgentConfig& config, bool terminal, SyslogWriter& syslog) {
+Status configure_log(const AgentConfig& config, bool terminal, daemon::SyslogWriter& syslog) {
     if (const auto& file = config.log_file(); !file.empty()) {
         UniqueFd writable(::open(file.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
         if (!writable) return Error::from_errno(fmt::format("log_file {}", file));
@@ -138,10 +141,10 @@ std::vector<std::string> need_restart(AgentConfig before, AgentConfig now) {
 }
 
 Status reload(AgentProcess& process, const AgentFlags& flags, const AgentConfig& layer, bool terminal,
-              SyslogWriter& syslog, const std::vector<std::string>& unenforced_at_start,
+              daemon::SyslogWriter& syslog, const std::vector<std::string>& unenforced_at_start,
               AgentConfig& current) {
     std::vector<std::string> files, unenforced;
-    DROVER_TRY(auto fresh, read_config(flags, layer, files, unenforced));
+    DROVER_TRY(auto fresh, daemon::read_config(flags, layer, files, unenforced));
     for (const auto& problem : unenforced)
         if (std::ranges::count(unenforced_at_start, problem) == 0)
             return Error(Code::InvalidArgument, problem);
@@ -253,21 +256,21 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     settings.intro_token = intro_token && *intro_token ? intro_token : flags.intro_token;
     settings.dev = flags.dev;
     std::vector<std::string> unenforced;
-    auto config = read_config(flags, layer, settings.config_files, unenforced);
+    auto config = daemon::read_config(flags, layer, settings.config_files, unenforced);
     settings.config_paths = flags.config_paths;
     if (!config) return fail(config.error());
-    if (auto usable = check_no_nomad_state(*config); !usable) return fail(usable.error());
+    if (auto usable = daemon::check_no_nomad_state(*config); !usable) return fail(usable.error());
     const auto nomad_lock = migrate::admit_agent(*config);
     if (!nomad_lock) return fail(nomad_lock.error());
     settings.config = std::move(*config);
     AgentConfig current = settings.config;
     settings.data_dir = settings.config.data_dir();
-    SyslogWriter syslog;
+    daemon::SyslogWriter syslog;
     if (auto opened = configure_log(settings.config, streams.out_is_terminal, syslog); !opened)
         return fail(opened.error());
-    if (auto allowed = check_protection(settings.config, flags.dev, unenforced); !allowed)
+    if (auto allowed = daemon::check_protection(settings.config, flags.dev, unenforced); !allowed)
         return fail(allowed.error());
-    if (const auto warning = unused_servers_warning(settings.config); !warning.empty())
+    if (const auto warning = daemon::unused_servers_warning(settings.config); !warning.empty())
         log::warn("agent", warning);
     if (auto idle = jobspec::idle_keys(settings.config, flags.dev); !idle.empty())
         log::warn("agent", "parts of the configuration do nothing in this version", {{"keys", join(idle, ",")}});
@@ -290,7 +293,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
                      ? "==> No configuration files loaded"
                      : fmt::format("==> Loaded configuration from {}", join(settings.config_files, ", ")));
     if (flags.dev)
-        if (const auto notice = use_oci_without_daemon(settings.config); !notice.empty())
+        if (const auto notice = daemon::use_oci_without_daemon(settings.config); !notice.empty())
             streams.line("==> " + notice);
     streams.line("==> Starting drover agent...");
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/doctor/doctor.h"
+#include "cli/doctor/doctor.h"
 
 #include <cstdlib>
 
@@ -9,7 +9,7 @@
 #include "daemon/agent_config.h"
 #include "daemon/agent_nomad_state.h"
 #include "daemon/agent_protection.h"
-#include "daemon/doctor/checks.h"
+#include "cli/doctor/checks.h"
 #include "jobspec/agent_config.h"
 
 namespace drover::cli::doctor {
@@ -26,7 +26,7 @@ Status assume_both_roles(Host& host) {
     host.config.set_bind_addr("0.0.0.0");
     if (host.config.data_dir().empty()) host.config.set_data_dir(kDefaultDataDir);
     jobspec::complete_plugin_blocks(host.config);
-    return complete_addresses(host.config, /*dev=*/true);
+    return daemon::complete_addresses(host.config, /*dev=*/true);
 }
 
 // Fills in `host`. Returns an error if the configuration is unusable, and reports lesser problems.
@@ -45,7 +45,7 @@ Status check_configuration(const std::vector<std::string>& paths, Host& host, Re
         return assume_both_roles(host);
     }
     std::vector<std::string> unenforced;
-    DROVER_TRY(config, read_config({.config_paths = paths}, {}, host.config_files, unenforced));
+    DROVER_TRY(config, daemon::read_config({.config_paths = paths}, {}, host.config_files, unenforced));
     const char* roles = !client ? "server" : !server ? "client" : "server and client";
     report.ok("config", fmt::format("{}, from {}", roles, join(host.config_files, ", ")));
     for (const auto& problem : unenforced) {
@@ -55,10 +55,10 @@ Status check_configuration(const std::vector<std::string>& paths, Host& host, Re
             report.problem(Severity::Error, "config", problem,
                            "Correct or remove the setting: it is not enforced.");
     }
-    if (const auto warning = unused_servers_warning(config); !warning.empty())
+    if (const auto warning = daemon::unused_servers_warning(config); !warning.empty())
         report.problem(Severity::Warning, "config", warning,
                        "Remove these addresses, or disable the server.");
-    if (const auto usable = check_no_nomad_state(config); !usable)
+    if (const auto usable = daemon::check_no_nomad_state(config); !usable)
         report.problem(Severity::Error, "config", usable.error().message(),
                        "Give drover its own directories.");
     return {};

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/doctor/plugin_probe.h"
+#include "cli/doctor/plugin_probe.h"
 
 #include <atomic>
 #include <boost/asio/executor_work_guard.hpp>
@@ -93,7 +93,7 @@ Result<PluginProbe> probe_plugins(const Host& host) {
     options.bundled_plugin_dir = agent::bundled_plugin_dir_of_this_binary();
     options.driver_allowlist = agent::list_option(config.client(), "driver.allowlist");
     options.driver_denylist = agent::denied_drivers(config.client());
-    const auto blocks = plugin_blocks(config, host.config_files);
+    const auto blocks = daemon::plugin_blocks(config, host.config_files);
     auto plugin_dir = config.plugin_dir().empty() ? config.data_dir() + "/plugins" : config.plugin_dir();
     if (::access(plugin_dir.c_str(), R_OK) != 0) {
         if (errno == EACCES) probe.unreadable_dir = plugin_dir;
