@@ -7,7 +7,7 @@
 #   test  -O0, for targets that only tests need
 # A target belongs in the list if a benchmark in bench/ loses more than 5% without it.
 set(DROVER_HOT_TARGETS
-  drover_base drover_model drover_ports drover_proto drover_proto_raft drover_proto_peer drover_api
+  drover_base drover_model drover_ports drover_proto_core drover_proto_raft drover_proto_peer drover_api
   drover_server_fsm drover_server_log drover_server_scheduler drover_server_state)
 
 # Sets the optimization level of a target.

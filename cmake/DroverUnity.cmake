@@ -7,7 +7,6 @@ set(DROVER_UNITY_GROUPS
   "hooks=agent/task/hooks/"
   "agent_flags=cli/agent/(agent_flags|config_validate)"
   "plugin_run=cli/plugin/run/"
-  "model=.*/gen/proto/model/"
   "routes=api/routes/"
   "workloads=cli/(alloc|job)/"
   "commands=cli/(acl|namespace|operator|service|var|volume)/")

@@ -32,19 +32,78 @@ function(drover_protos)
   target_link_libraries(${A_TARGET} PUBLIC drover_flags_generated drover_grpc)
 endfunction()
 
-set(model access allocation api autopilot csi deployment diff evaluation event host_volume job login model namespace_file node operator options prefetch quota resources scaling service shortage value variable)
-list(TRANSFORM model PREPEND proto/model/)
-list(TRANSFORM model APPEND .proto)
-drover_protos(TARGET drover_proto FILES ${model} proto/cluster/cluster.proto proto/cluster/policy.proto
-  proto/cluster/access.proto proto/cluster/dispatch.proto proto/cluster/home.proto proto/cluster/identities.proto proto/cluster/login.proto proto/cluster/namespaces.proto proto/cluster/operator.proto proto/cluster/regions.proto proto/cluster/replication.proto proto/cluster/restart.proto proto/cluster/search.proto proto/agent/config.proto proto/cluster/root_keys.proto
-  proto/cluster/health.proto proto/model/agent_report.proto
-  proto/cluster/migration.proto
-  proto/cluster/workers.proto
-  proto/cluster/queue.proto proto/model/queue.proto
-  proto/cluster/node_pools.proto proto/cluster/rollouts.proto proto/cluster/scaling.proto proto/cluster/job_versions.proto
-  proto/cluster/volumes.proto proto/model/device_use.proto proto/cluster/job_statuses.proto proto/cluster/node_evals.proto proto/cluster/node_identities.proto
-  proto/cluster/accounting.proto proto/cluster/admission.proto proto/model/admission.proto
-  proto/cluster/csi.proto proto/cluster/enrollment.proto proto/csi/spec.proto)
+# The messages of jobs, nodes and allocations, with all that they import. Release builds optimize them for speed.
+drover_protos(TARGET drover_proto_core
+  FILES
+    proto/cluster/cluster.proto
+    proto/cluster/policy.proto
+    proto/model/agent_report.proto
+    proto/model/allocation.proto
+    proto/model/api.proto
+    proto/model/csi.proto
+    proto/model/deployment.proto
+    proto/model/diff.proto
+    proto/model/evaluation.proto
+    proto/model/event.proto
+    proto/model/job.proto
+    proto/model/model.proto
+    proto/model/node.proto
+    proto/model/operator.proto
+    proto/model/options.proto
+    proto/model/prefetch.proto
+    proto/model/queue.proto
+    proto/model/resources.proto
+    proto/model/service.proto
+    proto/model/shortage.proto
+    proto/model/value.proto
+    proto/model/variable.proto
+)
+
+# The other messages of the cluster and the agent. Files that are rarely serialized have `optimize_for = CODE_SIZE`, which
+# compiles three times faster; lib/model/equal.h describes a limitation.
+drover_protos(TARGET drover_proto
+  FILES
+    proto/agent/config.proto
+    proto/cluster/access.proto
+    proto/cluster/accounting.proto
+    proto/cluster/admission.proto
+    proto/cluster/csi.proto
+    proto/cluster/dispatch.proto
+    proto/cluster/enrollment.proto
+    proto/cluster/health.proto
+    proto/cluster/home.proto
+    proto/cluster/identities.proto
+    proto/cluster/job_statuses.proto
+    proto/cluster/job_versions.proto
+    proto/cluster/login.proto
+    proto/cluster/migration.proto
+    proto/cluster/namespaces.proto
+    proto/cluster/node_evals.proto
+    proto/cluster/node_identities.proto
+    proto/cluster/node_pools.proto
+    proto/cluster/operator.proto
+    proto/cluster/queue.proto
+    proto/cluster/regions.proto
+    proto/cluster/replication.proto
+    proto/cluster/restart.proto
+    proto/cluster/rollouts.proto
+    proto/cluster/root_keys.proto
+    proto/cluster/scaling.proto
+    proto/cluster/search.proto
+    proto/cluster/volumes.proto
+    proto/cluster/workers.proto
+    proto/csi/spec.proto
+    proto/model/access.proto
+    proto/model/admission.proto
+    proto/model/autopilot.proto
+    proto/model/device_use.proto
+    proto/model/host_volume.proto
+    proto/model/login.proto
+    proto/model/namespace_file.proto
+    proto/model/quota.proto
+    proto/model/scaling.proto
+)
+target_link_libraries(drover_proto PUBLIC drover_proto_core)
 
 drover_protos(TARGET drover_proto_client FILES proto/client/csi.proto proto/client/secrets.proto proto/client/state.proto)
 target_link_libraries(drover_proto_client PUBLIC drover_proto)
