@@ -8,16 +8,16 @@
 #include <algorithm>
 #include <thread>
 
+#include "adopt/cgroups.h"
+#include "adopt/leftovers.h"
+#include "adopt/logs.h"
+#include "adopt/process.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/process_exit.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
 #include "drover/signals.h"
-#include "adopt/cgroups.h"
-#include "adopt/leftovers.h"
-#include "adopt/logs.h"
-#include "adopt/process.h"
 
 namespace drover::migrate {
 namespace {

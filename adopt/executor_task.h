@@ -8,11 +8,11 @@
 #include <memory>
 #include <mutex>
 
+#include "adopt/handle.h"
 #include "base/fd.h"
 #include "drover/driver.h"
 #include "drover/exec_process.h"
 #include "drover/usage.h"
-#include "adopt/handle.h"
 
 namespace drover::migrate {
 

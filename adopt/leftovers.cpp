@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "adopt/leftovers.h"
 
-#include "base/clock.h"
 #include "adopt/cgroups.h"
 #include "adopt/logs.h"
 #include "adopt/process.h"
+#include "base/clock.h"
 
 namespace drover::migrate {
 namespace {

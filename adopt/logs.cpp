@@ -6,11 +6,11 @@
 
 #include <algorithm>
 
+#include "adopt/process.h"
 #include "base/clock.h"
 #include "base/directory.h"
 #include "base/launch.h"
 #include "base/sys/proc.h"
-#include "adopt/process.h"
 
 namespace drover::migrate {
 namespace {

@@ -2,8 +2,8 @@
 // Identifies, calls and kills the processes that Nomad left running. A reused PID is never mistaken for one
 // of them. All functions block.
 #pragma once
-#include "base/fd.h"
 #include "adopt/handle.h"
+#include "base/fd.h"
 
 namespace drover::migrate {
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Driver plugins, one after the other: under the agent's plugin host the time from the launch to healthy; by itself the
-// time to the handshake, idle memory and threads, and for drivers of plain commands StartTask's round trip. Run by
-// hand, with one in Go beside ours:
-//   plugin_numbers build/release/lib/drover/plugins/drover-driver-raw_exec build/release/interop/bin/plugins/interop-driver
+// Driver plugins, one after the other: under the agent's plugin host the time from the launch to healthy; by
+// itself the time to the handshake, idle memory and threads, and for drivers of plain commands StartTask's
+// round trip. Run by hand, with one in Go beside ours:
+//   plugin_numbers build/release/lib/drover/plugins/drover-driver-raw_exec
+//                  build/release/interop/bin/plugins/interop-driver
 // A figure, not a test. Needs root.
 #include <unistd.h>
 

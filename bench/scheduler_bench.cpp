@@ -15,8 +15,8 @@
 #include "server-lite/fsm/apply.h"
 #include "server-lite/scheduler/feasible.h"
 #include "server-lite/scheduler/scheduler.h"
-#include "simulator/machine.h"
 #include "server-lite/testing/testing.h"
+#include "simulator/machine.h"
 
 using namespace drover;
 using namespace drover::server;

@@ -21,8 +21,8 @@
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/fsm.h"
 #include "server-lite/log/raft_io/snapshot_file.h"
-#include "simulator/machine.h"
 #include "server-lite/testing/testing.h"
+#include "simulator/machine.h"
 
 using namespace drover;
 using namespace drover::server;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Assembles the command table from the groups, the aliases, and each source file's list of commands.
-#include "cli/framework/command.h"
-#include "cli/migrate/migrate_node.h"
 #include "cli/agent/agent_flags.h"
 #include "cli/doctor/doctor.h"
+#include "cli/framework/command.h"
+#include "cli/migrate/migrate_node.h"
 
 namespace drover::cli {
 

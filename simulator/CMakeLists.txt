@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_room(NAME simulation ROOM simulator PCH SERVER DEPS base proto model ports server-lite
   SRCS
-    ../server-lite/runtime/simulated_runtime.cpp
     machine.cpp
     servers.cpp
 )

@@ -13,8 +13,8 @@
 
 #include <iterator>
 
-#include "base/sys/proc.h"
 #include "adopt/helper/commands.h"
+#include "base/sys/proc.h"
 
 namespace drover::migrate {
 namespace {

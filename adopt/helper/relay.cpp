@@ -7,8 +7,8 @@
 #include <sys/epoll.h>
 #include <sys/stat.h>
 
-#include "base/sys/proc.h"
 #include "adopt/helper/commands.h"
+#include "base/sys/proc.h"
 
 namespace drover::migrate {
 namespace {

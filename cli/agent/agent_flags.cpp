@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
-#include "cli/framework/verb_flags.h"
 #include "cli/agent/agent_main.h"
+#include "cli/framework/verb_flags.h"
 #include "daemon/integration_flags.h"
 #include "proto/agent/config.pb.h"
 

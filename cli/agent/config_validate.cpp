@@ -31,9 +31,11 @@ int config_validate(Invocation& in) {
     if (!errors.empty()) return fail_text(in, model::format_errors(errors));
     auto findings = daemon::find_config_problems(config);
     daemon::check_plugin_blocks(config, all_files, findings);
-    for (auto& problem : daemon::protection_problems(config, switches)) findings.errors.push_back(std::move(problem));
+    for (auto& problem : daemon::protection_problems(config, switches))
+        findings.errors.push_back(std::move(problem));
     for (const auto& warning : findings.warnings) in.io.warn_line(warning);
-    if (const auto warning = daemon::unused_servers_warning(config); !warning.empty()) in.io.warn_line(warning);
+    if (const auto warning = daemon::unused_servers_warning(config); !warning.empty())
+        in.io.warn_line(warning);
     if (!findings.errors.empty())
         return fail(in, "{}\nConfiguration is invalid", join(findings.errors, "\n"));
     if (auto idle = jobspec::idle_keys(config, false); !idle.empty())

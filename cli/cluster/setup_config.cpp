@@ -61,7 +61,8 @@ Status check_new_config(const AgentConfig& config) {
             "tls.verify_https_client locks out joining machines, which have no certificate: remove it");
     if (const auto problems = daemon::protection_problems(config, {}); !problems.empty())
         return Error(Code::InvalidArgument, join(problems, "\n"));
-    DROVER_CHECK(tls::agent_certificate_names(tls::kServerRole, config.region(), daemon::certificate_hosts(config)));
+    DROVER_CHECK(
+        tls::agent_certificate_names(tls::kServerRole, config.region(), daemon::certificate_hosts(config)));
     return {};
 }
 

@@ -89,7 +89,8 @@ Status ensure_cluster_ca(const daemon::AgentEndpoint& server, int64_t certificat
     return server.call("/v1/cluster/ca", model::json::encode(request));
 }
 
-Result<daemon::IssuedCredentials> enroll_local_server(const MachineSetup& machine, const daemon::AgentEndpoint& server) {
+Result<daemon::IssuedCredentials> enroll_local_server(const MachineSetup& machine,
+                                                      const daemon::AgentEndpoint& server) {
     DROVER_TRY(const auto token, request_join_token(server, tls::kServerRole, 1));
     return daemon::request_credentials(server, machine.config(), token);
 }
@@ -158,7 +159,8 @@ Result<std::string> init_cluster(MachineSetup& machine, int64_t certificate_ttl_
     agent::failpoint("setup_started");
     DROVER_CHECK(service.wait_until_healthy());
     auto server = service.socket();
-    server.acl_token = machine.data().read(kPendingTokenFile, daemon::kCredentialBytesMax).value_or(known_token);
+    server.acl_token =
+        machine.data().read(kPendingTokenFile, daemon::kCredentialBytesMax).value_or(known_token);
     if (repeated)
         DROVER_CHECK(retry_while_unavailable([&] { return refresh_local_server(machine, server); }));
     return server.acl_token;

@@ -16,7 +16,8 @@ Status enroll_new_machine(MachineSetup& machine, const std::string& origin, cons
     DROVER_CHECK(machine.plan(server.ca.region(), local_address_towards(server.endpoint)));
     DROVER_CHECK(machine.create_identity());
     const auto issued = retry_while_unavailable([&] {
-        auto result = daemon::request_credentials(server.endpoint, machine.config(), tls::format_join_token(token));
+        auto result =
+            daemon::request_credentials(server.endpoint, machine.config(), tls::format_join_token(token));
         // Without a definite refusal the servers may have used up the token for this identity.
         if (result || is_transient(result.error())) machine.keep();
         return result;
@@ -31,7 +32,8 @@ Status enroll_new_machine(MachineSetup& machine, const std::string& origin, cons
 // Renews the certificate and the list of servers. Uses the token only if the machine has been removed.
 Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::string& token) {
     const auto& config = machine.config();
-    DROVER_TRY(const auto trusted, machine.data().read(daemon::kTrustBundleFile, daemon::kCredentialBytesMax));
+    DROVER_TRY(const auto trusted,
+               machine.data().read(daemon::kTrustBundleFile, daemon::kCredentialBytesMax));
     const auto is_trusted = [&](const auto& ca) {
         return trusted.find(ca.certificate()) != std::string::npos;
     };

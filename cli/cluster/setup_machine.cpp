@@ -111,10 +111,11 @@ Profile MachineSetup::profile(const std::string& token) const {
 
 Status MachineSetup::check_vacant() const {
     const auto& path = config_.data_dir();
-    DROVER_CHECK(
-        check_holds_only(path, {"client", "server", daemon::kCredentialsDir, "plugins", "host_volume_plugins"}));
+    DROVER_CHECK(check_holds_only(
+        path, {"client", "server", daemon::kCredentialsDir, "plugins", "host_volume_plugins"}));
     DROVER_CHECK(check_holds_only(join_path(path, "server"), {}));
-    DROVER_CHECK(check_holds_only(join_path(path, daemon::kCredentialsDir), {"agent.pem", "ca.pem", "servers"}));
+    DROVER_CHECK(
+        check_holds_only(join_path(path, daemon::kCredentialsDir), {"agent.pem", "ca.pem", "servers"}));
     if (config_.server().data_dir() != path) DROVER_CHECK(check_holds_only(config_.server().data_dir(), {}));
     return check_holds_only(daemon::client_state_dir(config_), {daemon::kMachineIdFile, kMachineSecretFile});
 }

@@ -66,7 +66,8 @@ Result<std::string> init_cluster(MachineSetup& machine, int64_t certificate_ttl_
 // Deletes the copy of the management token that init_cluster() keeps until the user has received it.
 Status finish_init(const MachineSetup& machine);
 
-Result<std::string> request_join_token(const daemon::AgentEndpoint& server, std::string_view role, uint32_t max_uses);
+Result<std::string> request_join_token(const daemon::AgentEndpoint& server, std::string_view role,
+                                       uint32_t max_uses);
 
 // Enrolls the machine with the server at `origin`, and starts the agent.
 Status join_cluster(MachineSetup& machine, const std::string& origin, const std::string& token,

@@ -5,11 +5,11 @@
 
 #include "base/files.h"
 #include "base/log.h"
+#include "cli/doctor/checks.h"
 #include "daemon/agent_address.h"
 #include "daemon/agent_config.h"
 #include "daemon/agent_nomad_state.h"
 #include "daemon/agent_protection.h"
-#include "cli/doctor/checks.h"
 #include "jobspec/agent_config.h"
 
 namespace drover::cli::doctor {

@@ -17,7 +17,8 @@ Result<agentconfig::AgentConfig> read_node_config(Invocation& in, std::vector<st
     if (in.given("data-dir")) layer.set_data_dir(in.text("data-dir"));
     layer.mutable_client()->set_enabled(true);  // the agent may get -client as a flag
     std::vector<std::string> unenforced;
-    DROVER_TRY(auto config, daemon::read_config({.config_paths = in.list("config")}, layer, files, unenforced));
+    DROVER_TRY(auto config,
+               daemon::read_config({.config_paths = in.list("config")}, layer, files, unenforced));
     agent::complete_directories(*config.mutable_client(), config.data_dir());
     if (config.plugin_dir().empty()) config.set_plugin_dir(config.data_dir() + "/plugins");
     return config;

@@ -5,10 +5,10 @@
 
 #include <cstdlib>
 
-#include "cli/framework/command.h"
-#include "cli/migrate/migrate_node.h"
 #include "cli/agent/agent_main.h"
 #include "cli/doctor/doctor.h"
+#include "cli/framework/command.h"
+#include "cli/migrate/migrate_node.h"
 
 namespace drover::cli {
 int run_agent(const std::vector<std::string>&, Streams&) {

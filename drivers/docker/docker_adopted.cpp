@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/docker/docker_adopted.h"
 
-#include "base/clock.h"
-#include "base/files.h"
 #include "adopt/logs.h"
 #include "adopt/process.h"
+#include "base/clock.h"
+#include "base/files.h"
 
 namespace drover::drivers {
 namespace {

@@ -5,6 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "adopt/logs.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -16,7 +17,6 @@
 #include "drivers/docker/docker_adopted.h"
 #include "drover/process_task.h"
 #include "drover/signals.h"
-#include "adopt/logs.h"
 
 namespace drover::drivers {
 namespace {

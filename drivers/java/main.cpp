@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "adopt/adopting_driver.h"
 #include "drivers/java/java_driver.h"
 #include "drover/serve.h"
-#include "adopt/adopting_driver.h"
 
 int main(int argc, char** argv) {
     return drover::sdk::serve<drover::migrate::AdoptingDriver<drover::drivers::JavaDriver>>(argc, argv);

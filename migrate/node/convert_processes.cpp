@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the processes, FIFOs and cgroups that Nomad left for a task. Nomad stores bare PIDs, which may have
 // been reused, so each process has to be confirmed in another way.
+#include "adopt/cgroups.h"
+#include "adopt/logs.h"
+#include "adopt/process.h"
 #include "agent/task/adopted.h"
 #include "base/directory.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
 #include "drover/process_task.h"
-#include "adopt/cgroups.h"
-#include "adopt/logs.h"
-#include "adopt/process.h"
 #include "migrate/node/convert.h"
 
 namespace drover::migrate {

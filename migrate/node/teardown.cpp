@@ -6,6 +6,7 @@
 #include <future>
 #include <thread>
 
+#include "adopt/process.h"
 #include "agent/alloc/hooks/factories.h"
 #include "agent/cgroup_parent.h"
 #include "agent/common/client_config.h"
@@ -17,7 +18,6 @@
 #include "agent/task/adopted.h"
 #include "agent/task/task_scope.h"
 #include "agent/task/task_spec.h"
-#include "adopt/process.h"
 #include "model/status.h"
 
 namespace drover::migrate {

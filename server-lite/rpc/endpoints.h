@@ -205,10 +205,11 @@ inline uint64_t index_of(const State& state, const std::vector<TableId>& tables)
 
 template <class Request, class Response>
 void Endpoints::list(RpcName rpc, std::vector<TableId> tables, ListFn<Request, Response> auto fill) {
-    make_list(add_query<Request, Response>(rpc), rpc.name, std::move(tables),
-              [fill = std::move(fill)](const Message& m, const State& state, const ListFilter& seen, Message& out) {
-                  return fill(static_cast<const Request&>(m), state, seen, static_cast<Response&>(out));
-              });
+    make_list(
+        add_query<Request, Response>(rpc), rpc.name, std::move(tables),
+        [fill = std::move(fill)](const Message& m, const State& state, const ListFilter& seen, Message& out) {
+            return fill(static_cast<const Request&>(m), state, seen, static_cast<Response&>(out));
+        });
 }
 
 template <class Request, class Response>
@@ -225,7 +226,8 @@ template <class Request, class Response, RetryFn<Request, Response> Again>
 void Endpoints::write(RpcName rpc, ActFn<Request, Response> auto act, Again again) {
     add_handler<Request, Response>(rpc, std::move(act)).again =
         [again = std::move(again)](const Message& request, const State& state, uint64_t index) {
-            return std::unique_ptr<Message>(new Response(again(static_cast<const Request&>(request), state, index)));
+            return std::unique_ptr<Message>(
+                new Response(again(static_cast<const Request&>(request), state, index)));
         };
 }
 

@@ -2,6 +2,7 @@
 drover_server_module(
   SRCS
     parallel.cpp
+    simulated_runtime.cpp
     suspend_detector.cpp
     system_runtime.cpp
 )

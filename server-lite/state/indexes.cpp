@@ -21,8 +21,8 @@ RowKeys keys_at(const std::vector<uint32_t>& positions, const std::vector<std::s
 
 }  // namespace
 
-void update_indexes(std::span<SecondaryIndex> indexes, std::string_view key, std::span<const std::string> before,
-                    std::span<const std::string> after) {
+void update_indexes(std::span<SecondaryIndex> indexes, std::string_view key,
+                    std::span<const std::string> before, std::span<const std::string> after) {
     for (size_t i = 0; i < indexes.size(); ++i) {
         if (!before.empty()) {
             if (!after.empty() && before[i] == after[i]) continue;
@@ -62,7 +62,8 @@ bool bulk_load(BulkRows& rows, size_t count, std::span<SecondaryIndex> indexes, 
     }
     const auto all_keys = rows.commit().keys();
     parallel(width, [&](size_t index) {
-        for (const auto& [value, positions] : members[index]) indexes[index].set(value, keys_at(positions, all_keys));
+        for (const auto& [value, positions] : members[index])
+            indexes[index].set(value, keys_at(positions, all_keys));
     });
     return true;
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Maintains a table's secondary indexes. Nothing here depends on the type of the rows, so it is compiled once.
+// Maintains a table's secondary indexes. Nothing here depends on the type of the rows, so it is compiled
+// once.
 #pragma once
 #include <span>
 #include <string>
@@ -13,10 +14,10 @@ namespace drover::server {
 using RowKeys = Table<std::monostate>;  // a set
 using SecondaryIndex = Table<RowKeys>;  // the keys of the rows that have each value
 
-// Moves a row from its values `before` to its values `after`. Each has one value per index, or none if the row
-// does not exist.
-void update_indexes(std::span<SecondaryIndex> indexes, std::string_view key, std::span<const std::string> before,
-                    std::span<const std::string> after);
+// Moves a row from its values `before` to its values `after`. Each has one value per index, or none if the
+// row does not exist.
+void update_indexes(std::span<SecondaryIndex> indexes, std::string_view key,
+                    std::span<const std::string> before, std::span<const std::string> after);
 
 // The rows of a bulk load, identified by their position, and the table that receives them.
 class BulkRows {

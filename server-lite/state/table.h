@@ -55,7 +55,8 @@ class Table {
     void scan(std::string_view from, const Fn& fn) const {
         const auto visit = [](const void* context, Position at) {
             for (const size_t end = at.leaf->keys.size(); at.slot < end; ++at.slot)
-                if (!(*static_cast<const Fn*>(context))(at.leaf->keys[at.slot], std::as_const(value_at(at)))) return false;
+                if (!(*static_cast<const Fn*>(context))(at.leaf->keys[at.slot], std::as_const(value_at(at))))
+                    return false;
             return true;
         };
         tree_.scan(from, visit, &fn);
@@ -67,7 +68,8 @@ class Table {
     void scan_back(std::string_view end, const Fn& fn) const {
         const auto visit = [](const void* context, Position at) {
             while (at.slot-- > 0)
-                if (!(*static_cast<const Fn*>(context))(at.leaf->keys[at.slot], std::as_const(value_at(at)))) return false;
+                if (!(*static_cast<const Fn*>(context))(at.leaf->keys[at.slot], std::as_const(value_at(at))))
+                    return false;
             return true;
         };
         tree_.scan_back(end, visit, &fn);

@@ -15,15 +15,15 @@ namespace drover::server {
 
 class TableTree {
  public:
-    // A node has one slot for each key: a value in a leaf, and otherwise a child. A child's key is a lower bound
-    // of the keys below it, except that the first child's key is ignored.
+    // A node has one slot for each key: a value in a leaf, and otherwise a child. A child's key is a lower
+    // bound of the keys below it, except that the first child's key is ignored.
     struct Node : boost::intrusive_ref_counter<Node> {
         explicit Node(bool leaf) : is_leaf(leaf) {}
         Node(const Node&);
         virtual ~Node();
         virtual Node* copy() const = 0;
-        // Moves the slots from `first` on to position `to` of `target`: an empty node, or this node for a shift by
-        // one. Vacated slots are reset. The caller then updates the keys.
+        // Moves the slots from `first` on to position `to` of `target`: an empty node, or this node for a
+        // shift by one. Vacated slots are reset. The caller then updates the keys.
         virtual void move_slots(size_t first, Node& target, size_t to) = 0;
         virtual void prefetch_slots(size_t first, size_t end) const = 0;
 

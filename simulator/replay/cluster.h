@@ -4,8 +4,8 @@
 #pragma once
 #include "base/clock.h"
 #include "server-lite/broker/queue_report.h"
-#include "simulator/replay/replay.h"
 #include "server-lite/scheduler/scheduler.h"
+#include "simulator/replay/replay.h"
 
 namespace drover::server::replay {
 

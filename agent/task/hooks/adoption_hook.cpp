@@ -3,9 +3,9 @@
 
 #include <boost/asio/thread_pool.hpp>
 
-#include "agent/task/adopted.h"
 #include "adopt/leftovers.h"
 #include "adopt/logs.h"
+#include "agent/task/adopted.h"
 
 namespace drover::agent {
 namespace {

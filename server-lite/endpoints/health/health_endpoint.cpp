@@ -131,7 +131,8 @@ void register_health_endpoints(Endpoints& e, ServerReporter& reporter,
                                const DutyRef<Leader>& current_leader) {
     auto& service = e.own<HealthService>(e, reporter, current_leader);
     e.handle<cluster::ListRequest, cluster::ProblemsResponse>(
-        {"ClusterHealth.Problems", RunOn::ReadPool}, [&service](auto request, auto done) { done(service.problems(*request)); });
+        {"ClusterHealth.Problems", RunOn::ReadPool},
+        [&service](auto request, auto done) { done(service.problems(*request)); });
     e.handle<cluster::UtilizationRequest, cluster::UtilizationResponse>(
         {"ClusterHealth.Utilization", RunOn::ReadPool},
         [&service](auto request, auto done) { done(service.utilization(*request)); });

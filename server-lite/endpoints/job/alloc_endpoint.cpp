@@ -71,7 +71,8 @@ void register_alloc_endpoints(Endpoints& e, const DutyRef<RollingRestart>& curre
     auto& replica = e.replica();
     auto& resolver = e.resolver();
     e.read<AllocGetRequest, AllocGetResponse>(
-        {"Alloc.Get", RunOn::CallerIfSmall}, [](const auto& r) { return Keys{watch::row<Allocs>(r.alloc_id())}; },
+        {"Alloc.Get", RunOn::CallerIfSmall},
+        [](const auto& r) { return Keys{watch::row<Allocs>(r.alloc_id())}; },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto record = s.alloc(r.alloc_id());
             if (!record) return s.table(TableId::Allocs);

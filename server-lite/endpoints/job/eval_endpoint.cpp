@@ -175,7 +175,8 @@ void register_eval_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_e
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
     e.read<EvalGetRequest, EvalGetResponse>(
-        {"Eval.Get", RunOn::CallerIfSmall}, [](const auto& r) { return Keys{watch::row<Evals>(r.eval_id())}; },
+        {"Eval.Get", RunOn::CallerIfSmall},
+        [](const auto& r) { return Keys{watch::row<Evals>(r.eval_id())}; },
         [&e, current_evaluations](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto eval = s.eval(r.eval_id());
             if (!eval) return s.table(TableId::Evals);
@@ -212,7 +213,8 @@ void register_eval_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_e
             return s.table(TableId::Allocs);
         });
     e.read<DeploymentGetRequest, DeploymentGetResponse>(
-        {"Deployment.Get", RunOn::CallerIfSmall}, [](const auto& r) { return Keys{watch::row<Deployments>(r.deployment_id())}; },
+        {"Deployment.Get", RunOn::CallerIfSmall},
+        [](const auto& r) { return Keys{watch::row<Deployments>(r.deployment_id())}; },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto deployment = s.deployment(r.deployment_id());
             if (!deployment) return s.table(TableId::Deployments);

@@ -391,7 +391,8 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
                                                    changed_before<JobRegisterResponse, JobRevertRequest>);
 
     e.read<JobGetRequest, JobGetResponse>(
-        {"Job.Get", RunOn::CallerIfSmall}, [](const auto& r) { return Endpoints::Keys{watch::row<Jobs>(key_of(r))}; },
+        {"Job.Get", RunOn::CallerIfSmall},
+        [](const auto& r) { return Endpoints::Keys{watch::row<Jobs>(key_of(r))}; },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto job = s.job(ns_of(r), r.job_id());
             if (!job) return s.table(TableId::Jobs);
@@ -419,7 +420,8 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
             return s.table(TableId::Submissions);
         });
     e.read<JobGetRequest, JobSummaryResponse>(
-        {"Job.Summary", RunOn::CallerIfSmall}, [](const auto& r) { return Endpoints::Keys{watch::row<Summaries>(key_of(r))}; },
+        {"Job.Summary", RunOn::CallerIfSmall},
+        [](const auto& r) { return Endpoints::Keys{watch::row<Summaries>(key_of(r))}; },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto summary = s.summary(ns_of(r), r.job_id());
             if (!summary) return s.table(TableId::Summaries);

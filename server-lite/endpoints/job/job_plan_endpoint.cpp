@@ -165,7 +165,8 @@ void register_job_plan_endpoints(Endpoints& e, DriverConfigs& driver_configs,
     auto& replica = e.replica();
     auto& resolver = e.resolver();
     e.handle<JobPlanRequest, JobPlanResponse>(
-        {"Job.Plan", RunOn::ReadPool}, bind_handler(job_plan, replica, resolver, driver_configs, current_evaluations));
+        {"Job.Plan", RunOn::ReadPool},
+        bind_handler(job_plan, replica, resolver, driver_configs, current_evaluations));
     e.handle<JobValidateRequest, JobValidateResponse>(
         {"Job.Validate", RunOn::ReadPool}, bind_handler(job_validate, replica, resolver, driver_configs));
 }

@@ -262,7 +262,7 @@ void register_enrollment_endpoints(Endpoints& e, const Keyring& keyring, const M
 
     // Anybody can call this, so it must not share the threads that serve heartbeats.
     e.handle<EnrollRequest, EnrollResponse>({"Machines.Enroll", RunOn::ReadPool},
-                                             bind_handler(enroll, replica, keyring, membership));
+                                            bind_handler(enroll, replica, keyring, membership));
     e.write<DeleteByNameRequest, WriteMeta>("Machines.Remove", bind_handler(remove_machine, replica));
     e.list<ListRequest, MachineListResponse>(
         "Machines.List", {TableId::Machines}, [](const auto& r, const State& s, const auto&, auto& out) {

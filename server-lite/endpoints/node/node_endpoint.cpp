@@ -433,7 +433,8 @@ void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_he
                                                        bind_handler(node_deregister, replica));
 
     e.read<NodeClientAllocsRequest, NodeClientAllocsResponse>(
-        {"Node.GetClientAllocs", RunOn::WritePool}, [](const auto& r) { return Keys{watch::client(r.node_id())}; },
+        {"Node.GetClientAllocs", RunOn::WritePool},
+        [](const auto& r) { return Keys{watch::client(r.node_id())}; },
         [current_heartbeats](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto node = s.node(r.node_id());
             if (!node)
@@ -453,7 +454,8 @@ void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_he
         });
     e.list<NodeListRequest, NodeListResponse>("Node.List", {TableId::Nodes}, node_list);
     e.read<NodeGetRequest, NodeGetResponse>(
-        {"Node.Get", RunOn::CallerIfSmall}, [](const auto& r) { return Keys{watch::row<Nodes>(r.node_id())}; },
+        {"Node.Get", RunOn::CallerIfSmall},
+        [](const auto& r) { return Keys{watch::row<Nodes>(r.node_id())}; },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto node = s.node(r.node_id());
             if (!node) return s.table(TableId::Nodes);

@@ -270,17 +270,21 @@ void register_cluster_endpoints(Endpoints& e, const Membership& membership, Serv
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
     auto& resolver = e.resolver();
-    e.handle<StatusRequest, LeaderResponse>({"Cluster.Leader", RunOn::Caller}, [&replica, current_leader](auto, auto done) {
-        LeaderResponse response;
-        response.set_address(leader_of(replica, current_leader));
-        done(std::move(response));
-    });
-    e.handle<StatusRequest, PeersResponse>({"Cluster.Peers", RunOn::Caller}, [&replica, current_leader](auto, auto done) {
-        PeersResponse response;
-        for (auto& address : replica.server_addresses()) response.add_addresses(std::move(address));
-        if (response.addresses().empty() && current_leader()) response.add_addresses(own_address(replica));
-        done(std::move(response));
-    });
+    e.handle<StatusRequest, LeaderResponse>({"Cluster.Leader", RunOn::Caller},
+                                            [&replica, current_leader](auto, auto done) {
+                                                LeaderResponse response;
+                                                response.set_address(leader_of(replica, current_leader));
+                                                done(std::move(response));
+                                            });
+    e.handle<StatusRequest, PeersResponse>({"Cluster.Peers", RunOn::Caller},
+                                           [&replica, current_leader](auto, auto done) {
+                                               PeersResponse response;
+                                               for (auto& address : replica.server_addresses())
+                                                   response.add_addresses(std::move(address));
+                                               if (response.addresses().empty() && current_leader())
+                                                   response.add_addresses(own_address(replica));
+                                               done(std::move(response));
+                                           });
     e.handle<StatusRequest, model::ServerMembers>(
         "Cluster.Members", [&membership](auto, auto done) { done(membership.members()); });
     e.handle<FindServerRequest, FindServerResponse>(
@@ -293,7 +297,8 @@ void register_cluster_endpoints(Endpoints& e, const Membership& membership, Serv
         done(std::move(response));
     });
     e.read<ListRequest, SchedulerConfigResponse>(
-        {"Cluster.SchedulerConfig", RunOn::CallerIfSmall}, [](const auto&) { return Keys{watch::table(TableId::Config)}; },
+        {"Cluster.SchedulerConfig", RunOn::CallerIfSmall},
+        [](const auto&) { return Keys{watch::table(TableId::Config)}; },
         [](const auto&, const State& s, auto& out) -> Result<uint64_t> {
             *out.mutable_scheduler_config() = s.config();
             return s.config().modify_index();
@@ -311,7 +316,8 @@ void register_cluster_endpoints(Endpoints& e, const Membership& membership, Serv
                                                done(stats(replica, membership, current_leader));
                                            });
     e.handle<MetricsRequest, MetricsResponse>(
-        {"Cluster.Metrics", RunOn::ReadPool}, [&replica, &resolver, &metrics, current_leader](auto r, auto done) {
+        {"Cluster.Metrics", RunOn::ReadPool},
+        [&replica, &resolver, &metrics, current_leader](auto r, auto done) {
             done(collect_metrics(replica, resolver, metrics, current_leader, *r));
         });
     e.write<StatusRequest, WriteMeta>("Cluster.GarbageCollect", [current_leader](auto, auto done) {

@@ -84,7 +84,8 @@ void migration_return(Replica& replica, TokenResolver& resolver,
 
 void register_migration_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_heartbeats) {
     e.handle<cluster::ListRequest, cluster::MigrationStatusResponse>(
-        {"Migration.Status", RunOn::ReadPool}, bind_handler(migration_status, e.replica(), current_heartbeats));
+        {"Migration.Status", RunOn::ReadPool},
+        bind_handler(migration_status, e.replica(), current_heartbeats));
     e.write<cluster::MigrationReleaseRequest, cluster::MigrationWriteResponse>(
         "Migration.Release", bind_handler(migration_release, e.replica(), current_heartbeats));
     e.write<cluster::MigrationReturnRequest, cluster::MigrationWriteResponse>(

@@ -99,28 +99,31 @@ void register_snapshot_endpoints(Endpoints& e, Keyring& keyring, KeyExchange* ke
     auto& read_pool = e.read_pool();
     const auto files = std::make_shared<Transfers>(
         replica.options.data_dir.empty() ? "" : join_path(replica.options.data_dir, "server"));
-    e.handle<ListRequest, SaveResponse>({"Operator.Save", RunOn::ReadPool}, [&replica, &keyring, files](auto, auto done) {
-        done(offer_snapshot(replica, keyring, files, std::nullopt));
-    });
+    e.handle<ListRequest, SaveResponse>({"Operator.Save", RunOn::ReadPool},
+                                        [&replica, &keyring, files](auto, auto done) {
+                                            done(offer_snapshot(replica, keyring, files, std::nullopt));
+                                        });
     e.handle<SaveWithKeysRequest, SaveResponse>({"Operator.SaveWithKeys", RunOn::ReadPool},
-                                                 [&replica, &keyring, files](auto r, auto done) {
-                                                     auto key = data_key_of(*r);
-                                                     if (!key) return done(std::move(key).error());
-                                                     done(offer_snapshot(replica, keyring, files, *key));
-                                                 });
-    e.handle<ReadPieceRequest, Piece>({"Operator.ReadPiece", RunOn::ReadPool}, [&replica, files](auto r, auto done) {
-        auto data = files->read(r->id(), r->offset(), replica.runtime.mono_now());
-        if (!data) return done(std::move(data).error());
-        Piece piece;
-        piece.set_data(std::move(*data));
-        done(std::move(piece));
-    });
-    e.handle<WritePieceRequest, Empty>({"Operator.WritePiece", RunOn::ReadPool}, [&replica, files](auto r, auto done) {
-        auto written = files->write(r->id(), r->offset(), r->data(), replica.runtime.mono_now());
-        if (r->offset() == 0) expire_transfer(replica, files, r->id());
-        if (!written) return done(std::move(written).error());
-        done(Empty());
-    });
+                                                [&replica, &keyring, files](auto r, auto done) {
+                                                    auto key = data_key_of(*r);
+                                                    if (!key) return done(std::move(key).error());
+                                                    done(offer_snapshot(replica, keyring, files, *key));
+                                                });
+    e.handle<ReadPieceRequest, Piece>(
+        {"Operator.ReadPiece", RunOn::ReadPool}, [&replica, files](auto r, auto done) {
+            auto data = files->read(r->id(), r->offset(), replica.runtime.mono_now());
+            if (!data) return done(std::move(data).error());
+            Piece piece;
+            piece.set_data(std::move(*data));
+            done(std::move(piece));
+        });
+    e.handle<WritePieceRequest, Empty>(
+        {"Operator.WritePiece", RunOn::ReadPool}, [&replica, files](auto r, auto done) {
+            auto written = files->write(r->id(), r->offset(), r->data(), replica.runtime.mono_now());
+            if (r->offset() == 0) expire_transfer(replica, files, r->id());
+            if (!written) return done(std::move(written).error());
+            done(Empty());
+        });
     // Restoring a large snapshot is slow, so it runs on the read pool rather than delaying writes.
     e.write<RestoreRequest, WriteMeta>("Operator.Restore", [&replica, &read_pool, &keyring, key_exchange,
                                                             current_leader, files](auto r, auto done) {

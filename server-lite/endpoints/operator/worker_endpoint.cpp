@@ -7,9 +7,10 @@
 namespace drover::server {
 
 void register_worker_endpoints(Endpoints& e, WorkerPool& pool, const DutyRef<RemoteWorkers>& remote) {
-    e.handle<cluster::WorkersRequest, cluster::WorkerList>({"Workers.List", RunOn::Caller}, [&pool](auto, auto done) { done(pool.list()); });
-    e.handle<cluster::WorkersRequest, cluster::WorkerConfig>({"Workers.GetConfig", RunOn::Caller},
-                                                           [&pool](auto, auto done) { done(pool.config()); });
+    e.handle<cluster::WorkersRequest, cluster::WorkerList>({"Workers.List", RunOn::Caller},
+                                                           [&pool](auto, auto done) { done(pool.list()); });
+    e.handle<cluster::WorkersRequest, cluster::WorkerConfig>(
+        {"Workers.GetConfig", RunOn::Caller}, [&pool](auto, auto done) { done(pool.config()); });
     e.handle<cluster::SetWorkerConfigRequest, cluster::WorkerConfig>(
         "Workers.SetConfig", [&pool](auto request, auto done) {
             if (auto status = pool.configure(request->config()); !status)

@@ -2,9 +2,9 @@
 // Runs graphs of dependent jobs while leaders are killed, servers restart from snapshots, and jobs are purged
 // as soon as they end. What runs, and when, is observed on the node.
 #include "base/log.h"
+#include "server-lite/testing/server_fixture.h"
 #include "simulator/machine.h"
 #include "simulator/servers.h"
-#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server::sim {
 namespace {

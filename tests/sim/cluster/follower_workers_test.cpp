@@ -4,9 +4,9 @@
 #include "model/feature_level.h"
 #include "proto/cluster/namespaces.pb.h"
 #include "proto/cluster/scheduling.pb.h"
+#include "server-lite/testing/server_fixture.h"
 #include "simulator/machine.h"
 #include "simulator/servers.h"
-#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server::sim {
 namespace {

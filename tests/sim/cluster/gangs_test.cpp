@@ -9,9 +9,9 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/fsm/snapshot.h"
+#include "server-lite/testing/server_fixture.h"
 #include "simulator/machine.h"
 #include "simulator/servers.h"
-#include "server-lite/testing/server_fixture.h"
 #include "tests/sim/cluster/checks.h"
 
 namespace drover::server::sim {

@@ -7,9 +7,9 @@
 #include "model/status.h"
 #include "proto/cluster/accounting.pb.h"
 #include "proto/cluster/namespaces.pb.h"
+#include "server-lite/testing/server_fixture.h"
 #include "simulator/machine.h"
 #include "simulator/servers.h"
-#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server::sim {
 namespace {

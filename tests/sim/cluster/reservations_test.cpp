@@ -5,9 +5,9 @@
 #include "base/log.h"
 #include "proto/cluster/namespaces.pb.h"
 #include "proto/cluster/queue.pb.h"
+#include "server-lite/testing/server_fixture.h"
 #include "simulator/machine.h"
 #include "simulator/servers.h"
-#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server::sim {
 namespace {

@@ -15,9 +15,9 @@
 #include "proto/cluster/scaling.pb.h"
 #include "proto/cluster/scheduling.pb.h"
 #include "proto/raft/command.pb.h"
+#include "server-lite/testing/server_fixture.h"
 #include "simulator/machine.h"
 #include "simulator/servers.h"
-#include "server-lite/testing/server_fixture.h"
 #include "tests/sim/cluster/checks.h"
 
 namespace drover::server::sim {
