@@ -22,9 +22,7 @@ from drover import DROVER, Agent, job, task, wait_for
 from image_builder import busybox_image
 from image_registry import ImageRegistry
 from require import require_program
-
-sys.path.insert(0, os.path.join(first_light.ROOT, "tests/compat"))
-from scenario import remove_nomad_cgroups  # noqa: E402
+from scenario import remove_nomad_cgroups
 
 STARTS, RESIDENT_TASKS = 10, 50
 PORTS = {"DynamicPorts": [{"Label": "http", "To": 80}]}
