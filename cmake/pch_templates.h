@@ -73,11 +73,11 @@ inline void use_standard_library(std::string text, int number,
     status = make_error(Code::Ok, "{}{}{}{}{}{}{}", number, 1U, 1L, 1UL, 1.0, "", std::string_view());
 }
 
-inline std::string use_json(const std::string& text) {
-    nlohmann::json json = nlohmann::json::parse(text, nullptr, false);
+// Only the value type: the parser and the serializer are compiled in base/json.cpp.
+inline std::string use_json(nlohmann::json json, const std::string& text) {
     json[text] = {{"", text}, 1, 1L, 1UL, true, nlohmann::json::array(), std::vector<std::string>()};
     json.push_back(json.value("", text));
-    return json.dump() + json.find("")->get<std::string>();
+    return json.find("")->get<std::string>();
 }
 
 }  // namespace drover::pch

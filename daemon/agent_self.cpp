@@ -3,10 +3,9 @@
 
 #include <thread>
 
-#include <nlohmann/json.hpp>
-
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "base/version.h"
 #include "daemon/config_json.h"
@@ -31,7 +30,7 @@ std::string self_config_json(const AgentSettings& settings) {
                          {"VersionMetadata", fmt::format("drover-{}", kVersion)},
                          {"Revision", build_revision},
                          {"BuildDate", nullptr}};
-    return config.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+    return dump_json(config);
 }
 
 std::map<std::string, std::map<std::string, std::string>> runtime_stats() {

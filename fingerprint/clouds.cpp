@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads cloud instance metadata into Nomad's node attributes. A metadata service is queried only if the
 // firmware (DMI) identifies its cloud, because elsewhere anyone could own that address.
-#include <nlohmann/json.hpp>
-
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "fingerprint/detector.h"
 #include "http/client.h"
@@ -41,9 +40,7 @@ class Metadata {
         if (!response) status = make_error(Code::Unavailable, "{}: {}", base_, response.error().message());
         return response && response->status == 200 ? std::string(trim(response->body)) : "";
     }
-    nlohmann::json get_json(const std::string& path) {
-        return nlohmann::json::parse(get(path), nullptr, false);
-    }
+    nlohmann::json get_json(const std::string& path) { return try_parse_json(get(path)); }
 
     std::string set(std::string_view key, const std::string& value, std::string_view kind = "") {
         constexpr size_t kValueBytesMax = 1024;  // longer values, such as scripts or key lists, are skipped
@@ -72,10 +69,6 @@ class Metadata {
     const int64_t deadline_ = mono_now() + 5 * kSecond;
     int count_ = 0;
 };
-
-std::string member_text(const nlohmann::json& object, const char* key) {
-    return object.contains(key) && object[key].is_string() ? object[key].get<std::string>() : "";
-}
 
 std::string last_segment(const std::string& path) {
     return path.substr(path.rfind('/') + 1);
@@ -113,14 +106,14 @@ Status detect_gce(const Input& input, model::Node& node) {
         gce.set(replace_all(key, "/", "."), gce.get(key));
     for (const char* key : {"machine-type", "zone"}) gce.set(key, last_segment(gce.get(key)));
     for (const auto& interface : gce.get_json("network-interfaces/?recursive=true")) {
-        const auto network = last_segment(member_text(interface, "network"));
+        const auto network = last_segment(text_at(interface, "network"));
         if (network.empty()) continue;
         gce.set("network." + network, "true");
-        gce.set(fmt::format("unique.network.{}.ip", network), member_text(interface, "ip"));
+        gce.set(fmt::format("unique.network.{}.ip", network), text_at(interface, "ip"));
         int number = 0;
         for (const auto& access : interface.value("accessConfigs", nlohmann::json()))
             gce.set(fmt::format("unique.network.{}.external-ip.{}", network, number++),
-                    member_text(access, "externalIp"));
+                    text_at(access, "externalIp"));
     }
     for (const auto& tag : gce.get_json("tags"))
         if (tag.is_string()) gce.set(tag.get<std::string>(), "true", "tag.");
@@ -152,7 +145,7 @@ Status detect_azure(const Input& input, model::Node& node) {
     take("unique.public-ipv6", first + "ipv6/ipAddress/0/publicIpAddress");
     take("unique.mac", first + "macAddress");
     for (const auto& tag : azure.get_json("compute/tagsList?api-version=2019-06-04&format=json"))
-        azure.set(member_text(tag, "name"), member_text(tag, "value"), "tag.");
+        azure.set(text_at(tag, "name"), text_at(tag, "value"), "tag.");
     return azure.status;
 }
 

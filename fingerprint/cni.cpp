@@ -9,12 +9,12 @@
 #include <unistd.h>
 
 #include <atomic>
-#include <nlohmann/json.hpp>
 #include <thread>
 
 #include "base/clock.h"
 #include "base/fd.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
@@ -53,7 +53,7 @@ Status try_bridge() {
 
 // Empty: not a configuration. What else it must have is checked when a network of it is made.
 std::string name_in(const std::string& text) {
-    const auto json = nlohmann::json::parse(text, nullptr, false);
+    const auto json = try_parse_json(text);
     const auto name = json.is_object() ? json.find("name") : json.end();
     return name != json.end() && name->is_string() ? name->get<std::string>() : "";
 }

@@ -52,6 +52,10 @@ PATH_CALL = re.compile(
     r'\((?!"/[^"]*"[,)])|std::filesystem|std::[io]?fstream|archive_(?:read|write)_disk')
 BY_DESCRIPTOR = re.compile(r"\bproc_path\(\)|\bAT_EMPTY_PATH\b")
 TRUSTED = "// trusted path: "
+# nlohmann's parser and serializer are slow to compile, so product code calls them through lib/base/json.h.
+JSON_CALL = re.compile(r"(?:\.|->)dump\(|\b(?:(?:ordered_)?json|Json|Claims|Document|Record)::(?:parse|accept)\(")
+JSON_CALLERS = ("lib/base/json.cpp", "lib/base/log.cpp", "api/audit/trail.cpp")  # the last two write ordered_json
+TEST_CODE = re.compile(r"^(tests|bench|examples)/|(_test|_fuzz|_fixture|/test_\w+)\.(cpp|h)$")
 
 
 def files():
@@ -91,6 +95,14 @@ def check_path_calls(path, text, findings):
         trusted = TRUSTED in line or above.lstrip().startswith(TRUSTED)
         if PATH_CALL.search(code) and not BY_DESCRIPTOR.search(code) and not trusted:
             findings.append(f"{path}:{number}: use Directory (base/directory.h), or add `{TRUSTED}REASON`")
+
+
+def check_json_calls(path: str, text: str, findings: list[str]) -> None:
+    if path in JSON_CALLERS or TEST_CODE.search(path):
+        return
+    for number, line in enumerate(text.split("\n"), 1):
+        if JSON_CALL.search(line):
+            findings.append(f"{path}:{number}: use try_parse_json() or dump_json() (base/json.h)")
 
 
 def check_listed(all_files, findings):
@@ -173,7 +185,7 @@ def check_quotes(path, text, findings, rewrite):
 def main():
     all_files = files()
     findings, lengths = [], {}
-    for prefix in PURE + RUNTIME + CONFINED:  # after a move, a stale prefix would silently check nothing
+    for prefix in PURE + RUNTIME + CONFINED + JSON_CALLERS:  # after a move, a stale prefix would silently match nothing
         if not any(path.startswith(prefix) for path in all_files):
             findings.append(f"tools/tidy.py:1: no file matches {prefix}")
     for path in all_files:
@@ -185,6 +197,7 @@ def main():
             lengths[path] = text.count("\n")
             check_source(path, text, findings)
             check_path_calls(path, text, findings)
+            check_json_calls(path, text, findings)
         elif path.endswith(HEADED) and not any(part in path for part in DATA):
             check_head(path, text, findings)
         elif path.endswith(".md"):

@@ -2,9 +2,8 @@
 // See the header.
 #include "agent/host/plugin_log.h"
 
-#include <nlohmann/json.hpp>
-
 #include "agent/host/limits.h"
+#include "base/json.h"
 #include "base/strings.h"
 
 namespace drover::agent {
@@ -25,9 +24,7 @@ std::optional<PluginLogLine> parse_hclog(std::string_view line) {
     if (line.empty() || line.front() != '{') return std::nullopt;
     json doc;
     try {
-        doc = json::parse(
-            line.begin(), line.end(), [](int depth, json::parse_event_t, json&) { return depth < 32; },
-            false);
+        doc = try_parse_json(line, [](int depth, json::parse_event_t, json&) { return depth < 32; });
     } catch (const std::exception&) {
         return std::nullopt;
     }
@@ -44,9 +41,7 @@ std::optional<PluginLogLine> parse_hclog(std::string_view line) {
     for (const auto& [key, value] : doc.items()) {
         if (key == "@message" || key == "@level") continue;
         out.fields.emplace_back(key == "@timestamp" ? "timestamp" : key,
-                                value.is_string()
-                                    ? value.get<std::string>()
-                                    : value.dump(-1, ' ', false, json::error_handler_t::replace));
+                                value.is_string() ? value.get<std::string>() : dump_json(value));
     }
     return out;
 }

@@ -2,8 +2,7 @@
 // What is shown of plugins and drivers; see plugin_host.h.
 #include "agent/host/plugin_status.h"
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "base/strings.h"
 
 namespace drover::agent {
@@ -75,7 +74,7 @@ std::string to_json(const std::vector<PluginStatus>& plugins, const std::vector<
                                   {"Attributes", d.attributes},
                                   {"UpdateTime", format_rfc3339(d.updated_at)}};
     }
-    return doc.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+    return dump_json(doc);
 }
 
 }  // namespace drover::agent

@@ -6,10 +6,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <nlohmann/json.hpp>
-
 #include "base/files.h"
 #include "base/hex.h"
+#include "base/json.h"
 #include "base/strings.h"
 
 namespace drover::agent {
@@ -30,7 +29,7 @@ Status take(const json& from, const char* key, T* out) {
 }
 
 Result<PluginRecord> decode(const std::string& text) {
-    const json doc = json::parse(text, nullptr, /*allow_exceptions=*/false);
+    const json doc = try_parse_json(text);
     if (!doc.is_object()) return make_error(Code::DataLoss, "not a JSON object");
     int version = 0;
     DROVER_CHECK(take(doc, "version", &version));
@@ -75,7 +74,7 @@ Status write_record(const std::string& path, const PluginRecord& record) {
                    {"name", record.name},
                    {"type", record.type},
                    {"api_version", record.api_version}};
-    return write_file_durable(path, doc.dump(2, ' ', false, json::error_handler_t::replace) + "\n");
+    return write_file_durable(path, dump_json(doc, {.indent = 2}) + "\n");
 }
 
 Result<PluginRecord> read_record(const std::string& path) {

@@ -15,6 +15,7 @@
 #include "agent/network/leases.h"
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/uuid.h"
@@ -135,10 +136,10 @@ struct AllocNetworks::Record {
     }
     static Result<Record> from_json(const std::string& path, const std::string& text) {
         try {
-            const auto json = Json::parse(text);
+            const auto json = parse_json_or_throw(text);
             if (json.at("version").get<int>() != kRecordVersion)
                 return make_error(Code::DataLoss, "{}: version {} is not known", path,
-                                  json.at("version").dump());
+                                  dump_json_or_throw(json.at("version")));
             Record record;
             record.boot_id = json.at("boot_id").get<std::string>();
             record.mode = json.at("mode").get<std::string>();
@@ -149,7 +150,7 @@ struct AllocNetworks::Record {
             record.hostname = json.at("hostname").get<std::string>();
             record.builtin = json.value("builtin", false);
             if (!json.at("config").is_null()) {
-                DROVER_TRY(record.config, cni::Config::parse(json.at("config").dump()));
+                DROVER_TRY(record.config, cni::Config::parse(dump_json_or_throw(json.at("config"))));
             }
             record.attachment.container_id = json.at("container_id").get<std::string>();
             record.attachment.netns = record.netns;
@@ -249,7 +250,7 @@ Result<AllocNetworks::Record> AllocNetworks::read(const std::string& alloc_id) c
 }
 
 Status AllocNetworks::write(const std::string& alloc_id, const Record& record) const {
-    return write_file_durable(record_path(alloc_id), record.to_json().dump());
+    return write_file_durable(record_path(alloc_id), dump_json_or_throw(record.to_json()));
 }
 
 bool AllocNetworks::known(const std::string& alloc_id) const {

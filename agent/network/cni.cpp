@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
 
@@ -13,11 +14,6 @@ namespace {
 
 constexpr uint64_t kConfigBytesMax = 1 << 20;
 constexpr const char* kNewestVersion = "1.1.0";  // that drover speaks
-
-std::string text_at(const Json& object, const char* key) {
-    auto it = object.find(key);
-    return it != object.end() && it->is_string() ? it->get<std::string>() : std::string();
-}
 
 std::vector<std::string> texts_at(const Json& object, const char* key) {
     std::vector<std::string> out;
@@ -72,7 +68,7 @@ Json Config::to_json() const {
 }
 
 Result<Config> Config::parse(std::string_view text) {
-    auto json = Json::parse(text, nullptr, false);
+    auto json = try_parse_json(text);
     if (!json.is_object()) return make_error(Code::InvalidArgument, "a CNI configuration is a JSON object");
     Config config;
     config.version = text_at(json, "cniVersion");
@@ -144,13 +140,13 @@ Result<Json> Runner::call(const char* command, const Config& config, const Json&
         "CNI_IFNAME=" + attachment.interface,
         "CNI_ARGS=" + environment_args(attachment.args),
         "CNI_PATH=" + join(path_, ":")};
-    const auto text = input.dump();
+    const auto text = dump_json_or_throw(input);
     const auto done = run_command({binary}, {.timeout_ns = call_ns_,
                                              .input = text,
                                              .environment = &environment,
                                              .inherited_fd = attachment.lock_fd});
     if (!done) return Error(done.error()).context(fmt::format("plugin {:?}", type));
-    auto output = Json::parse(done->output, nullptr, false);
+    auto output = try_parse_json(done->output);
     if (done->exit_code == 0) {
         if (done->output.empty()) return Json();
         if (output.is_discarded())

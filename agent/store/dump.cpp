@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/store/dump.h"
 
-#include <nlohmann/json.hpp>
-
 #include "agent/store/store.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "model/json/json.h"
 #include "proto/client/state.pb.h"
 
@@ -19,7 +18,7 @@ Result<std::string> dump_client_state(const std::string& directory) {
                           directory);
     DROVER_TRY(const auto contents, Store::read(path));
     const auto encode = [](const google::protobuf::Message& message) {
-        return json::parse(model::json::encode(message), nullptr, false);
+        return try_parse_json(model::json::encode(message));
     };
     auto allocations = json::object();
     for (const auto& [id, stored] : contents.allocs) {
@@ -35,7 +34,7 @@ Result<std::string> dump_client_state(const std::string& directory) {
                            {"DeployStatus", encode(stored.alloc->deployment_status())},
                            {"Tasks", std::move(tasks)}};
     }
-    return json{{"Allocations", std::move(allocations)}}.dump(2, ' ', false, json::error_handler_t::replace);
+    return dump_json(json{{"Allocations", std::move(allocations)}}, {.indent = 2});
 }
 
 }  // namespace drover::agent

@@ -5,13 +5,12 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include <nlohmann/json.hpp>
-
 #include "api/routes/agent_diagnostics.h"
 #include "api/routes/proxy.h"
 #include "api/server/context.h"
 #include "base/files.h"
 #include "base/interfaces.h"
+#include "base/json.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::api {
@@ -79,7 +78,7 @@ void describe_own_host(const ExchangePtr& exchange) {
         if (!exchange->request.param_or("server_id", "").empty())
             id = config()->name() + "." + config()->region();
         if (!id.empty()) host = {{"AgentID", id}, {"HostData", host}};
-        exchange->reply_json(host.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+        exchange->reply_json(dump_json(host));
     });
 }
 

@@ -3,8 +3,7 @@
 
 #include <set>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "base/strings.h"
 
 namespace drover::cli {
@@ -95,7 +94,7 @@ std::string redacted_text_line(const std::string& line) {
 }  // namespace
 
 Result<std::string> redacted_response(std::string_view json, ErrorTexts errors) {
-    auto document = Document::parse(json, nullptr, false);
+    auto document = try_parse_json(json);
     if (document.is_discarded()) return Error(Code::DataLoss, "the response is not valid JSON");
     // Keep the agent's statistics, which are numbers encoded as strings.
     const auto stats = document.is_object() ? document.value("stats", Document()) : Document();
@@ -103,20 +102,20 @@ Result<std::string> redacted_response(std::string_view json, ErrorTexts errors) 
     // treat the whole document as the value of "Name", a field on the allowlist.
     redact_field("Name", document, errors);
     if (!stats.is_null()) document["stats"] = stats;
-    return document.dump(2, ' ', false, Document::error_handler_t::replace) + "\n";
+    return dump_json(document, {.indent = 2}) + "\n";
 }
 
 std::string redacted_log(std::string_view json_lines, ErrorTexts errors) {
     std::string out;
     for (const auto& text : split(json_lines, '\n')) {
-        auto line = Document::parse(text, nullptr, false);
+        auto line = try_parse_json(text);
         if (!line.is_object()) continue;
         // Redact the messages from the driver manager, because they contain raw plugin output.
         if (errors == ErrorTexts::Redacted &&
-            line.value("@module", Document()).dump().starts_with("\"client.driver_mgr."))
+            dump_json_or_throw(line.value("@module", Document())).starts_with("\"client.driver_mgr."))
             line["@message"] = kRedacted;
         redact_field("", line, errors);
-        out += line.dump(-1, ' ', false, Document::error_handler_t::replace) + "\n";
+        out += dump_json(line) + "\n";
     }
     return out;
 }

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/operator/debug_sources.h"
 
-#include <nlohmann/json.hpp>
-
 #include "agent/integrations/consul/options.h"
 #include "agent/integrations/vault/options.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "cli/alloc/frames.h"
 #include "cli/setup/provision.h"
@@ -45,7 +44,7 @@ Result<std::string> query_consul(const Invocation& in, const std::string& addres
     if (in.given("consul-ca-path")) options.http.tls.ca_dir = in.text("consul-ca-path");
     const AdminApi consul(std::move(options), "Check -consul-http-addr and -consul-token.");
     DROVER_TRY(const auto response, consul.call("GET", path));
-    return response.dump();
+    return dump_json_or_throw(response);
 }
 
 Result<std::string> query_vault_health(const Invocation& in, const std::string& address) {
@@ -57,7 +56,7 @@ Result<std::string> query_vault_health(const Invocation& in, const std::string& 
     DROVER_TRY(
         const auto response,
         vault.call("GET", "sys/health?standbyok=true&perfstandbyok=true&sealedcode=200&uninitcode=200"));
-    return response.dump();
+    return dump_json_or_throw(response);
 }
 
 }  // namespace
@@ -95,7 +94,7 @@ Recording record_events(api::ClientOptions options, const std::vector<std::strin
         });
         const bool full = events.text.size() + received.size() >= kRecordingBytesMax;
         for (const auto& line : split(received, '\n')) {
-            const auto batch = nlohmann::json::parse(line, nullptr, false);
+            const auto batch = try_parse_json(line);
             if (!batch.contains("Index") || !batch["Index"].is_number_unsigned()) continue;
             index = batch["Index"].get<uint64_t>() + 1;
             events.text += line + "\n";

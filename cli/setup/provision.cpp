@@ -2,6 +2,7 @@
 #include "cli/setup/provision.h"
 
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
@@ -39,7 +40,7 @@ Result<nlohmann::json> AdminApi::call(const std::string& method, const std::stri
                                       const nlohmann::json& body) const {
     http::Request request{.method = method, .url = options_.url + "/v1/" + path, .headers = options_.headers};
     if (!options_.token.empty()) request.headers.emplace_back(options_.token_header, options_.token);
-    if (!body.is_null()) request.body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+    if (!body.is_null()) request.body = dump_json(body);
     auto response = client_.call(request, kAdminTimeoutNs);
     auto origin = options_.url;
     for (int redirects = 0; response && agent::is_standby_redirect(*response); ++redirects) {
@@ -58,7 +59,7 @@ Result<nlohmann::json> AdminApi::call(const std::string& method, const std::stri
                           response->status, trim(message).substr(0, kAdminErrorBytesMax),
                           code == Code::PermissionDenied ? "\n" + hint_ : "");
     }
-    auto json = nlohmann::json::parse(response->body.empty() ? "null" : response->body, nullptr, false);
+    auto json = try_parse_json(response->body.empty() ? "null" : response->body);
     if (json.is_discarded())
         return make_error(Code::FailedPrecondition, "the response of {} is not JSON\n{}", describe(), hint_);
     return json;

@@ -2,6 +2,7 @@
 // The command `setup vault`.
 #include "agent/integrations/vault/options.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
@@ -106,7 +107,7 @@ int check_vault_migration(Invocation& in) {
     const auto reply = client->get("/v1/operator/upgrade-check/vault-workload-identity");
     if (!reply) return fail(in, "Error checking the cluster: {}", reply.error().message());
     if (wants_data(in)) return print_data(in, reply->body);
-    const auto result = json::parse(reply->body, nullptr, false);
+    const auto result = try_parse_json(reply->body);
     for (const auto& [key, label] : {std::pair{"JobsWithoutVaultIdentity", "Jobs without a Vault identity"},
                                      std::pair{"OutdatedNodes", "Nodes without workload identities"},
                                      std::pair{"VaultTokens", "Vault tokens issued by the servers"}})

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/tools/replay_report.h"
 
-#include <nlohmann/json.hpp>
-
 #include "base/clock.h"
+#include "base/json.h"
 #include "cli/output/format.h"
 #include "cli/tools/svg_chart.h"
 
@@ -83,7 +82,7 @@ ReplayReport replay_report(const replay::Setup& setup, const replay::FillResult&
                               {"Tasks Placed", fmt::format("{} of {}", result.placed, result.steps.size())},
                               {"GPUs Requested", fmt::format("{:.1f}%", last.requested_percent)},
                               {"GPUs Allocated", fmt::format("{:.1f}%", last.allocated_percent)}};
-    return {key_values(totals), data.dump(4), charts_svg({fill_chart(result)})};
+    return {key_values(totals), dump_json_or_throw(data, {.indent = 4}), charts_svg({fill_chart(result)})};
 }
 
 ReplayReport replay_report(const replay::Setup& setup, const replay::HistoryResult& result) {
@@ -106,7 +105,7 @@ ReplayReport replay_report(const replay::Setup& setup, const replay::HistoryResu
                               {"Never Started", std::to_string(result.never_started)},
                               {"Timed Out", std::to_string(result.timed_out)},
                               {"Simulated Hours", fmt::format("{:.1f}", hours)}};
-    return {key_values(totals) + "\n\n" + table(rows), data.dump(4),
+    return {key_values(totals) + "\n\n" + table(rows), dump_json_or_throw(data, {.indent = 4}),
             charts_svg(history_charts(result, setup.gpus()))};
 }
 

@@ -4,12 +4,12 @@
 #include <sys/socket.h>
 
 #include <future>
-#include <nlohmann/json.hpp>
 #include <set>
 
 #include "agent/link/remote_cluster.h"
 #include "base/fd.h"
 #include "base/host_port.h"
+#include "base/json.h"
 #include "daemon/doctor/checks.h"
 #include "daemon/join/plan.h"
 #include "http/client.h"
@@ -98,7 +98,7 @@ ServerResult probe_gossip(const std::string& address) {
 
 // Extracts the messages from a response of /v1/agent/health.
 std::string health_messages(const http::Response& response) {
-    const auto health = nlohmann::json::parse(response.body, nullptr, false);
+    const auto health = try_parse_json(response.body);
     std::vector<std::string> messages;
     for (const char* role : {"server", "client"})
         if (health.contains(role) && health[role].contains("message") && health[role]["message"].is_string())

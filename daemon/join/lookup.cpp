@@ -4,11 +4,10 @@
 #include <csignal>
 #include <filesystem>
 
-#include <nlohmann/json.hpp>
-
 #include "agent/integrations/consul/client.h"
 #include "base/clock.h"
 #include "base/host_port.h"
+#include "base/json.h"
 #include "base/search_path.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
@@ -57,7 +56,7 @@ Result<nlohmann::json> get_consul_list(const agent::ConsulClient& consul, const 
                 });
     io.run();
     if (!response) return std::move(response).error();
-    auto list = nlohmann::json::parse(response->body, nullptr, false);
+    auto list = try_parse_json(response->body);
     if (!list.is_array())
         return make_error(Code::Unavailable, "{}{} returned status {} and no JSON list; check consul.address",
                           consul.address(), path, response->status);

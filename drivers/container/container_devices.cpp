@@ -3,10 +3,9 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <nlohmann/json.hpp>
 
+#include "base/json.h"
 #include "base/strings.h"
-#include "drivers/common/json_read.h"
 #include "drivers/common/limits.h"
 
 namespace drover::drivers {

@@ -6,12 +6,10 @@
 #include <algorithm>
 #include <cctype>
 
-#include <nlohmann/json.hpp>
-
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "drivers/common/command_path.h"
-#include "drivers/common/json_read.h"
 #include "drivers/container/container_spec.h"
 
 namespace drover::drivers {
@@ -235,9 +233,9 @@ std::vector<std::string> named_volumes(const json& host) {
     auto add = [&](const std::string& name) {
         if (is_volume_name(name)) out.push_back(name);
     };
-    if (const json* binds = find(host, "Binds"); binds && binds->is_array())
+    if (const json* binds = member_at(host, "Binds"); binds && binds->is_array())
         for (const json& bind : *binds) add(split(bind.get<std::string>(), ':')[0]);
-    if (const json* mounts = find(host, "Mounts"); mounts && mounts->is_array())
+    if (const json* mounts = member_at(host, "Mounts"); mounts && mounts->is_array())
         for (const json& mount : *mounts)
             if (text_at(mount, "Type") == "volume") add(text_at(mount, "Source"));
     return out;

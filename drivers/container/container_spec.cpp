@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/container/container_spec.h"
 
-#include <nlohmann/json.hpp>
-
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
@@ -122,9 +121,9 @@ Status add_privileges(const DockerTaskConfig& config, const DockerPluginConfig& 
         }
         auto profile = read_seccomp_file(value);
         if (!profile) return std::move(profile).error().context("security_opt");
-        json parsed = json::parse(*profile, nullptr, false);
+        json parsed = try_parse_json(*profile);
         if (!parsed.is_object()) return invalid(fmt::format("security_opt: {}: is no JSON object", value));
-        options.push_back(std::string(kSeccomp) + parsed.dump());
+        options.push_back(std::string(kSeccomp) + dump_json_or_throw(parsed));
     }
     if (!options.empty()) host["SecurityOpt"] = options;
     return {};

@@ -3,10 +3,8 @@
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
-#include <nlohmann/json.hpp>
-
 #include "base/files.h"
-#include "drivers/common/json_read.h"
+#include "base/json.h"
 #include "drivers/container/container_spec.h"
 #include "drivers/docker/docker_task.h"
 #include "drivers/docker/engine.h"

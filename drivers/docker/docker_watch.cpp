@@ -2,8 +2,8 @@
 #include "drivers/docker/docker_watch.h"
 
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/log.h"
-#include "drivers/common/json_read.h"
 #include "drivers/container/container_spec.h"
 
 namespace drover::drivers {
@@ -74,8 +74,8 @@ void DockerWatch::read_events(http::Exchange& stream) {
         if (!bytes || bytes->empty()) return;
         pending += *bytes;
         for (size_t end; (end = pending.find('\n')) != std::string::npos; pending.erase(0, end + 1)) {
-            auto event = nlohmann::json::parse(pending.substr(0, end), nullptr, false);
-            const nlohmann::json* labels = find(event, "Actor", "Attributes");
+            auto event = try_parse_json(pending.substr(0, end));
+            const nlohmann::json* labels = member_at(event, "Actor", "Attributes");
             if (!labels) continue;
             const std::string task_id = text_at(*labels, kTaskLabel);
             hooks_.event(task_id.empty() ? text_at(event["Actor"], "ID") : task_id, text_at(event, "Action"));

@@ -3,11 +3,9 @@
 
 #include <sys/socket.h>
 
-#include <nlohmann/json.hpp>
-
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/strings.h"
-#include "drivers/common/json_read.h"
 #include "http/connection.h"
 #include "http/url.h"
 
@@ -45,21 +43,21 @@ Code code_of(int status) {
 }
 
 Error error_of(int status, const std::string& body) {
-    json answer = json::parse(body, nullptr, false);
+    json answer = try_parse_json(body);
     std::string message = text_at(answer, "message");
     if (message.empty()) message = fmt::format("docker daemon: HTTP status {}", status);
     return Error(code_of(status), message);
 }
 
 Result<json> parse(const std::string& text) {
-    json value = json::parse(text, nullptr, false);
+    json value = try_parse_json(text);
     if (value.is_discarded()) return make_error(Code::Internal, "docker daemon: the answer is no JSON");
     return value;
 }
 
 std::vector<std::string> volumes_of(const json& container) {
     std::vector<std::string> out;
-    if (const json* mounts = find(container, "Mounts"); mounts && mounts->is_array())
+    if (const json* mounts = member_at(container, "Mounts"); mounts && mounts->is_array())
         for (const json& mount : *mounts)
             if (text_at(mount, "Type") == "volume") out.push_back(text_at(mount, "Name"));
     return out;
@@ -147,16 +145,16 @@ Result<DaemonInfo> Engine::info() {
     info.os_type = text_at(answer, "OSType");
     info.default_runtime = text_at(answer, "DefaultRuntime");
     info.cpus = int_at(answer, "NCPU");
-    if (const json* dirs = find(answer, "CDISpecDirs")) info.supports_cdi = !dirs->empty();
-    if (const json* runtimes = find(answer, "Runtimes"); runtimes && runtimes->is_object())
+    if (const json* dirs = member_at(answer, "CDISpecDirs")) info.supports_cdi = !dirs->empty();
+    if (const json* runtimes = member_at(answer, "Runtimes"); runtimes && runtimes->is_object())
         for (const auto& [name, unused] : runtimes->items()) info.runtimes.push_back(name);
-    if (const json* options = find(answer, "SecurityOptions"))
+    if (const json* options = member_at(answer, "SecurityOptions"))
         for (const json& option : *options)
             info.maps_users |= option == "name=userns" || option == "name=rootless";
     // Not every daemon has the default bridge.
     if (auto bridge = call({.url = "/networks/bridge"}, kCallNs)) {
-        json network = json::parse(*bridge, nullptr, false);
-        if (const json* config = find(network, "IPAM", "Config");
+        json network = try_parse_json(*bridge);
+        if (const json* config = member_at(network, "IPAM", "Config");
             config && config->is_array() && !config->empty())
             info.bridge_ip = text_at((*config)[0], "Gateway");
     }
@@ -189,7 +187,7 @@ Result<bool> Engine::has_tag(const std::string& image_id) {
     DROVER_TRY(std::string body,
                call({.url = "/images/" + http::escape_segment(image_id) + "/json"}, kCallNs));
     DROVER_TRY(json answer, parse(body));
-    const json* tags = find(answer, "RepoTags");
+    const json* tags = member_at(answer, "RepoTags");
     return tags && tags->is_array() && !tags->empty();
 }
 
@@ -204,13 +202,13 @@ Status Engine::read_progress(http::Exchange& exchange, int64_t deadline, int64_t
         if (piece->empty()) return {};
         pending += *piece;
         for (size_t end; (end = pending.find('\n')) != std::string::npos; pending.erase(0, end + 1)) {
-            json message = json::parse(pending.substr(0, end), nullptr, false);
+            json message = try_parse_json(pending.substr(0, end));
             if (std::string error = text_at(message, "error"); !error.empty())
                 return Error(Code::Internal, error);
             if (!progress || !message.is_object()) continue;
             Progress step{
                 .id = text_at(message, "id"), .status = text_at(message, "status"), .current = 0, .total = 0};
-            if (const json* detail = find(message, "progressDetail")) {
+            if (const json* detail = member_at(message, "progressDetail")) {
                 step.current = int_at(*detail, "current");
                 step.total = int_at(*detail, "total");
             }
@@ -269,7 +267,7 @@ Result<std::string> Engine::create(const std::string& name, const json& body) {
     const json wanted = body_for_api(body, version);
     DROVER_TRY(std::string text, call({.method = "POST",
                                        .url = "/containers/create?name=" + http::escape_segment(name),
-                                       .body = wanted.dump(-1, ' ', false, json::error_handler_t::replace)},
+                                       .body = dump_json(wanted)},
                                       kSlowCallNs));
     DROVER_TRY(json answer, parse(text));
     return text_at(answer, "Id");
@@ -289,7 +287,7 @@ Result<ContainerInfo> Engine::inspect(const std::string& id_or_name) {
     info.name = text_at(answer, "Name");
     if (starts_with(info.name, "/")) info.name.erase(0, 1);
     info.image_id = text_at(answer, "Image");
-    if (const json* state = find(answer, "State")) {
+    if (const json* state = member_at(answer, "State")) {
         info.status = text_at(*state, "Status");
         info.error = text_at(*state, "Error");
         info.pid = int_at(*state, "Pid");
@@ -300,7 +298,7 @@ Result<ContainerInfo> Engine::inspect(const std::string& id_or_name) {
         info.started_ns = std::max<int64_t>(0, parse_rfc3339(text_at(*state, "StartedAt")).value_or(0));
         info.finished_ns = std::max<int64_t>(0, parse_rfc3339(text_at(*state, "FinishedAt")).value_or(0));
     }
-    if (const json* config = find(answer, "Config")) {
+    if (const json* config = member_at(answer, "Config")) {
         info.labels = map_at(*config, "Labels");
         info.tty = bool_at(*config, "Tty");
         info.stop_signal = text_at(*config, "StopSignal");
@@ -308,7 +306,7 @@ Result<ContainerInfo> Engine::inspect(const std::string& id_or_name) {
     info.volumes = volumes_of(answer);
     info.cpus = text_at(answer, "HostConfig", "CpusetCpus");
     info.sandbox_key = text_at(answer, "NetworkSettings", "SandboxKey");
-    if (const json* networks = find(answer, "NetworkSettings", "Networks");
+    if (const json* networks = member_at(answer, "NetworkSettings", "Networks");
         networks && networks->is_object()) {
         for (const auto& [name, network] : networks->items()) {
             const std::string ip = text_at(network, "IPAddress"),
@@ -345,9 +343,9 @@ Status Engine::remove(const std::string& id) {
 
 Result<std::vector<ContainerSummary>> Engine::list(const std::vector<std::string>& labels) {
     json filters{{"label", labels}};
-    DROVER_TRY(
-        std::string body,
-        call({.url = "/containers/json?all=1&filters=" + http::escape_segment(filters.dump())}, kCallNs));
+    DROVER_TRY(std::string body, call({.url = "/containers/json?all=1&filters=" +
+                                              http::escape_segment(dump_json_or_throw(filters))},
+                                      kCallNs));
     DROVER_TRY(json answer, parse(body));
     std::vector<ContainerSummary> out;
     for (const json& entry : answer) {
@@ -384,8 +382,10 @@ Result<std::string> Engine::create_exec(const std::string& id, const std::vector
               {"AttachStderr", true},
               {"Tty", tty},
               {"Cmd", command}};
-    DROVER_TRY(std::string text,
-               call({.method = "POST", .url = "/containers/" + id + "/exec", .body = body.dump()}, kCallNs));
+    DROVER_TRY(
+        std::string text,
+        call({.method = "POST", .url = "/containers/" + id + "/exec", .body = dump_json_or_throw(body)},
+             kCallNs));
     DROVER_TRY(json answer, parse(text));
     return text_at(answer, "Id");
 }
@@ -395,7 +395,7 @@ Result<std::unique_ptr<http::Exchange>> Engine::start_exec(const std::string& ex
     json body{{"Detach", false}, {"Tty", tty}};
     return begin({.method = "POST",
                   .url = "/exec/" + exec_id + "/start",
-                  .body = body.dump(),
+                  .body = dump_json_or_throw(body),
                   .upgrade = "tcp",
                   .canceller = canceller},
                  mono_now() + kSlowCallNs);
@@ -411,7 +411,7 @@ Status Engine::resize_exec(const std::string& exec_id, int rows, int columns) {
 Result<ExecInfo> Engine::inspect_exec(const std::string& exec_id) {
     DROVER_TRY(std::string text, call({.url = "/exec/" + exec_id + "/json"}, kCallNs));
     DROVER_TRY(json answer, parse(text));
-    const json* code = find(answer, "ExitCode");  // null until the end
+    const json* code = member_at(answer, "ExitCode");  // null until the end
     return ExecInfo{.ended = !bool_at(answer, "Running") && code && code->is_number(),
                     .exit_code = static_cast<int32_t>(int_at(answer, "ExitCode")),
                     .pid = int_at(answer, "Pid")};
@@ -422,10 +422,10 @@ Result<ExecInfo> Engine::inspect_exec(const std::string& exec_id) {
 Result<std::unique_ptr<http::Exchange>> Engine::events(const std::string& label, int64_t since,
                                                        http::Canceller* canceller) {
     json filters{{"type", {"container"}}, {"label", {label}}, {"event", {"die", "oom", "destroy"}}};
-    return begin(
-        {.url = fmt::format("/events?since={}&filters={}", since, http::escape_segment(filters.dump())),
-         .canceller = canceller},
-        mono_now() + kCallNs);
+    return begin({.url = fmt::format("/events?since={}&filters={}", since,
+                                     http::escape_segment(dump_json_or_throw(filters))),
+                  .canceller = canceller},
+                 mono_now() + kCallNs);
 }
 
 Result<std::unique_ptr<http::Exchange>> Engine::logs(const std::string& id, int64_t since_ns,

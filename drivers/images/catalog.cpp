@@ -7,8 +7,8 @@
 #include <sys/statvfs.h>
 
 #include "base/files.h"
+#include "base/json.h"
 #include "base/uuid.h"
-#include "drivers/common/json_read.h"
 
 namespace drover::drivers::images {
 
@@ -29,7 +29,7 @@ Result<UniqueFd> Catalog::lock(int mode) const {
 
 Result<Record> Catalog::read_record(const std::string& key) const {
     DROVER_TRY(const std::string text, read_file(record_path(key)));
-    const auto file = nlohmann::json::parse(text, nullptr, false);
+    const auto file = try_parse_json(text);
     Record record{.repository = text_at(file, "repository"),
                   .identity = text_at(file, "identity"),
                   .configuration = text_at(file, "configuration"),
@@ -42,7 +42,7 @@ Result<Record> Catalog::read_record(const std::string& key) const {
 }
 
 Status Catalog::write_record(const std::string& key, const Record& record) const {
-    return write_file_durable(record_path(key), json_text({{"repository", record.repository},
+    return write_file_durable(record_path(key), dump_json({{"repository", record.repository},
                                                            {"identity", record.identity},
                                                            {"configuration", record.configuration},
                                                            {"blobs", record.blobs}}));
@@ -50,7 +50,7 @@ Status Catalog::write_record(const std::string& key, const Record& record) const
 
 Result<Hold> Catalog::read_hold(const std::string& name) const {
     DROVER_TRY(const std::string text, read_file(hold_path(name)));
-    const auto file = nlohmann::json::parse(text, nullptr, false);
+    const auto file = try_parse_json(text);
     if (!file.is_object()) return make_error(Code::DataLoss, "{} is damaged", hold_path(name));
     return Hold{text_at(file, "dir"), text_at(file, "key"), strings_at(file, "chain_ids")};
 }
@@ -59,7 +59,7 @@ Result<Hold> Catalog::read_hold(const std::string& name) const {
 Status Catalog::write_hold(const std::string& name, const Hold& hold) const {
     const std::string temporary = hold_path(new_uuid());
     DROVER_CHECK(write_file(
-        temporary, json_text({{"dir", hold.dir}, {"key", hold.key}, {"chain_ids", hold.chain_ids}})));
+        temporary, dump_json({{"dir", hold.dir}, {"key", hold.key}, {"chain_ids", hold.chain_ids}})));
     if (::rename(temporary.c_str(), hold_path(name).c_str()) != 0)
         return Error::from_errno("rename " + temporary);
     return {};

@@ -3,8 +3,8 @@
 
 #include "base/escape.h"
 #include "base/hex.h"
+#include "base/json.h"
 #include "crypto/digest.h"
-#include "drivers/common/json_read.h"
 #include "drivers/images/limits.h"
 
 namespace drover::drivers::images {
@@ -22,7 +22,7 @@ std::string excerpt(std::string_view text) {
 
 std::vector<std::string> keys_at(const nlohmann::json& in, const char* key) {
     std::vector<std::string> keys;
-    if (const auto* object = find(in, key); object && object->is_object())
+    if (const auto* object = member_at(in, key); object && object->is_object())
         for (const auto& item : object->items()) keys.push_back(item.key());
     return keys;
 }
@@ -48,15 +48,15 @@ Result<std::string> parse_digest(std::string_view text) {
 }
 
 Result<Manifest> parse_manifest(std::string_view text) {
-    const auto document = nlohmann::json::parse(text, nullptr, false);
-    const auto* version = find(document, "schemaVersion");
+    const auto document = try_parse_json(text);
+    const auto* version = member_at(document, "schemaVersion");
     if (!version || *version != 2)
         return make_error(Code::InvalidArgument,
                           "manifest: expected schema version 2; push the image again with a current tool");
     Manifest manifest;
     DROVER_TRY(manifest.config,
                parse_digest(text_at(document, "config", "digest")).context("manifest: config"));
-    const auto* layers = find(document, "layers");
+    const auto* layers = member_at(document, "layers");
     if (!layers || !layers->is_array()) return manifest;
     DROVER_CHECK(check_layer_count(layers->size()));
     for (const auto& layer : *layers) {
@@ -67,7 +67,7 @@ Result<Manifest> parse_manifest(std::string_view text) {
 }
 
 Result<Configuration> parse_configuration(std::string_view text) {
-    const auto document = nlohmann::json::parse(text, nullptr, false);
+    const auto document = try_parse_json(text);
     if (text_at(document, "rootfs", "type") != "layers")
         return make_error(Code::InvalidArgument, "not a container image: its configuration lists no layers");
     const std::string os = text_at(document, "os"), architecture = text_at(document, "architecture");
@@ -87,7 +87,7 @@ Result<Configuration> parse_configuration(std::string_view text) {
         out.chain_ids.push_back(chain);
         out.diff_ids.push_back(std::move(diff_id));
     }
-    if (const auto* config = find(document, "config"))
+    if (const auto* config = member_at(document, "config"))
         out.container = {.user = text_at(*config, "User"),
                          .working_dir = text_at(*config, "WorkingDir"),
                          .stop_signal = text_at(*config, "StopSignal"),

@@ -3,11 +3,11 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/search_path.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "drivers/common/command_path.h"
-#include "drivers/common/json_read.h"
 
 namespace drover::drivers {
 namespace {
@@ -39,7 +39,7 @@ Result<Credentials> from_helper(const std::string& helper, const std::string& re
         if (answer.both().find("credentials not found") != std::string::npos) return Credentials();
         return make_error(Code::Unauthenticated, "auth helper {}: exit code {}", program, answer.exit_code);
     }
-    json value = json::parse(answer.output, nullptr, false);
+    json value = try_parse_json(answer.output);
     Credentials out;
     out.username = text_at(value, "Username");
     out.password = text_at(value, "Secret");
@@ -78,14 +78,14 @@ Result<Credentials> from_entry(const json& entry, const std::string& registry, c
 Result<Credentials> from_config(const std::string& path, const std::string& registry) {
     auto text = read_file(path, 1 << 20);
     if (!text) return std::move(text).error().context("auth config");
-    json config = json::parse(*text, nullptr, false);
+    json config = try_parse_json(*text);
     if (!config.is_object())
         return make_error(Code::InvalidArgument, "auth config {}: is no JSON object", path);
     for (const std::string& key : keys_of(registry))
         if (std::string helper = text_at(config, "credHelpers", key.c_str()); !helper.empty())
             return from_helper(helper, registry);
     for (const std::string& key : keys_of(registry))
-        if (const json* entry = find(config, "auths", key.c_str());
+        if (const json* entry = member_at(config, "auths", key.c_str());
             entry && entry->is_object() && !entry->empty())
             return from_entry(*entry, registry, path);
     if (std::string store = text_at(config, "credsStore"); !store.empty())
@@ -123,7 +123,7 @@ std::string auth_header(const Credentials& credentials) {
         value["password"] = credentials.password;
         if (!credentials.email.empty()) value["email"] = credentials.email;
     }
-    std::string text = base64_encode(json_text(value));
+    std::string text = base64_encode(dump_json(value));
     return replace_all(replace_all(text, "+", "-"), "/", "_");  // the URL's alphabet
 }
 
@@ -131,9 +131,9 @@ std::string auth_file(const ImageRef& image, const Credentials& credentials,
                       const DockerPluginConfig& plugin) {
     json file;
     if (plugin.auth && !plugin.auth->config.empty()) {
-        const json config = json::parse(read_file(plugin.auth->config, 1 << 20).value_or(""), nullptr, false);
+        const json config = try_parse_json(read_file(plugin.auth->config, 1 << 20).value_or(""));
         for (const char* section : {"auths", "credHelpers"}) {
-            const json* entries = find(config, section);
+            const json* entries = member_at(config, section);
             if (!entries || !entries->is_object()) continue;
             file[section] = *entries;
             for (const std::string& key : keys_of(image.registry)) file[section].erase(key);
@@ -143,7 +143,7 @@ std::string auth_file(const ImageRef& image, const Credentials& credentials,
         file["auths"][image.repository] = {
             {"auth", base64_encode(credentials.username + ":" + credentials.password)},
             {"identitytoken", credentials.identity_token}};
-    return file.is_null() ? "" : json_text(file);
+    return file.is_null() ? "" : dump_json(file);
 }
 
 }  // namespace drover::drivers

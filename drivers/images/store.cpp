@@ -6,9 +6,9 @@
 #include <thread>
 
 #include "base/files.h"
+#include "base/json.h"
 #include "base/log.h"
 #include "base/uuid.h"
-#include "drivers/common/json_read.h"
 #include "drivers/images/collector.h"
 #include "drivers/images/image_ref.h"
 #include "drivers/images/pull.h"
@@ -124,8 +124,8 @@ class Acquisition {
         for (bool announced = false;;) {
             DROVER_TRY(const auto state, lock.try_lock());
             if (state == WorkLock::State::Owned) return lead_pull(lock);
-            const auto note = nlohmann::json::parse(lock.note(), nullptr, false);
-            if (find(note, "error"))
+            const auto note = try_parse_json(lock.note());
+            if (member_at(note, "error"))
                 return Error(static_cast<Code>(int_at(note, "code")), text_at(note, "error"),
                              Retry{bool_at(note, "retry")});
             if (bool_at(note, "done"))
@@ -142,7 +142,7 @@ class Acquisition {
         if (!loads()) report("Downloading image");
         Pull pull = pull_;
         pull.tick = [&](const std::string& progress) {
-            lock.set_note(json_text({{"progress", progress}}));
+            lock.set_note(dump_json({{"progress", progress}}));
             return tick(progress);
         };
         const auto digest = pull_image(catalog_, pull);
@@ -153,13 +153,13 @@ class Acquisition {
         if (!resumable)
             static_cast<void>(remove_tree(catalog_.pull_path(pull.key)));  // or the collector will
         if (image) {
-            lock.set_note(json_text({{"done", true}}));
+            lock.set_note(dump_json({{"done", true}}));
             const auto took = format_duration((mono_now() - begun_) / kMillisecond * kMillisecond);
             request_.report(fmt::format("Image {} {} in {}", shown_, loads() ? "loaded" : "pulled", took),
                             {{"image", shown_}, {"id", image->id}, {"digest", "sha256:" + *digest}});
         } else if (code != Code::Cancelled && code != Code::DeadlineExceeded && !is_disk_full(image)) {
             // Waiting tasks would fail in the same way.
-            lock.set_note(json_text({{"error", image.error().message()},
+            lock.set_note(dump_json({{"error", image.error().message()},
                                      {"code", static_cast<int>(code)},
                                      {"retry", transient}}));
         }

@@ -9,10 +9,10 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <nlohmann/json.hpp>
 
 #include "base/directory.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 
 namespace drover::drivers::oci {
@@ -138,7 +138,7 @@ json linux_part(const Bundle& bundle) {
     for (const std::string& path : bundle.masked_paths) out["maskedPaths"].push_back(path);
     for (const std::string& path : bundle.readonly_paths) out["readonlyPaths"].push_back(path);
     if (!bundle.cgroup.empty()) out["cgroupsPath"] = "/" + bundle.cgroup;
-    if (!bundle.seccomp.empty()) out["seccomp"] = json::parse(bundle.seccomp, nullptr, false);
+    if (!bundle.seccomp.empty()) out["seccomp"] = try_parse_json(bundle.seccomp);
     if (bundle.id_map) {
         const json map = json::array(
             {{{"containerID", 0}, {"hostID", bundle.id_map->first}, {"size", bundle.id_map->count}}});
@@ -202,7 +202,7 @@ std::string config_json(const Bundle& bundle) {
         config["hooks"][hook.stage].push_back(std::move(entry));
     }
     // Arguments and environment may hold any bytes; JSON may not.
-    return config.dump(2, ' ', false, json::error_handler_t::replace) + "\n";
+    return dump_json(config, {.indent = 2}) + "\n";
 }
 
 const std::map<std::string, std::string>& default_host_paths() {

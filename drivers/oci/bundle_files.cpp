@@ -5,9 +5,9 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 
 namespace drover::drivers::oci {
@@ -58,7 +58,7 @@ std::string last_error(const std::string& path) {
     if (!text) return "";
     std::string found;
     for (const std::string& line : split(*text, '\n')) {
-        auto entry = nlohmann::json::parse(line, nullptr, false);
+        auto entry = try_parse_json(line);
         if (!entry.is_object() || !entry.contains("msg") || !entry["msg"].is_string()) continue;
         if (entry.value("level", "") == "error" || entry.value("level", "") == "fatal") found = entry["msg"];
     }

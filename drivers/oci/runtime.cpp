@@ -3,9 +3,8 @@
 
 #include <unistd.h>
 
-#include <nlohmann/json.hpp>
-
 #include "base/files.h"
+#include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
@@ -86,7 +85,7 @@ Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::str
     if (request.command.empty()) return make_error(Code::InvalidArgument, "command: must not be empty");
     // trusted path: driver state
     DROVER_TRY(const std::string config, read_file(join_path(dir, "config.json"), 8 << 20));
-    const auto bundle = nlohmann::json::parse(config, nullptr, false);
+    const auto bundle = try_parse_json(config);
     if (!bundle.is_object() || !bundle.contains("process") || !bundle["process"].is_object())
         return make_error(Code::DataLoss, "{}/config.json: has no process", dir);
     const nlohmann::json& process = bundle["process"];

@@ -6,9 +6,9 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <nlohmann/json.hpp>
 
 #include "base/files.h"
+#include "base/json.h"
 
 namespace drover::drivers::oci {
 namespace {
@@ -95,18 +95,19 @@ std::string default_seccomp_profile(const std::vector<std::string>& capabilities
     for (uint32_t family : {AF_VSOCK, AF_ALG})
         rules.push_back(rule_for_arguments(
             "socket", json::array({argument(0, 0xffffffff, family), argument(1, 0xfff00000, 0)})));
-    return json{{"defaultAction", "SCMP_ACT_ALLOW"}, {"architectures", architectures()}, {"syscalls", std::move(rules)}}
-        .dump();
+    return dump_json_or_throw(json{{"defaultAction", "SCMP_ACT_ALLOW"},
+                                   {"architectures", architectures()},
+                                   {"syscalls", std::move(rules)}});
 }
 
 Result<std::string> load_seccomp_profile(const std::string& path) {
     constexpr uint64_t kBytesMax = 4u << 20;
     DROVER_TRY(std::string text, read_file(path, kBytesMax));
-    json profile = json::parse(text, nullptr, false);
+    json profile = try_parse_json(text);
     if (!profile.is_object() || !profile.contains("defaultAction"))
         return make_error(Code::InvalidArgument, "seccomp_profile: {}: expected OCI's format, with a defaultAction",
                           path);
-    return profile.dump();
+    return dump_json_or_throw(profile);
 }
 
 }  // namespace drover::drivers::oci

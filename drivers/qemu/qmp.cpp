@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/sys/unix_socket.h"
 
 namespace drover::drivers {
@@ -49,7 +50,7 @@ Result<QmpClient> QmpClient::connect(const std::string& dir, const char* name, K
 
 Status QmpClient::greet_monitor(int64_t deadline_ns) {
     DROVER_TRY(std::string greeting, line(deadline_ns));
-    if (!json::parse(greeting, nullptr, false).contains("QMP"))
+    if (!try_parse_json(greeting).contains("QMP"))
         return make_error(Code::Internal, "{}: expected its greeting, found {}", peer_,
                           greeting.substr(0, 100));
     DROVER_TRY(json done, call("qmp_capabilities", {}, deadline_ns));
@@ -68,13 +69,13 @@ Status QmpClient::greet_agent(int64_t deadline_ns) {
         DROVER_TRY(std::string text, line(deadline_ns));
         size_t mark = text.rfind('\xff');
         if (mark == std::string::npos) continue;
-        json answer = json::parse(text.substr(mark + 1), nullptr, false);
+        json answer = try_parse_json(text.substr(mark + 1));
         if (answer.is_object() && answer.value("return", json()) == json(number)) return {};
     }
 }
 
 Status QmpClient::send(const json& message, int64_t deadline_ns) {
-    std::string text = message.dump(-1, ' ', true, json::error_handler_t::replace) + "\n";
+    std::string text = dump_json(message, {.ascii = true}) + "\n";
     std::string_view rest = text;
     while (!rest.empty()) {
         DROVER_CHECK(await(fd_.get(), POLLOUT, deadline_ns, peer_));
@@ -114,7 +115,7 @@ Result<json> QmpClient::call(const std::string& command, json arguments, int64_t
     DROVER_CHECK(send(message, deadline_ns));
     for (;;) {
         DROVER_TRY(std::string text, line(deadline_ns));
-        json answer = json::parse(text, nullptr, false);
+        json answer = try_parse_json(text);
         if (!answer.is_object())
             return make_error(Code::Internal, "{}: {}: the answer is no object", peer_, command);
         if (auto found = answer.find("return"); found != answer.end()) return std::move(*found);

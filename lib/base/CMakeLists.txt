@@ -8,6 +8,7 @@ drover_room(NAME base LIBS drover_fmt
     hidden_paths.cpp
     host_port.cpp
     interfaces.cpp
+    json.cpp
     launch.cpp
     log.cpp
     process_exit.cpp
@@ -20,6 +21,8 @@ drover_room(NAME base LIBS drover_fmt
     unicode.cpp
     uuid.cpp
 )
+# A separate object file, so that plugins that read no JSON do not link the parser.
+set_source_files_properties(json.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 drover_room(NAME base_regex ROOM base SRCS regex.cpp DEPS base LIBS re2)
 drover_test(NAME base DEPS base
   SRCS
@@ -30,6 +33,7 @@ drover_test(NAME base DEPS base
     glob_test.cpp
     host_port_test.cpp
     interfaces_test.cpp
+    json_test.cpp
     launch_test.cpp
     log_test.cpp
     process_exit_test.cpp

@@ -7,8 +7,7 @@
 #include <memory>
 #include <mutex>
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "cloud/limits.h"
 
 namespace drover::cloud {
@@ -25,7 +24,7 @@ bool add_json(Document& parent, const std::string& name, const nlohmann::json& v
     Document& node = parent.children.emplace_back();
     node.name = name;
     if (value.is_string()) node.text = value.get<std::string>();
-    if (value.is_number() || value.is_boolean()) node.text = value.dump();
+    if (value.is_number() || value.is_boolean()) node.text = dump_json_or_throw(value);
     if (value.is_object())
         for (const auto& member : value.items())
             if (!add_json(node, member.key(), member.value(), depth + 1)) return false;
@@ -60,7 +59,7 @@ std::vector<const Document*> Document::all(std::string_view child) const {
 }
 
 Result<Document> parse_json(const std::string& text) {
-    const auto value = nlohmann::json::parse(text, nullptr, false);
+    const auto value = try_parse_json(text);
     Document holder;
     if (!value.is_object() || !add_json(holder, "", value, 0))
         return make_error(Code::DataLoss, "malformed document: expected a JSON object");

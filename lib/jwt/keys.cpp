@@ -10,9 +10,8 @@
 
 #include <algorithm>
 
-#include <nlohmann/json.hpp>
-
 #include "base/escape.h"
+#include "base/json.h"
 #include "jwt/base64url.h"
 
 namespace drover::jwt {
@@ -46,7 +45,7 @@ Result<KeyHandle> import(const std::string& json) {
 Json show(const KeyHandle& key, bool whole) {
     char* text = cjose_jwk_to_json(key.get(), whole, nullptr);
     DROVER_ASSERT(text);
-    auto out = Json::parse(text, nullptr, false);
+    auto out = try_parse_json(text);
     OPENSSL_cleanse(text, strlen(text));
     free(text);
     return out;
@@ -169,19 +168,19 @@ Result<SigningKey> SigningKey::from_der(std::string_view der, const std::string&
 Result<SigningKey> SigningKey::hmac(std::string_view secret) {
     const Json jwk = {{"kty", "oct"}, {"k", base64_url(secret)}};
     SigningKey out;
-    DROVER_TRY(out.key_, import(jwk.dump()));
+    DROVER_TRY(out.key_, import(dump_json_or_throw(jwk)));
     return out;
 }
 
 std::string SigningKey::secret() const {
-    return show(key_, true).dump();
+    return dump_json_or_throw(show(key_, true));
 }
 
 std::string SigningKey::public_key() const {
     auto key = show(key_, false);
     key["use"] = "sig";
     key["alg"] = "RS256";
-    return key.dump();
+    return dump_json_or_throw(key);
 }
 
 Result<std::string> certificate_thumbprint(std::string_view pem, const std::string& hash) {
@@ -217,7 +216,7 @@ Status PublicKeys::add(KeyHandle handle) {
 
 Result<PublicKeys> PublicKeys::from_jwks(std::string_view json) {
     if (json.size() > kJwksBytesMax) return bad_key("the key set has more than {} bytes", kJwksBytesMax);
-    auto set = Json::parse(json, nullptr, false);
+    auto set = try_parse_json(json);
     if (set.is_object() && set.contains("kty")) set = Json{{"keys", Json::array({std::move(set)})}};
     if (!set.is_object() || !set.contains("keys") || !set["keys"].is_array())
         return bad_key("invalid JWKS: expected a JSON object with a \"keys\" array");
@@ -238,7 +237,7 @@ Result<PublicKeys> PublicKeys::from_jwks(std::string_view json) {
         Json needed;
         for (const char* name : {"kty", "kid", "n", "e", "crv", "x", "y"})
             if (auto text = text_of(key, name); !text.empty()) needed[name] = std::move(text);
-        auto handle = import(needed.dump(-1, ' ', false, Json::error_handler_t::replace));
+        auto handle = import(dump_json(needed));
         if (handle) DROVER_CHECK(out.add(std::move(*handle)));
     }
     if (out.keys_.empty()) return bad_key("the key set has no RSA or EC key for signatures");

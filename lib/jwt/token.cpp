@@ -8,6 +8,7 @@
 #include <cmath>
 
 #include "base/escape.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "jwt/base64url.h"
 
@@ -53,9 +54,9 @@ Result<Claims> read_claims(const cjose_jws_t* jws) {
     size_t size = 0;
     if (!cjose_jws_get_plaintext(jws, &bytes, &size, nullptr)) return refused("the token has no claims");
     bool deep = false;
-    auto claims = Claims::parse(
-        bytes, bytes + size,
-        [&](int depth, Claims::parse_event_t, const Claims&) { return !(deep |= depth > kDepthMax); }, false);
+    auto claims = try_parse_json(
+        std::string_view(reinterpret_cast<const char*>(bytes), size),
+        [&](int depth, Claims::parse_event_t, const Claims&) { return !(deep |= depth > kDepthMax); });
     if (!claims.is_object() || deep) return refused("the token's claims are not a JSON object");
     return claims;
 }
@@ -117,7 +118,7 @@ Result<std::string> sign(const SigningKey& key, const Claims& claims, Headers he
     const auto set_header = [&](const auto& field) {
         return cjose_header_set(header.get(), field.first.c_str(), field.second.c_str(), &error);
     };
-    const auto text = claims.dump(-1, ' ', false, Claims::error_handler_t::replace);
+    const auto text = dump_json(claims);
     Jws jws(nullptr, cjose_jws_release);
     if (header && std::ranges::all_of(headers, set_header))
         jws.reset(cjose_jws_sign(key.handle().get(), header.get(),

@@ -5,9 +5,9 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "base/hex.h"
+#include "base/json.h"
 #include "crypto/digest.h"
 
 namespace drover::net {
@@ -45,7 +45,7 @@ std::string port_suffix(const PortMapping& port) {
 // A damaged file counts as missing, so that it cannot block other endpoints.
 template <class T>
 std::optional<T> decode(const std::string& text) {
-    const auto json = nlohmann::json::parse(text, nullptr, false);
+    const auto json = try_parse_json(text);
     if (json.is_discarded()) return std::nullopt;
     try {
         return json.get<T>();
@@ -104,7 +104,7 @@ Status HostState::add(const Attachment& attachment) const {
     const auto veth = veth_name(attachment.endpoint.id);
     for (const auto& port : attachment.endpoint.ports)
         DROVER_CHECK(write_file(join_path(dir_, veth + port_suffix(port)), ""));
-    return replace_file(dir_, veth, nlohmann::json(attachment).dump());
+    return replace_file(dir_, veth, dump_json_or_throw(nlohmann::json(attachment)));
 }
 
 Status HostState::remove(const std::string& id) const {
@@ -121,7 +121,7 @@ std::vector<Bridge> HostState::bridges() const {
 }
 
 Status HostState::set_bridges(const std::vector<Bridge>& bridges) const {
-    return replace_file(dir_, kBridgesFile, nlohmann::json(bridges).dump());
+    return replace_file(dir_, kBridgesFile, dump_json_or_throw(nlohmann::json(bridges)));
 }
 
 }  // namespace drover::net

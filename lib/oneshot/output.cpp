@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "oneshot/output.h"
 
-#include <nlohmann/json.hpp>
-
+#include "base/json.h"
 #include "base/strings.h"
 
 namespace drover::oneshot {
@@ -18,7 +17,7 @@ Error not_as_expected(std::string_view found, std::string_view expected) {
 
 Result<Json> object_in(std::string_view output, std::string_view example) {
     if (trim(output).empty()) return not_as_expected("it printed nothing", example);
-    auto json = Json::parse(output, nullptr, false);
+    auto json = try_parse_json(output);
     if (json.is_discarded())
         return not_as_expected(fmt::format("it printed {} bytes that are not JSON", output.size()), example);
     if (!json.is_object())

@@ -6,6 +6,7 @@
 #include "agent/task/env.h"
 #include "base/directory.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "migrate/node/convert.h"
 
@@ -23,7 +24,7 @@ std::string as_token(std::string_view text) {
 Record parse_base64_json(std::string_view text) {
     auto standard = replace_all(replace_all(text, "-", "+"), "_", "/");
     standard.append((4 - standard.size() % 4) % 4, '=');
-    return Record::parse(base64_decode(standard).value_or(""), nullptr, false);
+    return try_parse_json(base64_decode(standard).value_or(""));
 }
 
 // Reads the identity where the task does, because state.db lacks the renewed ones. The agent renews an

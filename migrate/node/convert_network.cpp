@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds an allocation's network in its tasks' handles and in the result cache of Nomad's CNI library.
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "migrate/node/convert.h"
 #include "net/netns.h"
@@ -13,7 +14,7 @@ constexpr uint64_t kCniResultBytesMax = 1 << 20;
 Status read_cni_result(agent::AdoptedNetwork& network) {
     DROVER_TRY(const auto text, read_file(network.result_file, kCniResultBytesMax));
     const auto shallow = [](int depth, Record::parse_event_t, Record&) { return depth < 32; };
-    const auto cached = Record::parse(text, shallow, false);
+    const auto cached = try_parse_json(text, shallow);
     const auto config = base64_decode(string_member(cached, "config"));
     network.result = member(cached, "result");
     if (!config || !network.result.is_object())

@@ -4,6 +4,7 @@
 #include "agent/task/adopted.h"
 #include "base/directory.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
 #include "drover/process_task.h"
@@ -48,8 +49,7 @@ bool is_task_process(pid_t pid, const AdoptedTask& task, const std::string& allo
 
 void find_logmon(const NomadTask& from, AdoptedTask& out) {
     const auto& data = member(member(member(from.local, "Hooks"), "logmon"), "Data");
-    *out.mutable_logmon() =
-        find_nomad_process(Record::parse(string_member(data, "reattach_config"), nullptr, false));
+    *out.mutable_logmon() = find_nomad_process(try_parse_json(string_member(data, "reattach_config")));
     const auto dir = Directory::open(out.alloc_dir());
     if (!dir) return;
     for (const char* stream : {"stdout", "stderr"}) {

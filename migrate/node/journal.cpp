@@ -5,12 +5,12 @@
 #include <sys/file.h>
 
 #include <filesystem>
-#include <nlohmann/json.hpp>
 
 #include "agent/allocdir/mounts.h"
 #include "agent/common/client_config.h"
 #include "agent/common/failpoint.h"
 #include "base/files.h"
+#include "base/json.h"
 #include "migrate/node/bolt.h"
 #include "model/migration_hold.h"
 
@@ -27,7 +27,7 @@ Result<std::optional<Journal>> read_journal(const std::string& state_dir) {
     if (!path_exists(path)) return std::optional<Journal>();
     DROVER_TRY(const auto text, read_file(path));
     try {
-        const auto json = nlohmann::json::parse(text);
+        const auto json = parse_json_or_throw(text);
         const auto name = json.at("phase").get<std::string>();
         const auto phase = std::ranges::find(kPhaseNames, name);
         if (phase == kPhaseNames.end())
@@ -59,7 +59,7 @@ Status write_journal(const std::string& state_dir, const Journal& journal) {
                                  {"directories", directories}};
     const auto path = join_path(state_dir, kJournalFile);
     try {
-        DROVER_CHECK(write_file_durable(path, json.dump()));
+        DROVER_CHECK(write_file_durable(path, dump_json_or_throw(json)));
     } catch (const nlohmann::json::exception& error) {
         return make_error(Code::InvalidArgument, "{}: {}", path, error.what());
     }

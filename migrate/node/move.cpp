@@ -15,6 +15,7 @@
 #include "agent/storage/volumes/volume_plugins.h"
 #include "agent/store/store.h"
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/uuid.h"
 #include "migrate/node/bolt.h"
 #include "migrate/node/journal.h"
@@ -127,8 +128,7 @@ Status write_node_files(const NodeContext& node, const agent::Identity& identity
     DROVER_CHECK(agent::save_cluster_id(dir, identity.node_id));
     DROVER_CHECK(write_file_durable(join_path(dir, model::kMigrationHoldFile), ""));
     if (const auto& meta = node.nomad.meta; meta.is_object())
-        DROVER_CHECK(write_file_durable(dir + "/node_meta.json",
-                                        meta.dump(-1, ' ', false, Record::error_handler_t::replace)));
+        DROVER_CHECK(write_file_durable(dir + "/node_meta.json", dump_json(meta)));
     for (auto volume : node.nomad.host_volumes) {
         if (volume.plugin_id().empty() || volume.plugin_id() == model::kMkdirPlugin) continue;
         const auto& pool = node.config.client().node_pool();

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/oci/plugin/container_request.h"
 
+#include "base/json.h"
 #include "base/strings.h"
 #include "cdi/registry.h"
-#include "drivers/common/json_read.h"
 #include "drivers/common/limits.h"
 #include "drivers/container/container_devices.h"
 #include "drivers/oci/plugin/oci_config.h"

@@ -5,9 +5,9 @@
 #include <filesystem>
 
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "drivers/common/command_path.h"
-#include "drivers/common/json_read.h"
 #include "drivers/common/limits.h"
 #include "drivers/oci/plugin/container_request.h"
 

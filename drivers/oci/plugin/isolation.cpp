@@ -8,7 +8,7 @@
 
 #include "base/files.h"
 #include "base/hash.h"
-#include "drivers/common/json_read.h"
+#include "base/json.h"
 #include "drivers/common/limits.h"
 #include "drivers/oci/plugin/container_request.h"
 #include "drivers/oci/seccomp.h"

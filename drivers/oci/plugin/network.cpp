@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gives a container its network namespace, and the files in /etc that describe it.
 #include "base/files.h"
+#include "base/json.h"
 #include "base/strings.h"
-#include "drivers/common/json_read.h"
 #include "drivers/oci/bundle_files.h"
 #include "drivers/oci/plugin/container_request.h"
 #include "drover/resolv_conf.h"

@@ -3,8 +3,8 @@
 #include <fcntl.h>
 
 #include "base/files.h"
+#include "base/json.h"
 #include "drivers/common/command_path.h"
-#include "drivers/common/json_read.h"
 #include "drivers/oci/bundle_files.h"
 #include "drivers/oci/cdi_edits.h"
 #include "drivers/oci/plugin/container_request.h"

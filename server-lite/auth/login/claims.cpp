@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/auth/login/claims.h"
 
+#include "base/json.h"
 #include "base/strings.h"
 #include "model/filter.h"
 
@@ -26,7 +27,7 @@ const jwt::Claims* find_claim(const jwt::Claims& claims, const std::string& name
 
 std::optional<std::string> claim_text(const jwt::Claims& claim) {
     if (claim.is_string()) return claim.get<std::string>();
-    if (claim.is_number() || claim.is_boolean()) return claim.dump();
+    if (claim.is_number() || claim.is_boolean()) return dump_json_or_throw(claim);
     return std::nullopt;
 }
 

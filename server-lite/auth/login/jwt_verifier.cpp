@@ -2,6 +2,7 @@
 #include "server-lite/auth/login/jwt_verifier.h"
 
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/strings.h"
 
 namespace drover::server {
@@ -17,7 +18,7 @@ struct TrustedKeys {
 };
 
 Result<OidcDiscovery> read_discovery(const std::string& url, const std::string& text) {
-    const auto value = jwt::Claims::parse(text, nullptr, false);
+    const auto value = try_parse_json(text);
     if (!value.is_object())
         return make_error(Code::Aborted, "{}: the discovery document is not a JSON object", url);
     OidcDiscovery out{string_claim(value, "issuer"), string_claim(value, "jwks_uri"),

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "crypto/digest.h"
 #include "http/url.h"
@@ -82,7 +83,7 @@ Result<jwt::Claims> call_provider(IdentityProviders& providers, http::Request re
     const auto url = request.url;
     request.headers.emplace_back("Accept", "application/json");
     DROVER_TRY(const auto response, providers.call(std::move(request), ca));
-    auto json = jwt::Claims::parse(response.body, nullptr, false);
+    auto json = try_parse_json(response.body);
     if (response.status == 200 && json.is_object()) return json;
     const auto text = [&](const char* name) {
         return json.is_object() && json.contains(name) && json[name].is_string()
