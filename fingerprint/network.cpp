@@ -8,6 +8,7 @@
 #include <netpacket/packet.h>
 
 #include "base/interfaces.h"
+#include "base/ip_address.h"
 #include "base/strings.h"
 #include "fingerprint/detector.h"
 
@@ -91,19 +92,11 @@ struct Prefix {
 
 Result<Prefix> parse_cidr(const std::string& text) {
     const auto slash = text.find('/');
-    const std::string ip = text.substr(0, slash);
+    const std::string bytes = ip_address_bytes(text.substr(0, slash));
     Prefix out;
-    out.bytes.resize(16);
-    size_t bits_max = 128;
-    if (::inet_pton(AF_INET, ip.c_str(), out.bytes.data()) == 1) {
-        out.bytes.resize(4);
-        bits_max = 32;
-    } else if (::inet_pton(AF_INET6, ip.c_str(), out.bytes.data()) != 1) {
-        return make_error(Code::InvalidArgument, "\"{}\" is no CIDR (expected for example \"10.0.0.0/8\")",
-                          text);
-    }
+    out.bytes.assign(bytes.begin(), bytes.end());
     const auto bits = slash == std::string::npos ? std::nullopt : parse_uint(text.substr(slash + 1));
-    if (!bits || *bits > bits_max) {
+    if (bytes.empty() || !bits || *bits > bytes.size() * 8) {
         return make_error(Code::InvalidArgument, "\"{}\" is no CIDR (expected for example \"10.0.0.0/8\")",
                           text);
     }

@@ -2,12 +2,12 @@
 // Parsing of the handshake line; see the header.
 #include "agent/host/handshake.h"
 
-#include <arpa/inet.h>
 #include <sys/un.h>
 
 #include <vector>
 
 #include "agent/host/limits.h"
+#include "base/ip_address.h"
 #include "base/strings.h"
 
 namespace drover::agent {
@@ -42,13 +42,11 @@ Status parse_tcp(std::string_view line, const std::string& text, Handshake* out)
     if (host.size() >= 2 && host.front() == '[' && host.back() == ']') host = host.substr(1, host.size() - 2);
     const auto port = parse_uint(text.substr(colon + 1));
     if (!port || *port == 0 || *port > 65535) return bad(line, "bad tcp port");
-    in6_addr v6{};
-    in_addr v4{};
-    const bool is_v4 = ::inet_pton(AF_INET, host.c_str(), &v4) == 1;
-    if (!is_v4 && ::inet_pton(AF_INET6, host.c_str(), &v6) != 1) return bad(line, "bad tcp address");
+    const std::string bytes = ip_address_bytes(host);
+    if (bytes.empty()) return bad(line, "bad tcp address");
     // A plugin listens for its host only; anything else would carry root's commands over a network in the
     // clear.
-    const bool loopback = is_v4 ? (ntohl(v4.s_addr) >> 24) == 127 : IN6_IS_ADDR_LOOPBACK(&v6);
+    const bool loopback = bytes.size() == 4 ? bytes[0] == 127 : bytes == ip_address_bytes("::1");
     if (!loopback) return bad(line, "a tcp address must be a loopback one");
     out->network = Handshake::Network::Tcp;
     out->address = host;

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/server/host_check.h"
 
-#include <arpa/inet.h>
-
 #include <algorithm>
 
+#include "base/ip_address.h"
 #include "base/strings.h"
 
 namespace drover::api {
@@ -26,19 +25,13 @@ std::string bare_host(std::string_view authority) {
     return to_lower(host);
 }
 
-bool is_ip_literal(const std::string& host) {
-    in6_addr unused{};
-    return ::inet_pton(AF_INET, host.c_str(), &unused) == 1 ||
-           ::inet_pton(AF_INET6, host.c_str(), &unused) == 1;
-}
-
 }  // namespace
 
 Status check_browser_host(const Request& request, std::span<const std::string> allowed) {
     // Only browsers are checked. A request over a Unix socket cannot come from a browser.
     if (request.of_task || request.remote.starts_with('@') || !is_from_browser(request)) return {};
     const auto host = bare_host(request.header("host"));
-    if (host == "localhost" || host.ends_with(".localhost") || is_ip_literal(host) ||
+    if (host == "localhost" || host.ends_with(".localhost") || is_ip_address(host) ||
         std::ranges::any_of(allowed, [&](const std::string& name) { return bare_host(name) == host; }))
         return {};
     return make_error(Code::PermissionDenied,

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The commands `cluster init`, `cluster join` and `cluster connect`.
-#include <arpa/inet.h>
-
 #include "base/files.h"
+#include "base/ip_address.h"
 #include "base/strings.h"
 #include "cli/cluster/setup_machine.h"
 #include "cli/cluster/setup_remote.h"
@@ -34,9 +33,7 @@ Result<std::unique_ptr<MachineSetup>> open_machine(const Invocation& in, bool se
     settings.server = server;
     settings.client = !server || in.on("client");
     const auto& host = settings.advertise = in.text("advertise");
-    in6_addr ignored{};
-    if (host == "0.0.0.0" || host == "::" ||
-        (host.find(':') != std::string::npos && ::inet_pton(AF_INET6, host.c_str(), &ignored) != 1))
+    if (host == "0.0.0.0" || host == "::" || (host.find(':') != std::string::npos && !is_ipv6_address(host)))
         return make_error(Code::InvalidArgument,
                           "-advertise is {:?}: expected this machine's address without a port", host);
     return MachineSetup::open(in.text("config-dir"), std::move(settings));

@@ -8,6 +8,7 @@ drover_room(NAME base LIBS drover_fmt
     hidden_paths.cpp
     host_port.cpp
     interfaces.cpp
+    ip_address.cpp
     json.cpp
     launch.cpp
     log.cpp
@@ -33,6 +34,7 @@ drover_test(NAME base DEPS base
     glob_test.cpp
     host_port_test.cpp
     interfaces_test.cpp
+    ip_address_test.cpp
     json_test.cpp
     launch_test.cpp
     log_test.cpp

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "base/host_port.h"
 
-#include <arpa/inet.h>
-
 #include <fmt/format.h>
 
+#include "base/ip_address.h"
 #include "base/strings.h"
 
 namespace drover {
@@ -30,9 +29,7 @@ Result<HostPort> parse_host_port(const std::string& text) {
         port = text.substr(colon + 1);
     }
     const std::string address = host.substr(0, host.find('%'));
-    in6_addr ignored;
-    if (host.find(':') != std::string::npos && ::inet_pton(AF_INET6, address.c_str(), &ignored) != 1)
-        return bad();  // a URL, say
+    if (host.find(':') != std::string::npos && !is_ipv6_address(address)) return bad();  // a URL, say
     if (host.empty()) return bad();
     if (port.empty()) return HostPort{host, 0};
     auto number = parse_int(port);

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cloud/discover.h"
 
-#include <arpa/inet.h>
-
 #include <algorithm>
 #include <set>
 
 #include "base/escape.h"
+#include "base/ip_address.h"
 #include "base/strings.h"
 #include "cloud/limits.h"
 #include "cloud/providers.h"
@@ -84,12 +83,6 @@ Result<Parameters> split_arguments(std::string_view text) {
         arguments.emplace_back(std::move(key), std::move(value));
     }
     return arguments;
-}
-
-bool is_ip_address(const std::string& text) {
-    in6_addr parsed{};
-    return ::inet_pton(AF_INET, text.c_str(), &parsed) == 1 ||
-           ::inet_pton(AF_INET6, text.c_str(), &parsed) == 1;
 }
 
 }  // namespace

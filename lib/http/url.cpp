@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "http/url.h"
 
-#include <arpa/inet.h>
-
 #include "base/escape.h"
 #include "base/host_port.h"
+#include "base/ip_address.h"
 #include "base/strings.h"
 #include "http/limits.h"
 
@@ -43,14 +42,13 @@ std::string escape_loose(std::string_view text) {
 }
 
 bool is_host(const std::string& host) {
-    in6_addr ignored;
     const bool is_v6 = host.find(':') != host.npos;
     return std::all_of(host.begin(), host.end(),
                        [&](char c) {
                            return is_letter_or_digit(c) || c == '.' ||
                                   (is_v6 ? c == ':' : c == '-' || c == '_');
                        }) &&
-           (!is_v6 || ::inet_pton(AF_INET6, host.c_str(), &ignored) == 1);
+           (!is_v6 || is_ipv6_address(host));
 }
 
 // Splits a target into its path and its query, which includes the '?'.

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates a group's `connect` blocks. Runs after add_connect_parts().
-#include <arpa/inet.h>
-
 #include <set>
 
+#include "base/ip_address.h"
 #include "base/strings.h"
 #include "model/connect.h"
 #include "model/validate_parts.h"
@@ -18,8 +17,7 @@ bool is_port_number(int64_t number) {
 
 bool is_cidr_v4(const std::string& text) {
     const auto slash = text.find('/');
-    in_addr address{};
-    return slash != std::string::npos && ::inet_pton(AF_INET, text.substr(0, slash).c_str(), &address) == 1 &&
+    return slash != std::string::npos && is_ipv4_address(text.substr(0, slash)) &&
            parse_uint(text.substr(slash + 1)).value_or(33) <= 32;
 }
 

@@ -3,6 +3,7 @@
 
 #include <arpa/inet.h>
 
+#include "base/ip_address.h"
 #include "base/strings.h"
 
 namespace drover::net {
@@ -20,9 +21,8 @@ Ip with_host_bits(Ip ip, size_t prefix, bool set) {
 }  // namespace
 
 std::optional<Ip> Ip::parse(const std::string& text) {
-    Ip ip{std::string(text.find(':') == std::string::npos ? 4 : 16, '\0')};
-    if (text.find('\0') != std::string::npos || ::inet_pton(ip.family(), text.c_str(), ip.bytes.data()) != 1)
-        return std::nullopt;
+    Ip ip{ip_address_bytes(text)};
+    if (ip.bytes.empty() || text.find('\0') != std::string::npos) return std::nullopt;
     return ip;
 }
 

@@ -1,26 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/discovery/dns/resolve.h"
 
-#include <arpa/inet.h>
-
 #include <algorithm>
 #include <set>
 
 #include "base/hex.h"
+#include "base/ip_address.h"
 #include "base/strings.h"
 #include "model/status.h"
 #include "proto/model/service.pb.h"
 
 namespace drover::discovery::dns {
 namespace {
-
-// Returns the 4 or 16 bytes of an IP address, or an empty string for a host name.
-std::string address_bytes(const std::string& text) {
-    char bytes[16];
-    if (::inet_pton(AF_INET, text.c_str(), bytes) == 1) return {bytes, 4};
-    if (::inet_pton(AF_INET6, text.c_str(), bytes) == 1) return {bytes, 16};
-    return {};
-}
 
 std::string from_hex(const std::string& text) {
     if (text.size() != 8 && text.size() != 32) return {};
@@ -164,7 +155,7 @@ class Resolver {
 
     void add_host(const std::string& host) {
         exists_ = true;
-        if (const auto bytes = address_bytes(host); !bytes.empty()) return add_address(bytes);
+        if (const auto bytes = ip_address_bytes(host); !bytes.empty()) return add_address(bytes);
         // Answer a host name with a CNAME, but only if there is no other answer: DNS allows no other records
         // beside a CNAME.
         auto alias = host_name(host);
@@ -182,7 +173,7 @@ class Resolver {
     }
 
     void add_srv(const model::ServiceRegistration& service) {
-        const auto bytes = address_bytes(service.address());
+        const auto bytes = ip_address_bytes(service.address());
         Name target = bytes.empty() ? host_name(service.address()) : Name{hex(bytes), "addr", domain_};
         if (target.empty()) return;
         // Add one address record per SRV record, even if instances share an address, because HAProxy uses
