@@ -52,4 +52,21 @@ const google::protobuf::MethodDescriptor& cluster_method(std::string_view name) 
     return *method;
 }
 
+const google::protobuf::MethodDescriptor& cluster_method(std::string_view name,
+                                                         const google::protobuf::Descriptor* request,
+                                                         const google::protobuf::Descriptor* response) {
+    const auto& method = cluster_method(name);
+    DROVER_ASSERT(method.input_type() == request);
+    DROVER_ASSERT(method.output_type() == response);
+    return method;
+}
+
+void detail::call(ClusterPort& port, const google::protobuf::MethodDescriptor& method,
+                  std::shared_ptr<const ClusterPort::Message> request, std::unique_ptr<Completion> done,
+                  std::shared_ptr<CancelToken> cancel) {
+    auto run = [done = std::shared_ptr<Completion>(std::move(done))](
+                   Result<std::unique_ptr<ClusterPort::Message>> result) { done->run(result); };
+    port.call(method, std::move(request), std::move(run), std::move(cancel));
+}
+
 }  // namespace drover::ports

@@ -10,6 +10,7 @@
 #include <memory>
 #include <mutex>
 #include <string_view>
+#include <type_traits>
 
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
@@ -53,32 +54,67 @@ std::shared_ptr<const google::protobuf::Message> with_request_id(
 const google::protobuf::MethodDescriptor& cluster_method(std::string_view name);
 
 // The same, and asserts that it has these types.
+const google::protobuf::MethodDescriptor& cluster_method(std::string_view name,
+                                                         const google::protobuf::Descriptor* request,
+                                                         const google::protobuf::Descriptor* response);
+
 template <class Request, class Response>
 const google::protobuf::MethodDescriptor& cluster_method(std::string_view name) {
-    const auto& method = cluster_method(name);
-    DROVER_ASSERT(method.input_type() == Request::descriptor());
-    DROVER_ASSERT(method.output_type() == Response::descriptor());
-    return method;
+    return cluster_method(name, Request::descriptor(), Response::descriptor());
+}
+
+namespace detail {
+
+// The callback of a typed call. A subclass compiles to much less code than a std::function.
+class Completion {
+ public:
+    virtual ~Completion() = default;
+    virtual void run(Result<std::unique_ptr<ClusterPort::Message>>& result) = 0;
+};
+
+template <class Response, class Callback>
+class TypedCompletion final : public Completion {
+ public:
+    explicit TypedCompletion(Callback&& done) : done_(std::move(done)) {}
+    void run(Result<std::unique_ptr<ClusterPort::Message>>& result) override {
+        done_(result ? Result<Response>(std::move(static_cast<Response&>(**result)))
+                     : Result<Response>(std::move(result).error()));
+    }
+
+ private:
+    Callback done_;
+};
+
+void call(ClusterPort& port, const google::protobuf::MethodDescriptor& method,
+          std::shared_ptr<const ClusterPort::Message> request, std::unique_ptr<Completion> done,
+          std::shared_ptr<CancelToken> cancel);
+
+}  // namespace detail
+
+// Moves a request to the heap. Unlike make_shared, this instantiates no control block for each type.
+template <class Request>
+std::shared_ptr<const ClusterPort::Message> share_request(std::type_identity_t<Request>&& request) {
+    const ClusterPort::Message* moved = new Request(std::move(request));
+    return std::shared_ptr<const ClusterPort::Message>(moved);
 }
 
 // Typed forms. Usage: call<JobGetResponse>(port, "Job.Get", request, [](Result<JobGetResponse> r) {...});
-template <class Response, class Request>
-void call(ClusterPort& port, std::string_view method, std::shared_ptr<const Request> request,
-          std::function<void(Result<Response>)> done, std::shared_ptr<CancelToken> cancel = nullptr) {
-    port.call(
-        cluster_method<Request, Response>(method), std::move(request),
-        [done = std::move(done)](Result<std::unique_ptr<google::protobuf::Message>> result) {
-            if (!result) return done(std::move(result).error());
-            done(std::move(static_cast<Response&>(**result)));
-        },
-        std::move(cancel));
+template <class Response, class Request, class Callback>
+void call(ClusterPort& port, std::string_view method, std::shared_ptr<const Request> request, Callback done,
+          std::shared_ptr<CancelToken> cancel = nullptr) {
+    std::unique_ptr<detail::Completion> typed(
+        new detail::TypedCompletion<Response, Callback>(std::move(done)));
+    detail::call(port, cluster_method<Request, Response>(method), std::move(request), std::move(typed),
+                 std::move(cancel));
 }
 
-template <class Response, class Request>
-void call(ClusterPort& port, std::string_view method, Request request, std::function<void(Result<Response>)> done,
+template <class Response, class Request, class Callback>
+void call(ClusterPort& port, std::string_view method, Request request, Callback done,
           std::shared_ptr<CancelToken> cancel = nullptr) {
-    call<Response>(port, method, std::make_shared<const Request>(std::move(request)), std::move(done),
-                   std::move(cancel));
+    std::unique_ptr<detail::Completion> typed(
+        new detail::TypedCompletion<Response, Callback>(std::move(done)));
+    detail::call(port, cluster_method<Request, Response>(method), share_request<Request>(std::move(request)),
+                 std::move(typed), std::move(cancel));
 }
 
 // Waits for the answer. Never from a thread that the port needs (its strands, the pools of gRPC).
