@@ -61,6 +61,7 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     server/request.cpp
     server/request_body.cpp
     server/router.cpp
+    server/rpc_route.cpp
     server/session.cpp
     server/tls_handshake.cpp
 )

@@ -16,19 +16,13 @@ void bootstrap(const ExchangePtr& exchange) {
     write_acl(exchange, "Access.Bootstrap", std::move(request), &cluster::TokenResponse::token);
 }
 
-// ---- policies
+constexpr RpcRoute kListPolicies = list_acl("Access.Policies").returns("policies");
 
-void list_policies(const ExchangePtr& exchange) {
-    list_acl(exchange, "Access.Policies", &cluster::PolicyListResponse::policies);
-}
 void own_policies(const ExchangePtr& exchange) {
     if (token_of(exchange->request).empty()) return exchange->fail(403, "Permission denied");
-    list_policies(exchange);
+    kListPolicies.serve(exchange);
 }
-void get_policy(const ExchangePtr& exchange) {
-    get_acl(exchange, "Access.GetPolicy", exchange->args[0], "ACL policy not found",
-            &cluster::PolicyResponse::has_policy, &cluster::PolicyResponse::policy);
-}
+
 void put_policy(const ExchangePtr& exchange) {
     cluster::PutPolicyRequest request;
     if (!read_body(exchange, *request.mutable_policy())) return;
@@ -39,39 +33,19 @@ void put_policy(const ExchangePtr& exchange) {
     read_write(exchange, *request.mutable_write());
     call_acl<cluster::WriteMeta>(exchange, "Access.PutPolicy", std::move(request), answer_done);
 }
-void delete_policy(const ExchangePtr& exchange) {
-    remove_acl(exchange, "Access.DeletePolicy");
-}
 
-// ---- tokens
-
-void list_tokens(const ExchangePtr& exchange) {
-    list_acl(exchange, "Access.Tokens", &cluster::TokenListResponse::tokens);
-}
-void get_token(const ExchangePtr& exchange) {
-    get_acl(exchange, "Access.GetToken", exchange->args[0], "ACL token not found",
-            &cluster::TokenResponse::has_token, &cluster::TokenResponse::token);
-}
-void own_token(const ExchangePtr& exchange) {
-    cluster::ListRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    call_acl<cluster::TokenResponse>(
-        exchange, "Access.WhoAmI", std::move(request), [](const ExchangePtr& on, const auto& found) {
-            if (!found.has_token()) return on->fail(404, "ACL token not found", meta_headers(found.meta()));
-            on->reply_json(model::json::encode(found.token()), meta_headers(found.meta()));
-        });
-}
 void own_capabilities(const ExchangePtr& exchange) {
     cluster::ACLCapabilitiesRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
     request.set_variable_path(exchange->request.param_or("path", ""));
     call_acl<cluster::ACLCapabilitiesResponse>(
-        exchange, "Access.Capabilities", std::move(request), [](const ExchangePtr& on, auto found) {
+        exchange, "Access.Capabilities", std::move(request), [](const ExchangePtr& on, auto& found) {
             const auto& config = on->services.options.agent.config;
             found.set_region(on->request.param_or("region", config ? config()->region() : ""));
             on->reply_json(model::json::encode(found), meta_headers(found.meta()));
         });
 }
+
 void put_token(const ExchangePtr& exchange) {
     cluster::PutTokenRequest request;
     if (!read_body(exchange, *request.mutable_token())) return;
@@ -80,19 +54,7 @@ void put_token(const ExchangePtr& exchange) {
     read_write(exchange, *request.mutable_write());
     write_acl(exchange, "Access.PutToken", std::move(request), &cluster::TokenResponse::token);
 }
-void delete_token(const ExchangePtr& exchange) {
-    remove_acl(exchange, "Access.DeleteToken");
-}
 
-// ---- roles
-
-void list_roles(const ExchangePtr& exchange) {
-    list_acl(exchange, "Access.Roles", &cluster::RoleListResponse::roles);
-}
-void get_role(const ExchangePtr& exchange) {
-    get_acl(exchange, "Access.GetRole", exchange->args[0], "ACL role not found",
-            &cluster::RoleResponse::has_role, &cluster::RoleResponse::role);
-}
 void put_role(const ExchangePtr& exchange) {
     cluster::PutRoleRequest request;
     if (!read_body(exchange, *request.mutable_role())) return;
@@ -101,29 +63,27 @@ void put_role(const ExchangePtr& exchange) {
     read_write(exchange, *request.mutable_write());
     write_acl(exchange, "Access.PutRole", std::move(request), &cluster::RoleResponse::role);
 }
-void delete_role(const ExchangePtr& exchange) {
-    remove_acl(exchange, "Access.DeleteRole");
-}
 
 constexpr Route kAccessRoutes[] = {
     {"PUT", "/v1/acl/bootstrap", bootstrap},
-    {"GET", "/v1/acl/policies", list_policies},
+    {"GET", "/v1/acl/policies", kListPolicies},
     {"GET", "/v1/acl/policy/self", own_policies},
-    {"GET", "/v1/acl/policy/*", get_policy},
+    {"GET", "/v1/acl/policy/*", get_acl("Access.GetPolicy").returns("policy").or_404("ACL policy not found")},
     {"PUT", "/v1/acl/policy/*", put_policy},
-    {"DELETE", "/v1/acl/policy/*", delete_policy},
-    {"GET", "/v1/acl/tokens", list_tokens},
+    {"DELETE", "/v1/acl/policy/*", remove_acl("Access.DeletePolicy")},
+    {"GET", "/v1/acl/tokens", list_acl("Access.Tokens").returns("tokens")},
     {"PUT", "/v1/acl/token", put_token},
-    {"GET", "/v1/acl/token/self", own_token},
-    {"GET", "/v1/acl/token/*", get_token},
+    {"GET", "/v1/acl/token/self",
+     acl_rpc<cluster::ListRequest>("Access.WhoAmI").returns("token").or_404("ACL token not found")},
+    {"GET", "/v1/acl/token/*", get_acl("Access.GetToken").returns("token").or_404("ACL token not found")},
     {"PUT", "/v1/acl/token/*", put_token},
-    {"DELETE", "/v1/acl/token/*", delete_token},
-    {"GET", "/v1/acl/roles", list_roles},
+    {"DELETE", "/v1/acl/token/*", remove_acl("Access.DeleteToken")},
+    {"GET", "/v1/acl/roles", list_acl("Access.Roles").returns("roles")},
     {"PUT", "/v1/acl/role", put_role},
-    {"GET", "/v1/acl/role/name/*", get_role},
-    {"GET", "/v1/acl/role/*", get_role},
+    {"GET", "/v1/acl/role/name/*", get_acl("Access.GetRole").returns("role").or_404("ACL role not found")},
+    {"GET", "/v1/acl/role/*", get_acl("Access.GetRole").returns("role").or_404("ACL role not found")},
     {"PUT", "/v1/acl/role/*", put_role},
-    {"DELETE", "/v1/acl/role/*", delete_role},
+    {"DELETE", "/v1/acl/role/*", remove_acl("Access.DeleteRole")},
     {"GET", "/v1/acl/capabilities", own_capabilities},
     {"*", "/v1/acl/**", not_supported},
 };

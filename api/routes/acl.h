@@ -2,6 +2,7 @@
 // Helpers for the /v1/acl routes.
 #pragma once
 #include "api/server/context.h"
+#include "api/server/rpc_route.h"
 #include "proto/cluster/access.pb.h"
 
 namespace drover::api {
@@ -21,53 +22,26 @@ inline void fail_acl(const ExchangePtr& exchange, const Error& error) {
     }
 }
 
-template <class Response, class Request>
-void call_acl(const ExchangePtr& exchange, std::string_view method, Request request,
-              std::function<void(const ExchangePtr&, const Response&)> then) {
-    ports::call<Response>(
-        exchange->cluster(), method, std::move(request),
-        [exchange, then = std::move(then)](const Result<Response>& response) {
-            response ? then(exchange, *response) : fail_acl(exchange, response.error());
-        },
-        exchange->cancel);
+template <class Response, class Request, class Then>
+void call_acl(const ExchangePtr& exchange, std::string_view method, Request request, Then then) {
+    ask<Response>(exchange, method, std::move(request), std::move(then), fail_acl);
 }
 
-template <class Response, class Item>
-void list_acl(const ExchangePtr& exchange, std::string_view method,
-              const google::protobuf::RepeatedPtrField<Item>& (Response::*items)() const) {
-    cluster::ListRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    call_acl<Response>(
-        exchange, method, std::move(request), [items](const ExchangePtr& on, const Response& response) {
-            on->reply_json(model::json::encode_list((response.*items)()), meta_headers(response.meta()));
-        });
+template <class Request>
+constexpr RpcRoute acl_rpc(const char* method) {
+    return rpc<Request>(method).on_error(fail_acl);
 }
 
-// Responds with the ACL object whose name or ID is `name`. If there is none, responds with 404 and the
-// message `what`.
-template <class Response, class Row>
-void get_acl(const ExchangePtr& exchange, std::string_view method, const std::string& name,
-             std::string_view what, bool (Response::*has)() const, const Row& (Response::*row)() const) {
-    cluster::NameRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    request.set_name(name);
-    call_acl<Response>(exchange, method, std::move(request),
-                       [what, has, row](const ExchangePtr& on, const Response& response) {
-                           if (!(response.*has)()) return on->fail(404, what, meta_headers(response.meta()));
-                           on->reply_json(model::json::encode((response.*row)()),
-                                          meta_headers(response.meta()));
-                       });
+constexpr RpcRoute list_acl(const char* method) {
+    return acl_rpc<cluster::ListRequest>(method);
 }
 
-inline void answer_done(const ExchangePtr& on, const cluster::WriteMeta&) {
-    on->reply_empty();
+// These two take the object's name or ID from the path.
+constexpr RpcRoute get_acl(const char* method) {
+    return acl_rpc<cluster::NameRequest>(method).path("name");
 }
-
-inline void remove_acl(const ExchangePtr& exchange, std::string_view method) {
-    cluster::DeleteByNameRequest request;
-    read_write(exchange, *request.mutable_write());
-    request.set_name(exchange->args[0]);
-    call_acl<cluster::WriteMeta>(exchange, method, std::move(request), answer_done);
+constexpr RpcRoute remove_acl(const char* method) {
+    return acl_rpc<cluster::DeleteByNameRequest>(method).path("name").returns_nothing();
 }
 
 // Calls a write RPC and responds with the object that it returns.

@@ -8,15 +8,6 @@
 namespace drover::api {
 namespace {
 
-void list_admission_policies(const ExchangePtr& exchange) {
-    list_acl(exchange, "Admission.List", &cluster::AdmissionPolicyListResponse::policies);
-}
-
-void get_admission_policy(const ExchangePtr& exchange) {
-    get_acl(exchange, "Admission.Get", exchange->args[0], "admission policy not found",
-            &cluster::AdmissionPolicyResponse::has_policy, &cluster::AdmissionPolicyResponse::policy);
-}
-
 void put_admission_policy(const ExchangePtr& exchange) {
     cluster::PutAdmissionPolicyRequest request;
     if (!read_body(exchange, *request.mutable_policy())) return;
@@ -27,15 +18,12 @@ void put_admission_policy(const ExchangePtr& exchange) {
     call_acl<cluster::WriteMeta>(exchange, "Admission.Put", std::move(request), answer_done);
 }
 
-void delete_admission_policy(const ExchangePtr& exchange) {
-    remove_acl(exchange, "Admission.Delete");
-}
-
 constexpr Route kAdmissionRoutes[] = {
-    {"GET", "/v1/sentinel/policies", list_admission_policies},
-    {"GET", "/v1/sentinel/policy/**", get_admission_policy},
+    {"GET", "/v1/sentinel/policies", list_acl("Admission.List").returns("policies")},
+    {"GET", "/v1/sentinel/policy/**",
+     get_acl("Admission.Get").returns("policy").or_404("admission policy not found")},
     {"PUT", "/v1/sentinel/policy/**", put_admission_policy},
-    {"DELETE", "/v1/sentinel/policy/**", delete_admission_policy},
+    {"DELETE", "/v1/sentinel/policy/**", remove_acl("Admission.Delete")},
 };
 
 }  // namespace

@@ -67,9 +67,7 @@ void self(const ExchangePtr& exchange) {
 }
 
 void members(const ExchangePtr& exchange) {
-    ask<model::ServerMembers>(
-        exchange, "Cluster.Members", about_region(exchange),
-        [](const ExchangePtr& on, auto& members) { on->reply_json(model::json::encode(members)); });
+    ask<model::ServerMembers>(exchange, "Cluster.Members", about_region(exchange), answer_json);
 }
 
 void health(const ExchangePtr& exchange) {

@@ -32,23 +32,13 @@ void get_alloc(const ExchangePtr& exchange) {
         });
 }
 
-void stop(const ExchangePtr& exchange) {
-    cluster::AllocStopRequest request;
-    bool no_delay = false;
-    bool reschedule = false;
-    if (!read_flag(exchange, "no_shutdown_delay", no_delay) || !read_flag(exchange, "reschedule", reschedule))
-        return;
-    read_write(exchange, *request.mutable_write());
-    request.set_alloc_id(exchange->args[0]);
-    request.set_no_shutdown_delay(no_delay);
-    request.set_reschedule(reschedule);
-    ask<cluster::AllocStopResponse>(exchange, "Alloc.Stop", std::move(request),
-                                    answer_written<cluster::AllocStopResponse>);
-}
-
 constexpr Route kAllocRoutes[] = {
     {"GET", "/v1/allocations", list_allocs},
-    {"PUT", "/v1/allocation/*/stop", stop},
+    {"PUT", "/v1/allocation/*/stop",
+     rpc<cluster::AllocStopRequest>("Alloc.Stop")
+         .path("alloc_id")
+         .param("no_shutdown_delay")
+         .param("reschedule")},
     {"GET", "/v1/allocation/*", get_alloc},
 };
 

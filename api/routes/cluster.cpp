@@ -44,8 +44,7 @@ void regions(const ExchangePtr& exchange) {
 }
 
 void collect_garbage(const ExchangePtr& exchange) {
-    ask<cluster::WriteMeta>(exchange, "Cluster.GarbageCollect", about_region(exchange),
-                            [](const ExchangePtr& on, auto&) { on->reply_empty(); });
+    ask<cluster::WriteMeta>(exchange, "Cluster.GarbageCollect", about_region(exchange), answer_done);
 }
 
 // Summaries are counted with each change, so there is nothing to reconcile; scripts may still ask.
@@ -61,13 +60,6 @@ void batch_queue(const ExchangePtr& exchange) {
         exchange, "Queue.List", std::move(request), [](const ExchangePtr& on, auto& response) {
             on->reply_json(model::json::encode(response.queue()), meta_headers(response.meta()));
         });
-}
-
-void scheduler_config(const ExchangePtr& exchange) {
-    cluster::ListRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    ask<cluster::SchedulerConfigResponse>(exchange, "Cluster.SchedulerConfig", std::move(request),
-                                          answer_read<cluster::SchedulerConfigResponse>);
 }
 
 // Lists what depends on Nomad's former token-based Vault login. drover has no such login, and gives every
@@ -204,7 +196,7 @@ constexpr Route kClusterRoutes[] = {
     {"GET", "/v1/regions", regions},
     {"PUT", "/v1/system/gc", collect_garbage},
     {"PUT", "/v1/system/reconcile/summaries", reconcile_summaries, "management"},
-    {"GET", "/v1/operator/scheduler/configuration", scheduler_config},
+    {"GET", "/v1/operator/scheduler/configuration", rpc<cluster::ListRequest>("Cluster.SchedulerConfig")},
     {"PUT", "/v1/operator/scheduler/configuration", set_scheduler_config},
     {"GET", "/v1/operator/upgrade-check/vault-workload-identity", check_vault_identities},
     {"GET", "/v1/queue", batch_queue},

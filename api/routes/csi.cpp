@@ -59,8 +59,7 @@ void write_csi_volume(const ExchangePtr& exchange, std::string_view method) {
     read_write(exchange, *request.mutable_write());
     if (request.volumes_size() > 0 && !request.volumes(0).namespace_().empty())
         request.mutable_write()->set_namespace_(request.volumes(0).namespace_());
-    ask<cluster::CSIVolumeWriteResponse>(exchange, method, std::move(request),
-                                         answer_written<cluster::CSIVolumeWriteResponse>);
+    ask<cluster::CSIVolumeWriteResponse>(exchange, method, std::move(request), answer_json);
 }
 
 void create_csi_volume(const ExchangePtr& exchange) {
@@ -82,9 +81,7 @@ void end_csi(const ExchangePtr& exchange, std::string_view method) {
     request.set_plugin_id(asked.param_or("plugin_id", ""));
     request.set_on_node(asked.param_or("node", ""));
     request.set_force(force);
-    ask<cluster::WriteMeta>(exchange, method, std::move(request), [](const ExchangePtr& on, auto& meta) {
-        on->reply_json(model::json::encode(meta));
-    });
+    ask<cluster::WriteMeta>(exchange, method, std::move(request), answer_json);
 }
 
 void deregister_csi_volume(const ExchangePtr& exchange) {
@@ -103,14 +100,6 @@ void delete_csi_snapshot(const ExchangePtr& exchange) {
     end_csi(exchange, "CSIController.DeleteSnapshot");
 }
 
-void create_csi_snapshot(const ExchangePtr& exchange) {
-    cluster::CSISnapshotRequest request;
-    if (!read_body(exchange, request)) return;
-    read_write(exchange, *request.mutable_write());
-    ask<cluster::CSISnapshotsResponse>(exchange, "CSIController.CreateSnapshot", std::move(request),
-                                       answer_written<cluster::CSISnapshotsResponse>);
-}
-
 void list_csi_snapshots(const ExchangePtr& exchange) {
     if (cluster::CSIQuery request; read_csi_query(exchange, request))
         ask<cluster::CSISnapshotsResponse>(exchange, "CSIController.ListSnapshots", std::move(request),
@@ -127,7 +116,7 @@ constexpr Route kCsiRoutes[] = {
     {"PUT", "/v1/volumes", register_csi_volume},
     {"GET", "/v1/volumes/external", list_external_volumes},
     {"GET", "/v1/volumes/snapshot", list_csi_snapshots},
-    {"PUT", "/v1/volumes/snapshot", create_csi_snapshot},
+    {"PUT", "/v1/volumes/snapshot", rpc<cluster::CSISnapshotRequest>("CSIController.CreateSnapshot").body()},
     {"DELETE", "/v1/volumes/snapshot", delete_csi_snapshot},
     {"GET", "/v1/volume/csi/*", get_csi_volume},
     {"PUT", "/v1/volume/csi/*", register_csi_volume},

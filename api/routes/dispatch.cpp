@@ -16,8 +16,7 @@ void send_dispatch(const ExchangePtr& exchange, cluster::JobDispatchRequest requ
     read_write(exchange, *request.mutable_write());
     request.set_job_id(exchange->args[0]);
     request.set_idempotency_token(exchange->request.param_or("idempotency_token", ""));
-    ask<cluster::JobDispatchResponse>(exchange, "Dispatch.Job", std::move(request),
-                                      answer_written<cluster::JobDispatchResponse>);
+    ask<cluster::JobDispatchResponse>(exchange, "Dispatch.Job", std::move(request), answer_json);
 }
 
 }  // namespace
@@ -34,14 +33,6 @@ void dispatch_payload(const ExchangePtr& exchange) {
     cluster::JobDispatchRequest request;
     request.set_payload(exchange->request.body);
     send_dispatch(exchange, std::move(request));
-}
-
-void force_periodic(const ExchangePtr& exchange) {
-    cluster::PeriodicForceRequest request;
-    read_write(exchange, *request.mutable_write());
-    request.set_job_id(exchange->args[0]);
-    ask<cluster::PeriodicForceResponse>(exchange, "Dispatch.ForcePeriodic", std::move(request),
-                                        answer_written<cluster::PeriodicForceResponse>);
 }
 
 void next_periodic(const ExchangePtr& exchange) {

@@ -7,7 +7,6 @@ namespace drover::api {
 
 void dispatch_job(const ExchangePtr& exchange);
 void dispatch_payload(const ExchangePtr& exchange);  // uses the request body as the job's payload
-void force_periodic(const ExchangePtr& exchange);
 void next_periodic(const ExchangePtr& exchange);
 
 }  // namespace drover::api

@@ -8,15 +8,6 @@
 namespace drover::api {
 namespace {
 
-void list_problems(const ExchangePtr& exchange) {
-    cluster::ListRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    ask<cluster::ProblemsResponse>(exchange, "ClusterHealth.Problems", std::move(request),
-                                   [](const ExchangePtr& on, const auto& response) {
-                                       on->reply_json(model::json::encode(response.list()));
-                                   });
-}
-
 void get_utilization(const ExchangePtr& exchange) {
     cluster::UtilizationRequest request;
     bool gpus = false;
@@ -30,7 +21,8 @@ void get_utilization(const ExchangePtr& exchange) {
 }
 
 constexpr Route kHealthRoutes[] = {
-    {"GET", "/v1/problems", list_problems},
+    {"GET", "/v1/problems",
+     rpc<cluster::ListRequest>("ClusterHealth.Problems").returns("list").without_meta_headers()},
     {"GET", "/v1/utilization", get_utilization},
 };
 

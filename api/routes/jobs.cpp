@@ -8,6 +8,7 @@
 #include "api/server/router.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "proto/cluster/dispatch.pb.h"
 #include "proto/cluster/job_statuses.pb.h"
 #include "proto/cluster/job_versions.pb.h"
 #include "proto/cluster/scaling.pb.h"
@@ -54,55 +55,6 @@ bool job_query(const ExchangePtr& exchange, cluster::JobGetRequest& request) {
     return read_query(exchange, *request.mutable_query());
 }
 
-void get_job(const ExchangePtr& exchange) {
-    cluster::JobGetRequest request;
-    if (!job_query(exchange, request)) return;
-    ask<cluster::JobGetResponse>(
-        exchange, "Job.Get", std::move(request), [](const ExchangePtr& on, auto& response) {
-            if (!response.has_job()) return on->fail(404, "job not found", meta_headers(response.meta()));
-            on->reply_json(model::json::encode(response.job()), meta_headers(response.meta()));
-        });
-}
-
-void summary(const ExchangePtr& exchange) {
-    cluster::JobGetRequest request;
-    if (!job_query(exchange, request)) return;
-    ask<cluster::JobSummaryResponse>(
-        exchange, "Job.Summary", std::move(request), [](const ExchangePtr& on, auto& response) {
-            if (!response.has_summary()) return on->fail(404, "job not found", meta_headers(response.meta()));
-            on->reply_json(model::json::encode(response.summary()), meta_headers(response.meta()));
-        });
-}
-
-void evaluations(const ExchangePtr& exchange) {
-    cluster::JobGetRequest request;
-    if (!job_query(exchange, request)) return;
-    answer_list<cluster::EvalListResponse>(exchange, "Job.Evaluations", std::move(request),
-                                           &cluster::EvalListResponse::evals);
-}
-
-bool job_allocs_query(const ExchangePtr& exchange, cluster::JobAllocationsRequest& request) {
-    bool all = false;
-    if (!read_flag(exchange, "all", all) || !read_query(exchange, *request.mutable_query())) return false;
-    request.set_job_id(exchange->args[0]);
-    request.set_all(all);
-    return true;
-}
-
-void job_allocations(const ExchangePtr& exchange) {
-    cluster::JobAllocationsRequest request;
-    if (!job_allocs_query(exchange, request)) return;
-    answer_list<cluster::AllocListResponse>(exchange, "Job.Allocations", std::move(request),
-                                            &cluster::AllocListResponse::allocs);
-}
-
-void deployments(const ExchangePtr& exchange) {
-    cluster::JobAllocationsRequest request;
-    if (!job_allocs_query(exchange, request)) return;
-    answer_list<cluster::DeploymentListResponse>(exchange, "Job.Deployments", std::move(request),
-                                                 &cluster::DeploymentListResponse::deployments);
-}
-
 void latest_deployment(const ExchangePtr& exchange) {
     cluster::JobGetRequest request;
     if (!job_query(exchange, request)) return;
@@ -145,8 +97,7 @@ void tag_version(const ExchangePtr& exchange) {
     request.set_job_id(exchange->args[0]);
     request.set_name(exchange->args[1]);
     request.set_unset(exchange->request.method == "DELETE");
-    ask<cluster::JobTagResponse>(exchange, "JobVersions.Tag", std::move(request),
-                                 answer_written<cluster::JobTagResponse>);
+    ask<cluster::JobTagResponse>(exchange, "JobVersions.Tag", std::move(request), answer_json);
 }
 
 void set_stable(const ExchangePtr& exchange) {
@@ -154,9 +105,7 @@ void set_stable(const ExchangePtr& exchange) {
     if (!read_body(exchange, request)) return;
     if (request.job_id() != exchange->args[0]) return exchange->fail(400, "Job ID does not match");
     read_write(exchange, *request.mutable_write());
-    ask<cluster::WriteMeta>(
-        exchange, "JobVersions.SetStable", std::move(request),
-        [](const ExchangePtr& on, auto& meta) { on->reply_json(model::json::encode(meta)); });
+    ask<cluster::WriteMeta>(exchange, "JobVersions.SetStable", std::move(request), answer_json);
 }
 
 void list_actions(const ExchangePtr& exchange) {
@@ -241,8 +190,7 @@ void register_job(const ExchangePtr& exchange) {
     if (!request.job().multiregion().regions().empty())
         return register_everywhere(exchange, std::move(request));
     request.mutable_write()->set_request_id(new_uuid());  // else the whole job is copied to give it one
-    ask<JobRegisterResponse>(exchange, "Job.Register", std::move(request),
-                             answer_written<JobRegisterResponse>);
+    ask<JobRegisterResponse>(exchange, "Job.Register", std::move(request), answer_json);
 }
 
 void deregister(const ExchangePtr& exchange) {
@@ -264,24 +212,19 @@ void deregister(const ExchangePtr& exchange) {
     request.set_no_shutdown_delay(no_delay);
     request.set_eval_priority(*number);
     if (global) return deregister_everywhere(exchange, std::move(request));
-    ask<cluster::JobDeregisterResponse>(exchange, "Job.Deregister", std::move(request),
-                                        answer_written<cluster::JobDeregisterResponse>);
-}
-
-void answer_plainly(const ExchangePtr& on, const google::protobuf::Message& response) {
-    on->reply_json(model::json::encode(response));
+    ask<cluster::JobDeregisterResponse>(exchange, "Job.Deregister", std::move(request), answer_json);
 }
 
 void plan(const ExchangePtr& exchange) {
     cluster::JobPlanRequest request;
     if (!read_job(exchange, request)) return;
-    ask<cluster::JobPlanResponse>(exchange, "Job.Plan", std::move(request), answer_plainly);
+    ask<cluster::JobPlanResponse>(exchange, "Job.Plan", std::move(request), answer_json);
 }
 
 void validate(const ExchangePtr& exchange) {
     cluster::JobValidateRequest request;
     if (!read_job(exchange, request)) return;
-    ask<cluster::JobValidateResponse>(exchange, "Job.Validate", std::move(request), answer_plainly);
+    ask<cluster::JobValidateResponse>(exchange, "Job.Validate", std::move(request), answer_json);
 }
 
 void evaluate(const ExchangePtr& exchange) {
@@ -291,8 +234,7 @@ void evaluate(const ExchangePtr& exchange) {
         return exchange->fail(400, "Job ID does not match");
     read_write(exchange, *request.mutable_write());
     request.set_job_id(exchange->args[0]);
-    ask<JobRegisterResponse>(exchange, "Job.Evaluate", std::move(request),
-                             answer_written<JobRegisterResponse>);
+    ask<JobRegisterResponse>(exchange, "Job.Evaluate", std::move(request), answer_json);
 }
 
 void revert(const ExchangePtr& exchange) {
@@ -301,7 +243,7 @@ void revert(const ExchangePtr& exchange) {
     if (request.job_id().empty()) return exchange->fail(400, "JobID must be specified");
     if (request.job_id() != exchange->args[0]) return exchange->fail(400, "Job ID does not match");
     read_write(exchange, *request.mutable_write());
-    ask<JobRegisterResponse>(exchange, "Job.Revert", std::move(request), answer_written<JobRegisterResponse>);
+    ask<JobRegisterResponse>(exchange, "Job.Revert", std::move(request), answer_json);
 }
 
 void scale(const ExchangePtr& exchange) {
@@ -314,8 +256,7 @@ void scale(const ExchangePtr& exchange) {
         return exchange->fail(400, "missing task group name for scaling action");
     read_write(exchange, *request.mutable_write());
     request.set_job_id(exchange->args[0]);
-    ask<JobRegisterResponse>(exchange, "Scaling.Scale", std::move(request),
-                             answer_written<JobRegisterResponse>);
+    ask<JobRegisterResponse>(exchange, "Scaling.Scale", std::move(request), answer_json);
 }
 
 void scale_status(const ExchangePtr& exchange) {
@@ -361,11 +302,18 @@ constexpr Route kJobRoutes[] = {
     {"PUT", "/v1/jobs", register_job},
     {"PUT", "/v1/jobs/parse", parse_job, "parse-job|submit-job"},
     {"PUT", "/v1/validate/job", validate},
-    {"GET", "/v1/job/**/allocations", job_allocations},
-    {"GET", "/v1/job/**/evaluations", evaluations},
-    {"GET", "/v1/job/**/deployments", deployments},
+    {"GET", "/v1/job/**/allocations",
+     rpc<cluster::JobAllocationsRequest>("Job.Allocations").path("job_id").param("all").returns("allocs")},
+    {"GET", "/v1/job/**/evaluations",
+     rpc<cluster::JobGetRequest>("Job.Evaluations").path("job_id").returns("evals")},
+    {"GET", "/v1/job/**/deployments",
+     rpc<cluster::JobAllocationsRequest>("Job.Deployments")
+         .path("job_id")
+         .param("all")
+         .returns("deployments")},
     {"GET", "/v1/job/**/deployment", latest_deployment},
-    {"GET", "/v1/job/**/summary", summary},
+    {"GET", "/v1/job/**/summary",
+     rpc<cluster::JobGetRequest>("Job.Summary").path("job_id").returns("summary").or_404("job not found")},
     {"GET", "/v1/job/**/versions", versions},
     {"GET", "/v1/job/**/submission", submission},
     {"PUT", "/v1/job/**/plan", plan},
@@ -379,13 +327,15 @@ constexpr Route kJobRoutes[] = {
     {"GET", "/v1/job/**/action", run_action, "alloc-exec"},
     {"PUT", "/v1/job/**/dispatch", dispatch_job},
     {"PUT", "/v1/job/**/dispatch/payload", dispatch_payload},
-    {"PUT", "/v1/job/**/periodic/force", force_periodic},
+    {"PUT", "/v1/job/**/periodic/force",
+     rpc<cluster::PeriodicForceRequest>("Dispatch.ForcePeriodic").path("job_id")},
     {"GET", "/v1/job/**/periodic/next", next_periodic},
     {"PUT", "/v1/job/**/stable", set_stable},
     {"PUT", "/v1/job/**/versions/*/tag", tag_version},
     {"DELETE", "/v1/job/**/versions/*/tag", tag_version},
     // Last: these would take the rest of any path for a part of the job's id.
-    {"GET", "/v1/job/**", get_job},
+    {"GET", "/v1/job/**",
+     rpc<cluster::JobGetRequest>("Job.Get").path("job_id").returns("job").or_404("job not found")},
     {"PUT", "/v1/job/**", register_job},
     {"DELETE", "/v1/job/**", deregister},
 };

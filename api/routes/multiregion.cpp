@@ -20,7 +20,7 @@ class RegionFanout : public std::enable_shared_from_this<RegionFanout<Response, 
     }
 
     void call_region(size_t at) {
-        if (at == regions_.size()) return answer_written(exchange_, response_);
+        if (at == regions_.size()) return answer_json(exchange_, response_);
         auto request = request_;
         request.mutable_write()->set_region(regions_[at]);
         if constexpr (requires { request.enforce_index(); })

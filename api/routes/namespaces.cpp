@@ -10,14 +10,6 @@
 namespace drover::api {
 namespace {
 
-template <class Response, class Item>
-void list_named(const ExchangePtr& exchange, std::string_view method,
-                const google::protobuf::RepeatedPtrField<Item>& (Response::*items)() const) {
-    cluster::ListRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    answer_list<Response>(exchange, method, std::move(request), items);
-}
-
 // Responds with the list item whose name is in the path.
 template <class Response, class Item>
 void get_named(const ExchangePtr& exchange, std::string_view method, std::string_view missing,
@@ -42,20 +34,6 @@ bool check_path_name(const ExchangePtr& exchange, const std::string& name) {
     return false;
 }
 
-void answer_done(const ExchangePtr& on, const cluster::WriteMeta&) {
-    on->reply_empty();
-}
-
-void delete_named(const ExchangePtr& exchange, std::string_view method) {
-    cluster::DeleteByNameRequest request;
-    read_write(exchange, *request.mutable_write());
-    request.set_name(exchange->args[0]);
-    ask<cluster::WriteMeta>(exchange, method, std::move(request), answer_done);
-}
-
-void list_namespaces(const ExchangePtr& exchange) {
-    list_named(exchange, "Cluster.Namespaces", &cluster::NamespaceListResponse::namespaces);
-}
 void get_namespace(const ExchangePtr& exchange) {
     get_named(exchange, "Cluster.Namespaces", "Namespace not found",
               &cluster::NamespaceListResponse::namespaces);
@@ -67,18 +45,9 @@ void put_namespace(const ExchangePtr& exchange) {
     read_write(exchange, *request.mutable_write());
     ask<cluster::WriteMeta>(exchange, "Namespaces.Put", std::move(request), answer_done);
 }
-void delete_namespace(const ExchangePtr& exchange) {
-    delete_named(exchange, "Namespaces.Delete");
-}
 
-void list_quotas(const ExchangePtr& exchange) {
-    list_named(exchange, "Quotas.List", &cluster::QuotaListResponse::quotas);
-}
 void get_quota(const ExchangePtr& exchange) {
     get_named(exchange, "Quotas.List", "Quota not found", &cluster::QuotaListResponse::quotas);
-}
-void list_usages(const ExchangePtr& exchange) {
-    list_named(exchange, "Quotas.Usages", &cluster::QuotaUsagesResponse::usages);
 }
 void get_usage(const ExchangePtr& exchange) {
     get_named(exchange, "Quotas.Usages", "Quota not found", &cluster::QuotaUsagesResponse::usages);
@@ -89,9 +58,6 @@ void put_quota(const ExchangePtr& exchange) {
     if (!check_path_name(exchange, request.quota().name())) return;
     read_write(exchange, *request.mutable_write());
     ask<cluster::WriteMeta>(exchange, "Quotas.Put", std::move(request), answer_done);
-}
-void delete_quota(const ExchangePtr& exchange) {
-    delete_named(exchange, "Quotas.Delete");
 }
 
 Result<int64_t> parse_report_time(std::string_view name, const std::string& text) {
@@ -132,19 +98,21 @@ void get_usage_report(const ExchangePtr& exchange) {
 }
 
 constexpr Route kNamespaceRoutes[] = {
-    {"GET", "/v1/namespaces", list_namespaces},
+    {"GET", "/v1/namespaces", rpc<cluster::ListRequest>("Cluster.Namespaces").returns("namespaces")},
     {"PUT", "/v1/namespaces", put_namespace},
     {"PUT", "/v1/namespace", put_namespace},
     {"GET", "/v1/namespace/*", get_namespace},
     {"PUT", "/v1/namespace/*", put_namespace},
-    {"DELETE", "/v1/namespace/*", delete_namespace},
-    {"GET", "/v1/quotas", list_quotas},
-    {"GET", "/v1/quota-usages", list_usages},
+    {"DELETE", "/v1/namespace/*",
+     rpc<cluster::DeleteByNameRequest>("Namespaces.Delete").path("name").returns_nothing()},
+    {"GET", "/v1/quotas", rpc<cluster::ListRequest>("Quotas.List").returns("quotas")},
+    {"GET", "/v1/quota-usages", rpc<cluster::ListRequest>("Quotas.Usages").returns("usages")},
     {"PUT", "/v1/quota", put_quota},
     {"GET", "/v1/quota/usage/*", get_usage},
     {"GET", "/v1/quota/*", get_quota},
     {"PUT", "/v1/quota/*", put_quota},
-    {"DELETE", "/v1/quota/*", delete_quota},
+    {"DELETE", "/v1/quota/*",
+     rpc<cluster::DeleteByNameRequest>("Quotas.Delete").path("name").returns_nothing()},
     {"GET", "/v1/usage", get_usage_report},
 };
 

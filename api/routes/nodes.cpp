@@ -73,15 +73,6 @@ void node_devices(const ExchangePtr& exchange) {
         });
 }
 
-void drain(const ExchangePtr& exchange) {
-    cluster::NodeUpdateDrainRequest request;
-    if (!read_body(exchange, request)) return;
-    read_write(exchange, *request.mutable_write());
-    request.set_node_id(exchange->args[0]);
-    ask<cluster::NodeUpdateResponse>(exchange, "Node.UpdateDrain", std::move(request),
-                                     answer_written<cluster::NodeUpdateResponse>);
-}
-
 void eligibility(const ExchangePtr& exchange) {
     cluster::NodeUpdateEligibilityRequest request;
     if (!read_body(exchange, request)) return;
@@ -94,31 +85,14 @@ void eligibility(const ExchangePtr& exchange) {
                         request.eligibility()));
     read_write(exchange, *request.mutable_write());
     request.set_node_id(exchange->args[0]);
-    ask<cluster::NodeUpdateResponse>(exchange, "Node.UpdateEligibility", std::move(request),
-                                     answer_written<cluster::NodeUpdateResponse>);
+    ask<cluster::NodeUpdateResponse>(exchange, "Node.UpdateEligibility", std::move(request), answer_json);
 }
 
 void purge(const ExchangePtr& exchange) {
     cluster::NodeDeregisterRequest request;
     read_write(exchange, *request.mutable_write());
     request.add_node_ids(exchange->args[0]);
-    ask<cluster::NodeUpdateResponse>(exchange, "Node.Deregister", std::move(request),
-                                     answer_written<cluster::NodeUpdateResponse>);
-}
-
-void evaluate_node(const ExchangePtr& exchange) {
-    cluster::NodeEvaluateRequest request;
-    read_write(exchange, *request.mutable_write());
-    request.set_id(exchange->args[0]);
-    ask<cluster::NodeUpdateResponse>(exchange, "NodeEvals.Make", std::move(request),
-                                     answer_written<cluster::NodeUpdateResponse>);
-}
-
-void list_pools(const ExchangePtr& exchange) {
-    cluster::ListRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    answer_list<cluster::NodePoolListResponse>(exchange, "NodePools.List", std::move(request),
-                                               &cluster::NodePoolListResponse::pools);
+    ask<cluster::NodeUpdateResponse>(exchange, "Node.Deregister", std::move(request), answer_json);
 }
 
 void get_pool(const ExchangePtr& exchange) {
@@ -133,10 +107,6 @@ void get_pool(const ExchangePtr& exchange) {
         });
 }
 
-void answer_pool_written(const ExchangePtr& on, const cluster::WriteMeta&) {
-    on->reply_empty();
-}
-
 void put_pool(const ExchangePtr& exchange) {
     cluster::PutNodePoolRequest request;
     if (!read_body(exchange, *request.mutable_pool())) return;
@@ -144,28 +114,21 @@ void put_pool(const ExchangePtr& exchange) {
         return exchange->fail(400,
                               fmt::format("Name is {:?}, but the path names {:?}", name, exchange->args[0]));
     read_write(exchange, *request.mutable_write());
-    call_acl<cluster::WriteMeta>(exchange, "NodePools.Put", std::move(request), answer_pool_written);
-}
-
-void delete_pool(const ExchangePtr& exchange) {
-    cluster::DeleteByNameRequest request;
-    read_write(exchange, *request.mutable_write());
-    request.set_name(exchange->args[0]);
-    call_acl<cluster::WriteMeta>(exchange, "NodePools.Delete", std::move(request), answer_pool_written);
+    call_acl<cluster::WriteMeta>(exchange, "NodePools.Put", std::move(request), answer_done);
 }
 
 void create_intro_token(const ExchangePtr& exchange) {
     cluster::NodeIntroductionRequest request;
     if (!exchange->request.body.empty() && !read_body(exchange, request)) return;
     read_write(exchange, *request.mutable_write());
-    call_acl<cluster::NodeTokenResponse>(
-        exchange, "NodeIdentities.Introduce", std::move(request),
-        [](const ExchangePtr& on, auto& response) { on->reply_json(model::json::encode(response)); });
+    call_acl<cluster::NodeTokenResponse>(exchange, "NodeIdentities.Introduce", std::move(request),
+                                         answer_json);
 }
 
 // Goes on only for a caller who may read the pool; after `min_index`, unless that is 0.
+template <class Then>
 void ask_for_pool(const ExchangePtr& exchange, const cluster::QueryOptions& query, uint64_t min_index,
-                  std::function<void(const ExchangePtr&, cluster::NodePoolListResponse&)> then) {
+                  Then then) {
     cluster::NameRequest request;
     *request.mutable_query() = query;
     request.mutable_query()->set_min_index(min_index);
@@ -211,18 +174,19 @@ void pool_jobs(const ExchangePtr& exchange) {
 
 constexpr Route kNodeRoutes[] = {
     {"GET", "/v1/nodes", list_nodes},
-    {"GET", "/v1/node/pools", list_pools},
+    {"GET", "/v1/node/pools", rpc<cluster::ListRequest>("NodePools.List").returns("pools")},
     {"GET", "/v1/node/pool/*", get_pool},
     {"PUT", "/v1/node/pools", put_pool},
     {"PUT", "/v1/node/pool/*", put_pool},
-    {"DELETE", "/v1/node/pool/*", delete_pool},
+    {"DELETE", "/v1/node/pool/*", remove_acl("NodePools.Delete")},
     {"GET", "/v1/node/*/allocations", node_allocations},
-    {"PUT", "/v1/node/*/drain", drain},
+    {"PUT", "/v1/node/*/drain",
+     rpc<cluster::NodeUpdateDrainRequest>("Node.UpdateDrain").body().path("node_id")},
     {"PUT", "/v1/node/*/eligibility", eligibility},
     {"PUT", "/v1/node/*/purge", purge},
     {"GET", "/v1/node/*", get_node},
     {"GET", "/v1/node/*/devices", node_devices},
-    {"PUT", "/v1/node/*/evaluate", evaluate_node},
+    {"PUT", "/v1/node/*/evaluate", rpc<cluster::NodeEvaluateRequest>("NodeEvals.Make").path("id")},
     {"GET", "/v1/node/pool/*/nodes", pool_nodes},
     {"GET", "/v1/node/pool/*/jobs", pool_jobs},
     {"PUT", "/v1/acl/identity/client-introduction-token", create_intro_token},

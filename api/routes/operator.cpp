@@ -16,22 +16,13 @@ constexpr size_t kUploadPieceBytes = 1u << 20;
 constexpr size_t kDataKeyBytes = 32;
 constexpr int kUploadTries = 3;  // the upload restarts if the leader changes
 
-void raft_configuration(const ExchangePtr& exchange) {
-    cluster::ListRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    ask<cluster::RaftConfiguration>(
-        exchange, "Operator.Peers", std::move(request),
-        [](const ExchangePtr& on, auto& response) { on->reply_json(model::json::encode(response)); });
-}
-
 void remove_peer(const ExchangePtr& exchange) {
     cluster::RemovePeerRequest request;
     read_write(exchange, *request.mutable_write());
     request.set_id(exchange->request.param_or("id", ""));
     if (request.id().empty() || exchange->request.param("address"))
         return exchange->fail(400, "Must specify ?id with the id of the server to remove, and no ?address");
-    ask<cluster::WriteMeta>(exchange, "Operator.RemovePeer", std::move(request),
-                            [](const ExchangePtr& on, auto&) { on->reply_empty(); });
+    ask<cluster::WriteMeta>(exchange, "Operator.RemovePeer", std::move(request), answer_done);
 }
 
 void transfer_leadership(const ExchangePtr& exchange) {
@@ -47,15 +38,6 @@ void transfer_leadership(const ExchangePtr& exchange) {
             on->reply_json(fmt::format(R"({{"From":{},"To":{},"Noop":{},"Err":null}})",
                                        model::json::encode(response.from()),
                                        model::json::encode(response.to()), response.noop()));
-        });
-}
-
-void autopilot(const ExchangePtr& exchange) {
-    cluster::ListRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    ask<cluster::AutopilotResponse>(
-        exchange, "Operator.Autopilot", std::move(request), [](const ExchangePtr& on, auto& response) {
-            on->reply_json(model::json::encode(response.autopilot()), meta_headers(response.meta()));
         });
 }
 
@@ -185,10 +167,12 @@ void restore_snapshot(const ExchangePtr& exchange) {
 }
 
 constexpr Route kOperatorRoutes[] = {
-    {"GET", "/v1/operator/raft/configuration", raft_configuration},
+    {"GET", "/v1/operator/raft/configuration",
+     rpc<cluster::ListRequest>("Operator.Peers").without_meta_headers()},
     {"DELETE", "/v1/operator/raft/peer", remove_peer},
     {"PUT", "/v1/operator/raft/transfer-leadership", transfer_leadership},
-    {"GET", "/v1/operator/autopilot/configuration", autopilot},
+    {"GET", "/v1/operator/autopilot/configuration",
+     rpc<cluster::ListRequest>("Operator.Autopilot").returns("autopilot")},
     {"PUT", "/v1/operator/autopilot/configuration", set_autopilot},
     {"GET", "/v1/operator/autopilot/health", server_health},
     {"GET", "/v1/operator/snapshot", save_snapshot},

@@ -11,10 +11,7 @@ template <class Response, class Req>
 void call_own_server(const ExchangePtr& exchange, std::string_view method, Req request) {
     if (!exchange->services.options.server)
         return exchange->fail(400, "this agent is not a server: send the request to a server's address");
-    call_acl<Response>(exchange, method, std::move(request),
-                       [](const ExchangePtr& on, const Response& response) {
-                           on->reply_json(model::json::encode(response));
-                       });
+    call_acl<Response>(exchange, method, std::move(request), answer_json);
 }
 
 }  // namespace

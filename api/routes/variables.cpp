@@ -10,13 +10,6 @@ namespace {
 
 using cluster::VariableWriteRequest;
 
-void list_variables(const ExchangePtr& exchange) {
-    cluster::ListRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    answer_list<cluster::VariableListResponse>(exchange, "Variable.List", std::move(request),
-                                               &cluster::VariableListResponse::variables);
-}
-
 std::string path_of(const ExchangePtr& exchange) {
     std::string_view path = exchange->args[0];
     while (path.ends_with('/')) path.remove_suffix(1);
@@ -171,7 +164,7 @@ void remove_key(const ExchangePtr& exchange) {
 }
 
 constexpr Route kVariableRoutes[] = {
-    {"GET", "/v1/vars", list_variables},
+    {"GET", "/v1/vars", rpc<cluster::ListRequest>("Variable.List").returns("variables")},
     {"GET", "/v1/var/**", get_variable},
     {"PUT", "/v1/var/**", put_variable},
     {"DELETE", "/v1/var/**", delete_variable},

@@ -93,7 +93,7 @@ void write_volume(const ExchangePtr& exchange, std::string_view method) {
             query.set_id(response.volume().id());
             await_volume(on, query, [on, response](const model::HostVolume* volume) mutable {
                 if (volume) *response.mutable_volume() = *volume;
-                answer_written(on, response);
+                answer_json(on, response);
             });
         });
 }
@@ -104,10 +104,6 @@ void create_volume(const ExchangePtr& exchange) {
 
 void register_volume(const ExchangePtr& exchange) {
     write_volume(exchange, "Volumes.Register");
-}
-
-void answer_volume_deleted(const ExchangePtr& on, const cluster::WriteMeta& meta) {
-    on->reply_json(model::json::encode(meta));
 }
 
 void delete_volume(const ExchangePtr& exchange) {
@@ -122,8 +118,7 @@ void delete_volume(const ExchangePtr& exchange) {
     if (!read_volume_wait(exchange, request.write(), kVolumeDeleteWaitNs, query)) return;
     ask<cluster::WriteMeta>(
         exchange, "Volumes.Delete", std::move(request), [query](const ExchangePtr& on, auto& meta) {
-            await_volume(on, query,
-                         [on, meta](const model::HostVolume*) { answer_volume_deleted(on, meta); });
+            await_volume(on, query, [on, meta](const model::HostVolume*) { answer_json(on, meta); });
         });
 }
 
@@ -134,17 +129,10 @@ void list_claims(const ExchangePtr& exchange) {
                                                &cluster::VolumeClaimsResponse::claims);
 }
 
-void delete_claim(const ExchangePtr& exchange) {
-    cluster::VolumeDeleteRequest request;
-    read_write(exchange, *request.mutable_write());
-    request.set_id(exchange->args[0]);
-    ask<cluster::WriteMeta>(exchange, "Volumes.DeleteClaim", std::move(request), answer_volume_deleted);
-}
-
 constexpr Route kVolumeRoutes[] = {
     {"GET", "/v1/volumes", list_volumes},
     {"GET", "/v1/volumes/claims", list_claims},
-    {"DELETE", "/v1/volumes/claim/*", delete_claim},
+    {"DELETE", "/v1/volumes/claim/*", rpc<cluster::VolumeDeleteRequest>("Volumes.DeleteClaim").path("id")},
     {"PUT", "/v1/volume/host/create", create_volume},
     {"PUT", "/v1/volume/host/register", register_volume},
     {"GET", "/v1/volume/host/*", get_volume},

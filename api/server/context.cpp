@@ -85,15 +85,23 @@ bool read_body(const ExchangePtr& exchange, google::protobuf::Message& message) 
 }
 
 void ask(const ExchangePtr& exchange, const google::protobuf::MethodDescriptor& method,
-         std::shared_ptr<const google::protobuf::Message> request,
-         std::function<void(const ExchangePtr&, google::protobuf::Message&)> then) {
-    auto answered = [exchange, then = std::move(then)](
-                        Result<std::unique_ptr<google::protobuf::Message>> result) mutable {
-        const auto on = std::move(exchange);
-        if (!result) return on->fail(result.error());
-        then(on, **result);
+         std::shared_ptr<const google::protobuf::Message> request, std::unique_ptr<Continuation> then,
+         ErrorHandler on_error) {
+    auto answered = [exchange, on_error, then = std::shared_ptr<Continuation>(std::move(then))](
+                        Result<std::unique_ptr<google::protobuf::Message>> result) {
+        const auto on = exchange;
+        if (result) return then->run(on, **result);
+        on_error ? on_error(on, result.error()) : on->fail(result.error());
     };
     exchange->cluster().call(method, std::move(request), std::move(answered), exchange->cancel);
+}
+
+void answer_json(const ExchangePtr& on, const google::protobuf::Message& response) {
+    on->reply_json(model::json::encode(response));
+}
+
+void answer_done(const ExchangePtr& on, const google::protobuf::Message&) {
+    on->reply_empty();
 }
 
 void no_items(const ExchangePtr& exchange) {

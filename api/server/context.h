@@ -36,19 +36,31 @@ bool read_flag(const ExchangePtr& exchange, std::string_view name, bool& value);
 void no_items(const ExchangePtr& exchange);
 void not_supported(const ExchangePtr& exchange);
 
-// Asks the cluster; errors are answered, a result reaches `then` on the thread that brings it: those that
-// serve the connections have no time to write long answers.
+// The callback of ask(). A subclass compiles to much less code than a std::function.
+class Continuation {
+ public:
+    virtual ~Continuation() = default;
+    virtual void run(const ExchangePtr& exchange, google::protobuf::Message& response) = 0;
+};
+
+// Calls an RPC. Errors go to `on_error`, or to Exchange::fail() if that is null. `then` runs on the thread
+// that delivers the response, so that encoding a long reply does not delay the I/O threads.
 void ask(const ExchangePtr& exchange, const google::protobuf::MethodDescriptor& method,
-         std::shared_ptr<const google::protobuf::Message> request,
-         std::function<void(const ExchangePtr&, google::protobuf::Message&)> then);
+         std::shared_ptr<const google::protobuf::Message> request, std::unique_ptr<Continuation> then,
+         ErrorHandler on_error);
 
 template <class Response, class Req, class Then>
-void ask(const ExchangePtr& exchange, std::string_view method, Req request, Then then) {
-    ask(exchange, ports::cluster_method<Req, Response>(method),
-        std::make_shared<const Req>(std::move(request)),
-        [then = std::move(then)](const ExchangePtr& on, google::protobuf::Message& response) mutable {
-            then(on, static_cast<Response&>(response));
-        });
+void ask(const ExchangePtr& exchange, std::string_view method, Req request, Then then,
+         ErrorHandler on_error = nullptr) {
+    struct Typed final : Continuation {
+        explicit Typed(Then&& moved) : callback(std::move(moved)) {}
+        void run(const ExchangePtr& on, google::protobuf::Message& response) override {
+            callback(on, static_cast<Response&>(response));
+        }
+        Then callback;
+    };
+    ask(exchange, ports::cluster_method<Req, Response>(method), ports::share_request<Req>(std::move(request)),
+        std::unique_ptr<Continuation>(new Typed(std::move(then))), on_error);
 }
 
 // For `then` above: the cluster's answer, which is the API's too.
@@ -56,24 +68,19 @@ template <class Response>
 void answer_read(const ExchangePtr& on, const Response& response) {
     on->reply_json(model::json::encode(response), meta_headers(response.meta()));
 }
-template <class Response>
-void answer_written(const ExchangePtr& on, const Response& response) {
-    on->reply_json(model::json::encode(response));
-}
+// The same without meta_headers().
+void answer_json(const ExchangePtr& on, const google::protobuf::Message& response);
+// An empty reply.
+void answer_done(const ExchangePtr& on, const google::protobuf::Message& response);
 
 // Asks for a list and answers with an array. A long one takes its time to write, so that is done by the
 // thread that brings it, not by those that serve every connection.
 template <class Response, class Req, class Item>
 void answer_list(const ExchangePtr& exchange, std::string_view method, Req request,
                  const google::protobuf::RepeatedPtrField<Item>& (Response::*field)() const) {
-    ports::call<Response>(
-        exchange->cluster(), method, std::move(request),
-        [exchange, field](Result<Response> response) {
-            if (!response) return exchange->fail(response.error());
-            exchange->reply_json(model::json::encode_list(((*response).*field)()),
-                                 meta_headers(response->meta()));
-        },
-        exchange->cancel);
+    ask<Response>(exchange, method, std::move(request), [field](const ExchangePtr& on, Response& response) {
+        on->reply_json(model::json::encode_list((response.*field)()), meta_headers(response.meta()));
+    });
 }
 
 }  // namespace drover::api

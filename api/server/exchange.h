@@ -108,6 +108,9 @@ class Exchange : public std::enable_shared_from_this<Exchange>, private ports::C
 
 using ExchangePtr = std::shared_ptr<Exchange>;
 
+// Responds to a request whose RPC failed.
+using ErrorHandler = void (*)(const ExchangePtr&, const Error&);
+
 // The HTTP status of an Error that came from the cluster or the node.
 int status_of(const Error& error);
 

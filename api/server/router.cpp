@@ -73,6 +73,12 @@ void cors_preflight(const ExchangePtr& exchange) {
 
 }  // namespace
 
+std::vector<const Route*> all_routes() {
+    std::vector<const Route*> routes;
+    for (const auto& pattern : patterns()) routes.push_back(pattern.route);
+    return routes;
+}
+
 RouteMatch find_route(std::string_view method, const std::vector<std::string>& segments) {
     RouteMatch match;
     const std::vector<std::string>* decided = nullptr;
@@ -101,7 +107,8 @@ namespace {
 
 void handle(const ExchangePtr& exchange, const Route& route) {
     try {
-        route.handler(exchange);
+        if (const auto* declared = std::get_if<RpcRoute>(&route.handler)) return declared->serve(exchange);
+        std::get<Handler>(route.handler)(exchange);
     } catch (const std::exception& error) {
         log::error("http", "request failed", {{"path", exchange->request.target}, {"error", error.what()}});
         exchange->fail(500, "internal error");

@@ -6,8 +6,10 @@
 #pragma once
 #include <span>
 #include <string_view>
+#include <variant>
 
 #include "api/server/exchange.h"
+#include "api/server/rpc_route.h"
 
 namespace drover::api {
 
@@ -16,7 +18,7 @@ using Handler = void (*)(const ExchangePtr&);
 struct Route {
     std::string_view method;   // "GET", "PUT" (also POST), "DELETE", "*" for any
     std::string_view pattern;  // "/v1/job/**/plan"
-    Handler handler;
+    std::variant<Handler, RpcRoute> handler;
     // What its caller needs, as methods of the cluster say it (cluster/policy.proto), where the agent answers
     // by itself; for an allocation in its namespace. Whoever asks the cluster is judged there.
     std::string_view right = {};
@@ -44,6 +46,9 @@ std::span<const Route> volume_routes();
 std::span<const Route> csi_routes();
 std::span<const Route> operator_routes();
 std::span<const Route> cluster_routes();
+
+// The routes of all families, in the order in which they are matched.
+std::vector<const Route*> all_routes();
 
 struct RouteMatch {
     const Route* route = nullptr;  // null: no path fits, or none with this method

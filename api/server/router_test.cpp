@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include "proto/cluster/cluster.pb.h"
+
 namespace drover::api {
 namespace {
 
@@ -48,6 +50,29 @@ TEST(Router, PlainSegmentsWinOverWildcards) {
     EXPECT_EQ(route("GET", "/v1/node/abc"), "/v1/node/*|abc");
     EXPECT_EQ(route("GET", "/v1/evaluations/count"), "/v1/evaluations/count");
     EXPECT_EQ(route("GET", "/v1/deployment/allocations/d1"), "/v1/deployment/allocations/*|d1");
+}
+
+TEST(Router, DeclaredRoutesMatchTheSchema) {
+    int checked = 0;
+    for (const auto* row : all_routes()) {
+        const auto* declared = std::get_if<RpcRoute>(&row->handler);
+        if (!declared) continue;
+        const auto valid = declared->validate(row->pattern);
+        EXPECT_TRUE(valid) << valid.error().message();
+        ++checked;
+    }
+    EXPECT_GT(checked, 50);
+}
+
+TEST(Router, MistakesInADeclarationAreDetected) {
+    const auto get = rpc<cluster::JobGetRequest>("Job.Get");
+    EXPECT_TRUE(get.path("job_id").returns("job").validate("/job/*"));
+    EXPECT_FALSE(get.path("job_id").validate("/job"));
+    EXPECT_FALSE(get.path("unknown").validate("/job/*"));
+    EXPECT_FALSE(get.param("query").validate("/job"));
+    EXPECT_FALSE(get.returns("unknown").validate("/job"));
+    EXPECT_FALSE(rpc<cluster::ListRequest>("Job.Get").validate("/job"));
+    EXPECT_FALSE(rpc<cluster::ListRequest>("Job.List").returns("jobs").or_404("none").validate("/jobs"));
 }
 
 }  // namespace

@@ -9,7 +9,7 @@ from page_format import code_list, sentence
 from proto_schema import HERE, ROOT, Schema, SourceError
 
 COMMON_PARAMETERS = tomllib.loads((HERE / "common_parameters.toml").read_text())
-ROUTE_ROW = re.compile(r'\{\s*"([A-Z]+|\*)",\s*"(/[^"]*)",\s*([^,}]+)(?:,\s*"([^"]+)")?')
+ROUTE_ROW = re.compile(r'\{\s*"([A-Z]+|\*)",\s*"(/[^"]*)",\s*((?:[^,}(]|\([^)]*\))+)(?:,\s*"([^"]+)")?')
 STUB_HANDLER = re.compile(r"void (\w+)\([^)]*\) \{\s*\w+->fail\(\s*501")
 PARAMETER_USE = re.compile(r'(?:\.param(?:s|_or)?\(|read_(?:flag|int)\(\w+, )"([\w-]+)"')
 SPECIAL_CALLERS = {"open": "none", "management": "a management token", "workload": "a workload identity"}
