@@ -13,7 +13,8 @@ void decide_on(const ExchangePtr& exchange, std::string_view method) {
     Request request;
     if (!read_body(exchange, request)) return;
     read_write(exchange, *request.mutable_write());
-    if (request.deployment_id() != exchange->args[0]) return exchange->fail(400, "Deployment ID does not match");
+    if (request.deployment_id() != exchange->args[0])
+        return exchange->fail(400, "Deployment ID does not match");
     ask<cluster::DeploymentUpdateResponse>(exchange, method, std::move(request), answer_json);
 }
 
