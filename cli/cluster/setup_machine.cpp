@@ -117,7 +117,8 @@ Status MachineSetup::check_vacant() const {
     DROVER_CHECK(
         check_holds_only(join_path(path, daemon::kCredentialsDir), {"agent.pem", "ca.pem", "servers"}));
     if (config_.server().data_dir() != path) DROVER_CHECK(check_holds_only(config_.server().data_dir(), {}));
-    return check_holds_only(daemon::client_state_dir(config_), {daemon::kMachineIdFile, kMachineSecretFile});
+    return check_holds_only(daemon::client_state_dir(config_),
+                            {daemon::kMachineIdFile, daemon::kMachineSecretFile});
 }
 
 Status MachineSetup::plan(const std::string& region, const std::string& detected_address) {
@@ -143,7 +144,7 @@ Result<Directory> MachineSetup::open_state_directory() const {
 Status MachineSetup::create_identity() {
     DROVER_CHECK(create_directory(daemon::client_state_dir(config_), 0700));
     DROVER_TRY(const auto state, open_state_directory());
-    for (const auto name : {daemon::kMachineIdFile, kMachineSecretFile}) {
+    for (const auto name : {daemon::kMachineIdFile, daemon::kMachineSecretFile}) {
         if (state.exists(name)) continue;
         DROVER_CHECK(state.write(name, new_uuid(), {}));
         created_.push_back(join_path(state.path(), name));
@@ -157,7 +158,7 @@ Result<Owner> MachineSetup::transfer_ownership() {
     DROVER_TRY(const auto user, service().ensure_user());
     DROVER_TRY(const auto credentials, data_->ensure_dir(daemon::kCredentialsDir, {0711}));
     DROVER_TRY(const auto state, open_state_directory());
-    for (const auto name : {daemon::kMachineIdFile, kMachineSecretFile}) {
+    for (const auto name : {daemon::kMachineIdFile, daemon::kMachineSecretFile}) {
         DROVER_TRY(const auto file, state.find(name));
         DROVER_CHECK(file.set_owner(user));
     }
