@@ -8,13 +8,13 @@ import argparse
 import os
 import re
 import shutil
-import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "support"))
+from debian_mirror import debian_mirror  # noqa: E402
 from require import require, require_program  # noqa: E402
 from steps import SOURCE, announce, launch, run  # noqa: E402
 
@@ -24,13 +24,6 @@ SUITES = ["bookworm", "trixie"]
 ARCHIVE_PREFIX = "opt/any place"
 PLUGIN_DIR = "opt/plugins"
 PACKAGE = "drover.deb"
-
-
-def debian_mirror() -> str:
-    mirrors = subprocess.check_output([require_program("apt-get"), "indextargets", "--format", "$(REPO_URI)",
-                                       "Origin: Debian", "Label: Debian"], text=True).split()
-    require(mirrors, "apt has no Debian mirror (run apt-get update)")
-    return mirrors[0]
 
 
 def base_system(suite: str) -> Path:
