@@ -102,7 +102,7 @@ plugin "exec" {
         with open(f"/proc/{pid}/cgroup") as f:
             groups = f.read()
         self.agent.delete("/v1/job/few?purge=true")
-        self.assertIn(f"memory:/{self.agent.cgroup}", groups)
+        self.assertRegex(groups, rf"(memory|\A0:):/{self.agent.cgroup}")  # cgroup v2 has only one line
         self.assertNotRegex(groups, rf"(cpuset|pids)[\w,]*:/{self.agent.cgroup}")
 
     def test_examples_run(self):
