@@ -4,7 +4,7 @@
 #   TIMEOUT     in seconds; 300 by default
 #   PROCESSORS  how many of ctest's four slots it takes: 1 (default) if it mostly waits, 2 if it keeps a core busy
 #   ENV, ARGS   additional environment variables and arguments
-set(DROVER_TEST_LABELS style unit golden sim e2e restart compiling guest long fuzz-smoke)
+set(DROVER_TEST_LABELS style unit golden sim e2e restart compiling host host-long long fuzz-smoke)
 
 # Agents of tests that run in a cloud must not ask its metadata service.
 set(DROVER_NO_CLOUD AWS GCE AZURE DO)

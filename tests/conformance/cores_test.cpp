@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests reserved cores, NUMA memory nodes and shared cores. Confinement to a memory node is observable only
-// on a machine with two NUMA nodes, such as the virtual machine of tests/e2e/cgroup2_test.py.
+// on a machine with two NUMA nodes, such as the virtual machine of tests/host/hypervisors.py.
 #include "tests/conformance/driver_fixture.h"
 
 namespace drover::conformance {

@@ -280,7 +280,7 @@ const RuntimeCase kProcessCases[] = {
     {"leaks/cgroups", "leaks_child_cgroup", "/drover-check-"},
     {"leaks/cgroups", "leaks_named_cgroup", "/drover-test-"},
 };
-// These take other code paths on cgroup v2, so they also run in that guest.
+// These take other code paths on cgroup v2, so they also run in tests/host.
 const RuntimeCase kCgroupCases[] = {
     {"runtime/devices", "denies_devices", "denies access"},
     {"runtime/devices", "none", "", Outcome::Pass},

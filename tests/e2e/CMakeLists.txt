@@ -35,8 +35,6 @@ drover_python_test(NAME sdk LABEL compiling PROCESSORS 2 SCRIPT sdk_test.py TIME
 drover_python_test(NAME devices LABEL e2e SCRIPT device_test.py TIMEOUT 600)
 drover_python_test(NAME plugin_check LABEL e2e SCRIPT plugin_check_test.py TIMEOUT 600)
 drover_python_test(NAME plugin_check_drivers LABEL e2e SCRIPT plugin_check_drivers_test.py TIMEOUT 900)
-drover_python_test(NAME cgroup2_guest LABEL guest SCRIPT cgroup2_test.py TIMEOUT 1800 PROCESSORS 2)
-drover_python_test(NAME plugin_check_cgroup2 LABEL long SCRIPT plugin_check_cgroup2_test.py TIMEOUT 1800 PROCESSORS 2)
 drover_python_test(NAME process_drivers LABEL e2e SCRIPT process_drivers_test.py TIMEOUT 600)
 drover_python_test(NAME docker LABEL e2e SCRIPT docker_test.py TIMEOUT 600)
 drover_python_test(NAME docker_jobs LABEL e2e SCRIPT docker_jobs_test.py TIMEOUT 600)

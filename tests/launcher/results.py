@@ -10,11 +10,9 @@ SKIP_EXIT_CODE = 77
 # The only skips that CI accepts, as regular expressions over the test's name, a space, and the case's name.
 EXPECTED_SKIPS = (
     r"gpus ThisMachine\b",  # needs a real GPU
-    # These cases need cgroup v2. They also run in the cgroup v2 virtual machine, where skipping them is a failure.
+    # These cases need cgroup v2. tests/host/unified_cgroup_test.py also runs them, and fails if they are skipped.
     r"cgroup UnifiedCgroup\.GroupsBelowProcessesAreRefused$",
     r"driver_conformance Drivers/LimitsTest\.TasksAreNotProtectedAsTheAgentIs/",  # needs CAP_SYS_RESOURCE
-    # The cgroup v2 virtual machine skips the cgroup v1 cases, which run on the host.
-    r"cgroup2_guest \S*V1",
 )
 
 # These patterns match GoogleTest's output. tests/support/require.py reports skipped Python tests in that format too.

@@ -6,6 +6,4 @@ drover_python_test(NAME failpoints LABEL restart SCRIPT failpoint_test.py TIMEOU
 drover_python_test(NAME hooks LABEL restart SCRIPT hooks_test.py TIMEOUT 1200 PROCESSORS 2)
 drover_python_test(NAME driver_survival LABEL restart SCRIPT driver_survival_test.py TIMEOUT 1200 PROCESSORS 3)
 drover_python_test(NAME recover LABEL restart SCRIPT recover_test.py TIMEOUT 600)
-drover_python_test(NAME systemd LABEL guest SCRIPT systemd_test.py TIMEOUT 1200 PROCESSORS 2)
-drover_python_test(NAME systemd_setup LABEL long SCRIPT systemd_setup_test.py TIMEOUT 600 PROCESSORS 2)
 drover_python_test(NAME oci_recovery LABEL restart SCRIPT oci_recovery_test.py TIMEOUT 600)

@@ -6,13 +6,11 @@ busybox and what a test puts in, results by the serial console.
     image = guest.Initramfs(kernel)
     image.add_program("/bin/tool", "/usr/bin/tool")       # with its shared libraries
     image.add_modules("overlay")
-    image.write(path, init="echo hello; exit 3")           # sh, as pid 1's child; its exit status comes back
-    status = guest.boot(kernel, path, on_line=print).status
+    image.write(path, init="echo hello; exit 3")           # sh, as pid 1's child
 
 Packages: qemu-system-x86, busybox-static, and apt-get to download the kernel's (kept in <build>/guest).
 """
 import fcntl
-import functools
 import glob
 import lzma
 import os
@@ -21,19 +19,9 @@ import shutil
 import stat
 import subprocess
 import tempfile
-import threading
-import time
 
 BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(
     os.path.dirname(os.path.abspath(__file__)), "..", "..", "build", "release")
-QEMU = "qemu-system-x86_64"
-STATUS = re.compile(r"guest-init: status (\d+)")
-# Some hosts run a boot sector by kvm, and not a whole kernel: it says nothing, and gives up after minutes.
-KVM_GAVE_UP = "KVM internal error"
-KVM_SILENCE_SECONDS = 15
-END = re.compile(r"reboot: |Kernel panic")
-# In front of a script's last command: containers need a root that they can pivot away from, and the initramfs is none.
-ON_A_MOUNTED_ROOT = "mount --bind / /mnt && cd /mnt && mount --move . / && exec chroot . "
 ETC = {
     "passwd": b"root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n",
     "group": b"root:x:0:\nnogroup:x:65534:\n",
@@ -144,35 +132,11 @@ class Initramfs:
             mode = 0o644 if isinstance(source, bytes) else os.stat(source).st_mode & 0o7777
         self.files[path] = (stat.S_IFREG | mode, source)
 
-    def add_link(self, path, target):
-        self.add_folder(os.path.dirname(path))
-        self.files[path] = (stat.S_IFLNK | 0o777, target.encode())
-
-    def add_program(self, path, source, strip=False):
+    def add_program(self, path, source):
         """A program and the shared libraries it needs, these at the paths they have on this machine."""
         for library in needed_libraries(source):
             self.add(library, os.path.realpath(library))
-        if strip and shutil.which("strip"):
-            with tempfile.NamedTemporaryFile() as small:
-                subprocess.run(["strip", "-o", small.name, source], check=True)
-                with open(small.name, "rb") as f:
-                    self.add(path, f.read(), mode=0o755)
-        else:
-            self.add(path, source)
-
-    def add_tree(self, path, source):
-        """A directory of this machine; symlinks stay symlinks."""
-        self.add_folder(path)
-        for root, folders, names in os.walk(source):
-            inside = path.rstrip("/") + "/" + os.path.relpath(root, source) if root != source else path
-            for name in folders + names:
-                full, there = os.path.join(root, name), os.path.join(inside, name)
-                if os.path.islink(full):
-                    self.add_link(there, os.readlink(full))
-                elif os.path.isdir(full):
-                    self.add_folder(there)
-                elif os.path.isfile(full):
-                    self.add(there, full)
+        self.add(path, source)
 
     def add_modules(self, *names):
         """Loaded before init's script starts, with what they need."""
@@ -182,9 +146,8 @@ class Initramfs:
                 self.add(there, read_module(source))
                 self.modules.append(there)
 
-    def write(self, path, init, as_pid1=False):
-        """`init` is a shell script; when it ends its exit status is told and the guest powers off. As pid 1 it must not
-        end, and does both itself."""
+    def write(self, path, init):
+        """`init` is a shell script; when it ends its exit status is told and the guest powers off."""
         load = "".join(f"insmod {module}\n" for module in self.modules)
         self.add("/init", f"""#!/bin/sh
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root
@@ -195,7 +158,7 @@ mkdir -p /dev/pts /dev/shm
 mount -t devpts devpts /dev/pts
 mount -t tmpfs -o mode=1777 shm /dev/shm
 ip link set lo up
-{load}{"exec sh /script" if as_pid1 else "setsid sh /script < /dev/null"}
+{load}setsid sh /script < /dev/null
 echo "guest-init: status $?"
 sync
 poweroff -f
@@ -240,74 +203,3 @@ def boot_disk(text):
     """A disk whose boot sector writes `text` to the first serial port, then 5 to port 0xf4, then waits."""
     code = b"\xba\xf8\x03" + b"".join(b"\xb0" + bytes([c]) + b"\xee" for c in text.encode())  # mov al, c; out dx, al
     return (code + b"\xb0\x05\xe6\xf4" + b"\xf4\xeb\xfd").ljust(510, b"\0") + b"\x55\xaa"
-
-
-@functools.lru_cache
-def accelerator():
-    """"kvm" where a guest really boots with it, else "tcg". /dev/kvm may be there and run no instruction, or emulate
-    each of them: seconds for a boot sector, and no kernel comes up."""
-    if not os.access("/dev/kvm", os.R_OK | os.W_OK):
-        return "tcg"
-    with tempfile.NamedTemporaryFile(suffix=".img") as disk:
-        disk.write(boot_disk("up\n"))
-        disk.flush()
-        # The same processor as in boot(): nested or restricted hosts refuse some of its registers, and qemu dies of that.
-        try:
-            done = subprocess.run([QEMU, "-accel", "kvm", "-cpu", "host", "-m", "32", "-nodefaults", "-display", "none",
-                                   "-serial", "stdio", "-drive", f"file={disk.name},format=raw,if=ide", *EXIT_DEVICE],
-                                  stdin=subprocess.DEVNULL, capture_output=True, timeout=3, check=False)
-        except (OSError, subprocess.TimeoutExpired):
-            return "tcg"
-    return "kvm" if done.returncode == EXIT_CODE and done.stdout == b"up\n" else "tcg"
-
-
-class Boot:
-    """How a guest went: .status of its script (None: it never came to its end), .lines of its console, .seconds."""
-
-    def __init__(self):
-        self.status = None
-        self.lines = []
-        self.seconds = 0.0
-
-
-def boot(kernel, initramfs, on_line=None, accel=None, memory_mb=1024, cpus=2, append="", args=(), timeout=300):
-    """Runs a guest to its end; `on_line` sees each line of its console. The guest is killed after `timeout` seconds."""
-    if not shutil.which(QEMU):
-        raise Missing(f"{QEMU} (package qemu-system-x86)")
-    chosen = accel or accelerator()
-    command = [QEMU, "-accel", chosen, "-m", str(memory_mb), "-smp", str(cpus), "-nodefaults", "-display", "none",
-               "-no-reboot", "-serial", "stdio", "-kernel", kernel.image, "-initrd", initramfs,
-               "-append", f"console=ttyS0 quiet no_timer_check panic=-1 {append}".strip(), *args]
-    if chosen == "kvm":
-        command += ["-cpu", "host"]
-    result = Boot()
-    start = time.monotonic()
-    process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    killer = threading.Timer(timeout, process.kill)
-    killer.start()
-    trying = chosen == "kvm" and not accel
-    silence = threading.Timer(KVM_SILENCE_SECONDS, process.kill)
-    if trying:
-        silence.start()
-    try:
-        for raw in process.stdout:
-            silence.cancel()
-            line = raw.decode(errors="replace").rstrip("\r\n")
-            result.lines.append(line)
-            if on_line:
-                on_line(line)
-            if found := STATUS.search(line):
-                result.status = int(found.group(1))
-            if line.startswith(KVM_GAVE_UP):
-                process.kill()  # it would stand still
-        process.wait()
-    finally:
-        killer.cancel()
-        silence.cancel()
-        if process.poll() is None:
-            process.kill()
-            process.wait()
-    if trying and (not result.lines or any(line.startswith(KVM_GAVE_UP) for line in result.lines)):
-        return boot(kernel, initramfs, on_line, "tcg", memory_mb, cpus, append, args, timeout)
-    result.seconds = time.monotonic() - start
-    return result
