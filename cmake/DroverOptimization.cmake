@@ -8,7 +8,9 @@
 # A target belongs in the list if a benchmark in bench/ loses more than 5% without it.
 set(DROVER_HOT_TARGETS
   drover_base drover_model drover_ports drover_proto_core drover_proto_raft drover_proto_peer drover_api
-  drover_server_fsm drover_server_log drover_server_scheduler drover_server_state)
+  drover_server_fsm drover_server_log drover_server_scheduler drover_server_state
+  # The benchmarks themselves
+  cluster_clients drover-bench-scheduler plugin_numbers server_bench trace_bench)
 
 # Sets the optimization level of a target.
 function(drover_apply_profile target profile)
