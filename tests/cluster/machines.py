@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Machines for `drover cluster init` and `join`: each has its own network, host name, /etc, /var/lib and home."""
+"""Machines for `drover cluster init` and `join`: each has its own network, host name, /etc, /var/lib, /run and
+home."""
 import json
 import os
 import re
@@ -18,28 +19,35 @@ from require import BUILD, SOURCE, require, require_program
 
 wait_for: Callable[..., Any] = drover.wait_for
 make_agent: Callable[..., Any] = drover.Agent
-# The build is mounted where the user `drover` can reach it, like an unpacked archive.
-ENTER = """set -e
-hostname "$1"; mount --bind "$3" "$2/lib/opt"; mount --bind "$2/etc" /etc; mount --rbind "$2/lib" /var/lib
-shift 3; exec "$@"
+# The build is mounted where the user `drover` can reach it, like an unpacked archive. `cat` keeps the namespaces alive,
+# so that the mounts of tasks outlive an agent.
+BOOT = """set -e
+hostname "$1"; mount --bind "$2" lib/opt; mount --bind /etc/alternatives etc/alternatives
+mount --rbind etc /etc; mount --rbind lib /var/lib; mount -t tmpfs -o mode=755 tmpfs /run
+echo ready; exec env -i cat
 """
 
 
+def require_machines() -> None:
+    require(os.geteuid() == 0, "needs root")
+    require_program("useradd")
+    os.umask(0o022)
+
+
 class Machine:
-    def __init__(self, name: str, host: Host) -> None:
-        self.name, self.host, self.address = name, host, host.address
+    def __init__(self, name: str, host: Host, settings: str = 'server { heartbeat_grace = "1h" }') -> None:
+        self.name, self.host = name, host
         self.agent = make_agent()  # never started; it finds and removes the machine's processes and cgroups
         self.root = Path(self.agent.dir)
-        self.config, self.data = self.root / "etc/drover.d", self.root / "lib/drover"
+        self.config = self.root / "etc/drover.d"
         self.profile = self.root / "home/.config/drover/profile.json"
-        for path in (self.config, self.root / "lib/opt", self.root / "home"):
+        for path in (self.config, self.root / "etc/alternatives", self.root / "lib/opt", self.root / "home"):
             path.mkdir(parents=True)
         shutil.copy("/etc/ld.so.cache", self.root / "etc")
         (self.root / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n")
         (self.root / "etc/group").write_text("root:x:0:\nnogroup:x:65534:\n")
         shutil.copyfile(f"{SOURCE}/packaging/agent.hcl", self.config / "agent.hcl")
         (self.config / "test.hcl").write_text(f"""
-server {{ heartbeat_grace = "1h" }}
 autopilot {{
   server_stabilization_time = "1s"
   last_contact_threshold    = "10s"
@@ -51,14 +59,32 @@ client {{
   {drover.QUIET[1]}
 }}
 client {{ options = {{ "driver.allowlist" = "raw_exec", "driver.raw_exec.enable" = "1" }} }}
+{settings}
 """)
+        self._init = subprocess.Popen([*host.enter, "unshare", "--mount", "--uts", "sh", "-c", BOOT, "sh", name, BUILD],
+                                      cwd=self.root, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        assert self._init.stdout and self._init.stdout.readline(), f"cannot create the namespaces of {name}"
+        self.proc = Path(f"/proc/{self._init.pid}")
+        self.data = self.path("/var/lib/drover")
+        self.enter = ["nsenter", f"--target={self._init.pid}", "--net", "--mount", "--uts", "--wd"]
+        # The agent inherits PATH, by which the cleanup recognizes it.
+        self.env = {"HOME": f"{self.root}/home", "PATH": f"/var/lib/opt/bin:{self.root}:/usr/sbin:/usr/bin:/sbin:/bin"}
+
+    @property
+    def address(self) -> str:
+        return self.host.address
+
+    def path(self, absolute: str) -> Path:
+        """Returns a path by which the test sees one of the machine's files, also below the machine's own mounts."""
+        return Path(f"{self.proc}/root{absolute}")
+
+    def destroy(self) -> None:
+        self._init.communicate()
+        self.agent.destroy()
 
     def run(self, command: str, stdin: str = "", **env: str) -> "subprocess.CompletedProcess[str]":
-        # The agent inherits PATH, by which the cleanup recognizes it.
-        env.update(HOME=f"{self.root}/home", PATH=f"/var/lib/opt/bin:{self.root}:/usr/sbin:/usr/bin:/sbin:/bin")
-        return subprocess.run([*self.host.enter, "unshare", "--mount", "--uts", "sh", "-c", ENTER, "sh", self.name,
-                               str(self.root), BUILD, *shlex.split(command)],
-                              input=stdin, env=env, cwd=self.root, capture_output=True, text=True, check=False)
+        return subprocess.run([*self.enter, *shlex.split(command)], input=stdin, env=env | self.env,
+                              capture_output=True, text=True, check=False, timeout=2 * drover.DEADLINE)
 
     def ok(self, command: str, stdin: str = "", **env: str) -> str:
         done = self.run(command, stdin, **env)
@@ -106,9 +132,7 @@ class Printed:
 
 class MachinesTest(unittest.TestCase):
     def machines(self, *names: str) -> list[Machine]:
-        require(os.geteuid() == 0, "needs root")
-        require_program("useradd")
-        os.umask(0o022)
+        require_machines()
         machines = [Machine(name, host) for name, host in zip(names, Network(len(names)).hosts)]
         for machine in machines:
             self.addCleanup(self.remove, machine)
@@ -117,4 +141,4 @@ class MachinesTest(unittest.TestCase):
     @staticmethod
     def remove(machine: Machine) -> None:
         print(f"--- {machine.name} ---\n{machine.log()[-3000:]}")
-        machine.agent.destroy()
+        machine.destroy()

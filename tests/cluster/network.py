@@ -11,6 +11,7 @@ import threading
 from typing import Iterator
 
 CLONE_NEWNET = 0x40000000
+BRIDGE_ADDRESS = "10.99.0.254"
 
 
 def run(*command: str) -> None:
@@ -23,6 +24,11 @@ def new_namespace() -> None:
     """Moves the calling thread, and its future children, into a new network namespace."""
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
         raise OSError(ctypes.get_errno(), "no network namespaces")
+
+
+def from_hosts(text: str) -> str:
+    """Rewrites the test's loopback addresses in `text` for use on a host. See Network.expose_loopback()."""
+    return text.replace("127.0.0.1", BRIDGE_ADDRESS)
 
 
 class Host:
@@ -43,6 +49,11 @@ class Host:
         new_namespace()
         self.namespace = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
 
+    def renumber(self, number: int) -> None:
+        run(*self.enter, "ip", "address", "delete", f"{self.address}/24", "dev", "eth0")
+        self.address = f"10.99.0.{number}"
+        run(*self.enter, "ip", "address", "add", f"{self.address}/24", "dev", "eth0")
+
     @contextlib.contextmanager
     def drop_from(self, others: "set[Host]") -> Iterator[None]:
         """Drops incoming packets from these hosts."""
@@ -59,9 +70,15 @@ class Network:
         new_namespace()
         run("ip", "link", "set", "lo", "up")
         run("ip", "link", "add", "bridge", "type", "bridge")
-        run("ip", "address", "add", "10.99.0.254/24", "dev", "bridge")
+        run("ip", "address", "add", f"{BRIDGE_ADDRESS}/24", "dev", "bridge")
         run("ip", "link", "set", "bridge", "up")
         self.hosts = [Host(number + 1) for number in range(hosts)]
+
+    def expose_loopback(self) -> None:
+        """Forwards the hosts' connections to the bridge's address to 127.0.0.1 in the bridge's namespace."""
+        with open("/proc/sys/net/ipv4/conf/bridge/route_localnet", "w", encoding="utf-8") as setting:
+            setting.write("1")
+        run("iptables", "-w", "-t", "nat", "-A", "PREROUTING", "-d", BRIDGE_ADDRESS, "-j", "DNAT", "--to", "127.0.0.1")
 
 
 @contextlib.contextmanager

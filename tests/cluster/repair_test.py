@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the procedures of docs/operating/recovery.md with ACLs, TLS, variables and a running task."""
+"""Runs the procedures of docs/operating/recovery.md on the recommended cluster, while tasks run."""
 import json
 import os
 import re
@@ -8,26 +8,31 @@ import shutil
 import unittest
 from pathlib import Path
 
-from drover import wait_for
-from ports import free_ports
-from require import require
-from secure_cluster import VARIABLE, SecureServer, secure_cluster
+from drover import task, wait_for
+from machine_agent import MachineAgent
+from recommended_cluster import RecommendedCluster, SharedClusterTest
+from secure_cluster import JOB, VARIABLE
 from servers import health, wait_voters
 
 STALE_READ = f"/v1/var/{VARIABLE}?stale"
 
 
-def state_dir(server: SecureServer) -> Path:
+def state_dir(server: MachineAgent) -> Path:
     return Path(server.data_dir, "server")
 
 
-def copy_state(server: SecureServer) -> None:
-    shutil.copytree(state_dir(server), f"{server.dir}/copy")
+def copy_state(server: MachineAgent) -> None:
+    server.machine.ok("rm -rf copy")
+    server.machine.ok(f"cp -a {state_dir(server)} copy")
 
 
-def restore_state(server: SecureServer) -> None:
+def overwrite_state(server: MachineAgent) -> None:
+    server.machine.ok(f"cp -aT copy {state_dir(server)}")
+
+
+def restore_state(server: MachineAgent) -> None:
     shutil.rmtree(state_dir(server))
-    shutil.copytree(f"{server.dir}/copy", state_dir(server))
+    overwrite_state(server)
 
 
 def flip_byte(path: Path) -> None:
@@ -36,21 +41,19 @@ def flip_byte(path: Path) -> None:
     path.write_bytes(data)
 
 
-def wait_logged(server: SecureServer, text: str) -> None:
+def wait_logged(server: MachineAgent, text: str) -> None:
     wait_for(f"{server.name} logs {text!r}", lambda: text in server.log())
 
 
-class Repair(unittest.TestCase):
-    def start(self, server_config: str = "") -> None:
-        self.cluster = self.enterContext(secure_cluster(server_config=server_config))
-        self.cluster.leader().cli("operator", "autopilot", "set-config", "-server-stabilization-time=100ms")
+class RepairTest(unittest.TestCase):
+    cluster: RecommendedCluster
 
     def voter_ids(self) -> dict[str, str]:
         """Returns the address of each Raft voter, by server ID."""
         peers = self.cluster.leader().get("/v1/operator/raft/configuration")["Servers"]
         return {peer["ID"]: peer["Address"] for peer in peers if peer["Voter"]}
 
-    def id_of(self, server: SecureServer) -> str:
+    def id_of(self, server: MachineAgent) -> str:
         return next(key for key, address in self.voter_ids().items() if address == server.rpc_address)
 
     def write(self, count: int) -> None:
@@ -59,15 +62,15 @@ class Repair(unittest.TestCase):
         for server in self.cluster.running_servers():
             self.wait_current(server)
 
-    def wait_current(self, server: SecureServer) -> None:
+    def wait_current(self, server: MachineAgent) -> None:
         wait_for("the latest value", lambda: server.get(STALE_READ)["Items"]["value"] == self.cluster.value)
 
-    def assert_refuses_to_start(self, server: SecureServer, reason: str) -> None:
+    def assert_refuses_to_start(self, server: MachineAgent, reason: str) -> None:
         server.launch()
         self.assertEqual(wait_for("the server exits", server.process.poll), 1)
         self.assertRegex(server.log(), f"{reason}.*recovery.md")
 
-    def assert_can_lead(self, server: SecureServer) -> None:
+    def assert_can_lead(self, server: MachineAgent) -> None:
         def leads() -> bool:
             server.cli("operator", "raft", "transfer-leadership", "-peer-id", self.id_of(server), ok=False)
             return self.cluster.leader() is server
@@ -75,20 +78,21 @@ class Repair(unittest.TestCase):
         wait_for(f"{server.name} leads", leads)
         self.cluster.assert_intact()
 
-    def replace(self, server: SecureServer) -> None:
+    def replace(self, server: MachineAgent) -> None:
         old = self.id_of(server)
-        state_dir(server).rename(f"{server.dir}/aside")
+        state_dir(server).rename(f"{server.data_dir}/aside")
         server.launch()
         wait_for("the replacement votes", lambda: len(ids := self.voter_ids()) == 3 and old not in ids)
         self.assert_can_lead(server)
 
-    def write_peers_file(self, server: SecureServer) -> None:
+    def write_peers_file(self, server: MachineAgent) -> None:
         info = server.cli("operator", "raft", "info", server.data_dir).stdout
         own = re.findall(r"[0-9a-f-]{36}", info)[0]
         (state_dir(server) / "peers.json").write_text(json.dumps([{"id": own, "address": server.rpc_address}]))
 
+
+class Repair(RepairTest, SharedClusterTest):
     def test_failed_servers_are_removed(self) -> None:
-        self.start()
         for command in ("force-leave", "remove-peer"):
             failed = self.cluster.followers()[0]
             failed.kill9()
@@ -100,39 +104,11 @@ class Repair(unittest.TestCase):
                 leader.cli("operator", "raft", "remove-peer", "-peer-id", self.id_of(failed))
             wait_voters(list(self.cluster.running_servers()), 2)
             self.cluster.assert_intact()
-            shutil.rmtree(failed.data_dir)
-            failed.launch()
+            failed.erase()
+            self.cluster.join_servers([failed])
             wait_voters(list(self.cluster.servers), 3)
 
-    def test_server_without_its_log_is_refused_and_replaced(self) -> None:
-        self.start("raft_snapshot_threshold = 5")
-        server = self.cluster.followers()[0]
-        wait_for("a snapshot", (state_dir(server) / "snapshot").exists)
-        server.stop()
-        os.truncate(state_dir(server) / "raft.db", 0)
-        self.assert_refuses_to_start(server, "raft.db is missing or empty")
-        self.replace(server)
-
-    def test_last_server_continues_from_a_damaged_wal_only_when_told(self) -> None:
-        self.start()
-        survivor = self.cluster.followers()[0]
-        self.write(1)
-        survivor.stop()  # A clean stop checkpoints the WAL, so corrupting the WAL later affects only the writes below.
-        survivor.launch()
-        for index in range(20):
-            self.cluster.leader().put(f"/v1/var/late/{index}", {"Items": {"key": "value"}})
-        wait_for("the last write", lambda: survivor.get("/v1/var/late/19?stale"))
-        for server in self.cluster.servers:
-            server.kill9()
-        flip_byte(state_dir(survivor) / "raft.db-wal")
-        self.assert_refuses_to_start(survivor, "has lost acknowledged writes")
-        (state_dir(survivor) / "raft.watermark").unlink()
-        self.write_peers_file(survivor)
-        survivor.launch()
-        self.cluster.assert_intact()
-
     def test_restored_copy_recovers_before_it_votes_or_serves(self) -> None:
-        self.start()
         restored = self.cluster.followers()[0]
         restored.stop()
         copy_state(restored)
@@ -153,14 +129,13 @@ class Repair(unittest.TestCase):
         self.assert_can_lead(restored)
 
     def test_follower_rolled_back_in_place_catches_up(self) -> None:
-        self.start()
         restored, other = self.cluster.followers()
         restored.stop()
         copy_state(restored)
         restored.launch()
         self.write(5)
         restored.stop()
-        shutil.copytree(f"{restored.dir}/copy", state_dir(restored), dirs_exist_ok=True)
+        overwrite_state(restored)
         restored.launch()
         self.wait_current(restored)
         # The successful read above does not prove recovery, since a recovering server forwards stale reads. Neither
@@ -171,14 +146,12 @@ class Repair(unittest.TestCase):
         self.cluster.assert_intact()
 
     def test_survivor_of_a_lost_majority_keeps_its_state(self) -> None:
-        self.start()
         survivor, *lost = self.cluster.servers
         token = survivor.put("/v1/acl/token", {"Type": "management"})
         survivor.request("DELETE", f"/v1/acl/token/{token['AccessorID']}")
         self.write(5)
         for server in lost:
-            server.kill9()
-            shutil.rmtree(server.data_dir)
+            server.erase()
         for stop in (survivor.kill9, survivor.stop):
             stop()
             survivor.launch()
@@ -190,27 +163,94 @@ class Repair(unittest.TestCase):
         self.write_peers_file(survivor)
         survivor.launch()
         self.cluster.assert_intact()
-        for server in lost:
-            server.launch()
+        self.cluster.join_servers(lost)
         self.assert_can_lead(lost[0])
 
+    def test_recovery_from_one_surviving_server(self) -> None:
+        *lost, left = self.cluster.servers
+        wait_for("the survivor has caught up", lambda: left.get(f"/v1/job/{JOB}?stale")["Status"] == "running")
+        self.wait_current(left)
+        rows = [line.split() for line in left.cli("operator", "raft", "list-peers").stdout.splitlines()]
+        own = next(row[1] for row in rows if row[2] == left.rpc_address)
+        for server in lost:
+            server.erase()
+        wait_for("there is no leader", lambda: not left.leader())
+        self.assertEqual(len(left.cli("operator", "raft", "list-peers", "-stale").stdout.splitlines()), 4)
+        refused = left.cli("operator", "raft", "info", left.data_dir, ok=False)
+        self.assertIn("in use by another process", refused.stderr)
+        left.stop()
+        self.assertIn(own, left.cli("operator", "raft", "info", left.data_dir).stdout)
+        self.assertIn(f'"ID":"{JOB}"', left.cli("operator", "raft", "state", left.data_dir).stdout)
+
+        peers = state_dir(left) / "peers.json"
+        peers.write_text(json.dumps([{"id": own, "address": left.rpc_address, "non_voter": False}]))
+        left.launch()
+        self.assertIs(self.cluster.leader(), left)
+        self.assertFalse(peers.exists())
+        self.assertTrue(peers.with_suffix(".json.used").exists())
+        self.assertEqual(left.get(f"/v1/job/{JOB}")["Status"], "running")
+        for client in self.cluster.run_everywhere("late", task(args=["3601"])).values():
+            client.wait_processes("^/bin/sleep 3601", 1)
+        self.cluster.assert_intact()
+
+        self.cluster.join_servers(lost)
+        wait_voters(list(self.cluster.servers), 3)
+        left.cli("operator", "raft", "transfer-leadership", "-peer-address", lost[0].rpc_address)
+        self.assertIs(self.cluster.leader(), lost[0])
+        self.assertTrue(lost[0].knows("late"))
+        self.cluster.assert_intact()
+
     def test_all_servers_move_to_new_disks_and_addresses(self) -> None:
-        self.start()
         for agent in self.cluster.agents:
             agent.stop()
-        for server in self.cluster.servers:
+        for number, server in enumerate(self.cluster.servers, 101):
             copy_state(server)
             restore_state(server)
-            old, (server.rpc,) = server.rpc, free_ports(1)
-            server.rpc_address = f"{server.ip}:{server.rpc}"
-            for config in (Path(server.config), Path(self.cluster.client.config)):
-                config.write_text(re.sub(rf"(rpc  = |:){old}\b", rf"\g<1>{server.rpc}", config.read_text()))
-        for agent in self.cluster.agents:
-            agent.launch()
+            old = re.escape(server.ip)
+            server.host.renumber(number)
+            for agent in self.cluster.agents:  # updates `advertise`, `retry_join` and `servers`
+                agent.cluster_config.write_text(re.sub(rf"{old}\b", server.ip, agent.cluster_config.read_text()))
+        for server in self.cluster.servers:  # in order, because a failed `retry_join` is repeated only after 30 s
+            server.launch()
+            wait_for("the API", lambda: server.machine.get("/v1/status/peers"))
+        self.cluster.leader()
+        for client in self.cluster.clients:
+            client.launch()
         self.cluster.assert_intact()
         self.assertCountEqual(self.voter_ids().values(), [server.rpc_address for server in self.cluster.servers])
 
 
+class DamagedStorage(RepairTest):
+    def setUp(self) -> None:
+        self.cluster = self.enterContext(RecommendedCluster())
+
+    def test_server_without_its_log_is_refused_and_replaced(self) -> None:
+        self.cluster.start("raft_snapshot_threshold = 5")
+        server = self.cluster.followers()[0]
+        wait_for("a snapshot", (state_dir(server) / "snapshot").exists)
+        server.stop()
+        os.truncate(state_dir(server) / "raft.db", 0)
+        self.assert_refuses_to_start(server, "raft.db is missing or empty")
+        self.replace(server)
+
+    def test_last_server_continues_from_a_damaged_wal_only_when_told(self) -> None:
+        self.cluster.start()
+        survivor = self.cluster.followers()[0]
+        self.write(1)
+        survivor.stop()  # A clean stop checkpoints the WAL, so corrupting the WAL later affects only the writes below.
+        survivor.launch()
+        for index in range(20):
+            self.cluster.leader().put(f"/v1/var/late/{index}", {"Items": {"key": "value"}})
+        wait_for("the last write", lambda: survivor.get("/v1/var/late/19?stale"))
+        for server in self.cluster.servers:
+            server.kill9()
+        flip_byte(state_dir(survivor) / "raft.db-wal")
+        self.assert_refuses_to_start(survivor, "has lost acknowledged writes")
+        (state_dir(survivor) / "raft.watermark").unlink()
+        self.write_peers_file(survivor)
+        survivor.launch()
+        self.cluster.assert_intact()
+
+
 if __name__ == "__main__":
-    require(os.geteuid() == 0, "needs root")
     unittest.main(verbosity=2)

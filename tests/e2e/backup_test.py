@@ -1,162 +1,124 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests snapshot restore and recovery from server loss, as described in docs/operating/backup.md and recovery.md. Tasks
-must keep running throughout."""
-import contextlib
+"""Tests snapshot restore as described in docs/operating/backup.md. Tasks must keep running throughout."""
 import json
 import os
 import shutil
-import sys
 import threading
 import unittest
-from typing import Any, Iterator
+from pathlib import Path
+from typing import Any
 
-from drover import Agent, job, process_start, task, wait_for
-from servers import Server, agree, wait_voters
+from drover import DEADLINE, Agent, job, process_start, task, wait_for
+from etcd_server import Etcd
+from network import from_hosts
+from recommended_cluster import RecommendedCluster, SharedClusterTest
+from require import require
+from secure_cluster import JOB
+from servers import Server
 
-
-@contextlib.contextmanager
-def cluster() -> Iterator[tuple[list[Server], Agent]]:
-    """Yields three servers with a leader, and a client that runs the job "early"."""
-    servers = [Server(name) for name in ("a", "b", "c")]
-    client = Agent(server=False, servers=[server.rpc_address for server in servers])
-    with contextlib.ExitStack() as stack:
-        for agent in (*servers, client):
-            stack.push(agent)
-        for server in servers:
-            server.expect(3, servers)
-            server.start(ready=False)
-        agree(servers)
-        wait_voters(servers, 3)
-        client.start()
-        servers[0].run_job(job("early", [task()]))
-        servers[0].wait_running("early", 1)
-        yield servers, client
+LATE_TASK = "^/bin/sleep 3601"
 
 
-def run_another_job(server: Agent, client: Agent) -> None:
-    server.run_job(job("late", [task(args=["3601"])]))
-    server.wait_running("late", 1)
-    client.wait_processes("sleep 3601", 1)
+def run_another_job(cluster: RecommendedCluster) -> None:
+    for client in cluster.run_everywhere("late", task(args=["3601"])).values():
+        client.wait_processes(LATE_TASK, 1)
 
 
-class Backup(unittest.TestCase):
+class RestoreTest(unittest.TestCase):
+    def check_rollback(self, cluster: RecommendedCluster) -> None:
+        server = cluster.leader()
+        server.cli("operator", "snapshot", "save", "rollback.snap")
+        run_another_job(cluster)
+        # Nothing else writes variables, so only the restore can end this blocking query.
+        variables = server.get("/v1/vars")
+        query = f"/v1/vars?index={variables[0]['ModifyIndex']}&wait={2 * DEADLINE}s"
+        answers: list[Any] = []
+        waits = threading.Thread(target=lambda: answers.append(server.get(query)))
+        waits.start()
+        waits.join(0.2)
+        self.assertEqual(answers, [])
+        server.cli("operator", "snapshot", "restore", "rollback.snap")
+        waits.join()
+        self.assertEqual(answers, [variables])
+        for client in cluster.clients:
+            wait_for("the task that the snapshot lacks ends", lambda: not client.find_processes(LATE_TASK))
+        self.assertEqual([one["ID"] for one in server.get("/v1/jobs")], [JOB])
+        cluster.assert_intact()
+        run_another_job(cluster)
+
+
+class WithRaft(RestoreTest, SharedClusterTest):
+    def test_restore_rolls_back_a_running_cluster(self) -> None:
+        self.check_rollback(self.cluster)
+
     def test_restore_after_losing_all_servers(self) -> None:
-        with cluster() as (servers, client):
-            pid = client.wait_processes("sleep 3600", 1)[0]
-            began = process_start(pid)
-            leader = agree(servers)
-            follower = next(server for server in servers if server is not leader)
-            saved = os.path.join(client.dir, "backup.snap")
-            said = follower.cli("operator", "snapshot", "save", saved).stdout
-            self.assertIn(f"State file written to {saved}", said)
-            self.assertIn("root keys", said)
-            self.assertEqual(os.stat(saved).st_mode & 0o777, 0o600)
-            index = json.loads(client.cli("operator", "snapshot", "inspect", "-json", saved).stdout)["Meta"]["Index"]
-            state = json.loads(client.cli("operator", "snapshot", "state", "-filter", 'ID == "early"', saved).stdout)
-            self.assertEqual([one["ID"] for one in state["Job"]], ["early"])
+        cluster, client = self.cluster, self.cluster.clients[0]
+        saved, damaged = f"{client.dir}/backup.snap", f"{client.dir}/damaged.snap"
+        Path(client.dir, "passphrase").write_text("three plain words")
+        passphrase = f"-passphrase-file={client.dir}/passphrase"
+        said = cluster.followers()[0].cli("operator", "snapshot", "save", passphrase, saved).stdout
+        self.assertIn(f"State file written to {saved}", said)
+        self.assertIn("root keys", said)
+        self.assertEqual(os.stat(saved).st_mode & 0o777, 0o600)
+        index = json.loads(client.cli("operator", "snapshot", "inspect", "-json", saved).stdout)["Meta"]["Index"]
+        state = json.loads(client.cli("operator", "snapshot", "state", "-filter", f'ID == "{JOB}"', saved).stdout)
+        self.assertEqual([one["ID"] for one in state["Job"]], [JOB])
 
-            for server in servers:
-                server.kill9()
-                shutil.rmtree(f"{server.data_dir}/server")
-            for server in servers:
-                server.start(ready=False)
-            leader = agree(servers)
-            wait_voters(servers, 3)
-            self.assertEqual(leader.get("/v1/jobs"), [])
-            wait_for("the client is asked who it is", lambda: "servers do not know this node" in client.log())
-            follower = next(server for server in servers if server is not leader)
-            with open(saved, "rb") as file:
-                whole = file.read()
-            damaged = os.path.join(client.dir, "damaged.snap")
-            half = len(whole) // 2
-            other = whole[:half] + bytes([whole[half] ^ 1]) + whole[half + 1:]
-            for bad in (whole[:-100], other, b"no archive", b""):
-                with open(damaged, "wb") as file:
-                    file.write(bad)
-                self.assertEqual(follower.cli("operator", "snapshot", "restore", damaged, ok=False).returncode, 1)
-            self.assertEqual(leader.get("/v1/jobs"), [])
+        token = cluster.erase_servers()
+        first = cluster.prepare_restore()
+        self.assertEqual(first.get("/v1/jobs"), [])
+        whole = Path(saved).read_bytes()
+        half = len(whole) // 2
+        other = whole[:half] + bytes([whole[half] ^ 1]) + whole[half + 1:]
+        for bad in (whole[:-100], other, b"no archive", b""):
+            Path(damaged).write_bytes(bad)
+            self.assertEqual(first.cli("operator", "snapshot", "restore", passphrase, damaged, ok=False).returncode, 1)
+        self.assertEqual(first.get("/v1/jobs"), [])
 
-            self.assertEqual(follower.cli("operator", "snapshot", "restore", saved).stdout, "Snapshot Restored\n")
-            for server in servers:
-                wait_for("each server has the state", lambda: server.knows("early"))
-            run_another_job(follower, client)
-            self.assertEqual(follower.wait_running("early", 1)[0]["ClientStatus"], "running")
-            self.assertGreater(follower.get("/v1/job/late")["CreateIndex"], index)
-            self.assertEqual(process_start(pid), began)
+        self.assertEqual(first.cli("operator", "snapshot", "restore", passphrase, saved).stdout, "Snapshot Restored\n")
+        cluster.finish_restore(token)
+        for server in cluster.servers:
+            wait_for("each server has the state", lambda: server.knows(JOB))
+        run_another_job(cluster)
+        self.assertGreater(first.get("/v1/job/late")["CreateIndex"], index)
+        cluster.assert_intact()
 
-            for server in servers:  # the restored state must survive a restart
-                server.kill9()
-                server.start(ready=False)
-            agree(servers)
-            self.assertEqual({one["ID"] for one in servers[0].get("/v1/jobs")}, {"early", "late"})
-            self.assertEqual(process_start(pid), began)
-
-    def test_restore_rolls_back_a_running_server(self) -> None:
-        with Agent() as agent:
-            agent.run_job(job("early", [task()]))
-            agent.wait_running("early", 1)
-            pid = agent.wait_processes("sleep 3600", 1)[0]
-            began = process_start(pid)
-            saved = os.path.join(agent.dir, "backup.snap")
-            agent.cli("operator", "snapshot", "save", saved)
-            run_another_job(agent, agent)
-            # Nothing else writes variables, so only the restore can end this blocking query.
-            answers: list[Any] = []
-            waits = threading.Thread(target=lambda: answers.append(agent.get("/v1/vars?index=1&wait=60s", timeout=90)))
-            waits.start()
-            agent.cli("operator", "snapshot", "restore", saved)
-            waits.join(30)
-            self.assertEqual(answers, [[]])
-            wait_for("what the state does not have is ended", lambda: not agent.find_processes("sleep 3601"))
-            self.assertEqual([one["ID"] for one in agent.get("/v1/jobs")], ["early"])
-            self.assertEqual(process_start(pid), began)
-            run_another_job(agent, agent)
+        for server in cluster.servers:  # the restored state must survive a restart
+            server.kill9()
+            server.launch()
+        self.assertEqual({one["ID"] for one in cluster.leader().get("/v1/jobs")}, {JOB, "late"})
+        cluster.assert_intact()
 
 
-class Repair(unittest.TestCase):
-    def test_recovery_from_one_surviving_server(self) -> None:
-        with cluster() as (servers, client):
-            pid = client.wait_processes("sleep 3600", 1)[0]
-            began = process_start(pid)
-            left, *lost = servers
-            wait_for("the survivor has caught up", lambda: left.get("/v1/job/early?stale")["Status"] == "running")
-            rows = [line.split() for line in left.cli("operator", "raft", "list-peers").stdout.splitlines()]
-            own = next(row[1] for row in rows if row[2] == left.rpc_address)
-            for server in lost:
-                server.kill9()
-                shutil.rmtree(server.data_dir)
-            wait_for("there is no leader", lambda: not left.leader())
-            rows = [line.split() for line in left.cli("operator", "raft", "list-peers", "-stale").stdout.splitlines()]
-            self.assertEqual(len(rows), 4)
-            refused = left.cli("operator", "raft", "info", left.data_dir, ok=False)
-            self.assertIn("in use by another process", refused.stderr)
-            left.stop()
-            self.assertIn(own, left.cli("operator", "raft", "info", left.data_dir).stdout)
-            self.assertIn('"ID":"early"', left.cli("operator", "raft", "state", left.data_dir).stdout)
+class WithEtcd(RestoreTest):
+    def test_restore_rolls_back_a_running_cluster(self) -> None:
+        with RecommendedCluster() as cluster, Etcd() as etcd:
+            self.check_rollback(cluster.start(from_hosts(etcd.log_block())))
 
-            peers = f"{left.data_dir}/server/peers.json"
-            with open(peers, "w") as file:
-                json.dump([{"id": own, "address": left.rpc_address, "non_voter": False}], file)
-            left.start(ready=False)
-            agree([left])
-            self.assertFalse(os.path.exists(peers))
-            self.assertTrue(os.path.exists(peers + ".used"))
-            self.assertEqual(left.get("/v1/job/early")["Status"], "running")
-            run_another_job(left, client)
-            self.assertEqual(process_start(pid), began)
 
-            for server in lost:  # start empty replacements
-                server.start(ready=False)
-            wait_voters(servers, 3)
-            left.cli("operator", "raft", "transfer-leadership", "-peer-address", lost[0].rpc_address)
-            self.assertIs(agree(servers), lost[0])
-            self.assertTrue(lost[0].knows("late"))
-            self.assertEqual(process_start(pid), began)
+class WithoutClusterCa(unittest.TestCase):
+    def test_a_client_waits_for_the_restore_of_a_snapshot_without_root_keys(self) -> None:
+        """The cluster CA would keep the client away from the empty server, and would need the root keys."""
+        require(os.geteuid() == 0, "needs root")
+        server = Server("a")
+        self.addCleanup(server.destroy)
+        server.start(ready=False)
+        client = self.enterContext(Agent(server=False, servers=[server.rpc_address]))
+        server.run_job(job("early", [task()]))
+        server.wait_running("early", 1)
+        pid, = client.wait_processes("^/bin/sleep 3600", 1)
+        began = process_start(pid)
+        server.cli("operator", "snapshot", "save", saved := f"{client.dir}/backup.snap")
+        server.kill9()
+        shutil.rmtree(f"{server.data_dir}/server")
+        server.start(ready=False)
+        wait_for("the empty server rejects the client", lambda: "servers do not know this node" in client.log())
+        self.assertEqual(server.cli("operator", "snapshot", "restore", saved).stdout, "Snapshot Restored\n")
+        server.run_job(job("late", [task(args=["3601"])]))
+        client.wait_processes(LATE_TASK, 1)
+        self.assertEqual(process_start(pid), began)
 
 
 if __name__ == "__main__":
-    if os.geteuid() != 0:
-        print("needs root")
-        sys.exit(77)
     unittest.main(verbosity=2)

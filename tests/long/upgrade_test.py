@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""upgrade_test.py OLD_BINARY: runs the procedures of docs/operating/upgrades.md, starting from a real drover 0.1.0
-binary. releases.py starts this test."""
+"""upgrade_test.py OLD_BINARY: runs the procedures of docs/operating/upgrades.md, starting from a released binary.
+The cases under load accept any release with Raft; the others need drover 0.1.0. releases.py starts this test."""
 import concurrent.futures
 import contextlib
 import http.client
@@ -16,11 +16,11 @@ from typing import Iterator
 
 from drover import DROVER, Agent, ApiError, job, task, wait_for
 from etcd_server import Etcd
-from secure_cluster import SecureAgent, SecureCluster, SecureServer, secure_cluster
+from secure_cluster import ManualCluster, SecureAgent, SecureServer, secure_cluster
 
 
 @contextlib.contextmanager
-def write_load(cluster: SecureCluster) -> Iterator[list[str]]:
+def write_load(cluster: ManualCluster) -> Iterator[list[str]]:
     """Writes variables through all servers in turn. Yields the growing list of acknowledged paths."""
     acknowledged: list[str] = []
     stop = threading.Event()
@@ -46,7 +46,7 @@ def level_in_use(server: SecureServer) -> int:
     return int(server.get("/v1/agent/members")["Members"][0]["Tags"].get("feature_level_in_use", 1))
 
 
-def restart(cluster: SecureCluster, agent: SecureAgent, program: str) -> None:
+def restart(cluster: ManualCluster, agent: SecureAgent, program: str) -> None:
     if agent.process.poll() is None:
         agent.stop(signal.SIGTERM)
     agent.launch(program)
@@ -60,13 +60,13 @@ def restart(cluster: SecureCluster, agent: SecureAgent, program: str) -> None:
 class Upgrade(unittest.TestCase):
     old = ""
 
-    def cluster(self, engine: str) -> SecureCluster:
+    def cluster(self, engine: str) -> ManualCluster:
         config = ""
         if engine == "etcd":
             config = f'log {{\n  engine = "etcd"\n  endpoints = {json.dumps(self.enterContext(Etcd()).endpoints)}\n}}'
         return self.enterContext(secure_cluster(self.old, config))
 
-    def upgrade_under_load(self, cluster: SecureCluster) -> None:
+    def upgrade_under_load(self, cluster: ManualCluster) -> None:
         a, b, c = cluster.servers
         with write_load(cluster) as acknowledged:
             # The third step downgrades server a again, which is supported until the last server is upgraded.
@@ -158,7 +158,7 @@ class Upgrade(unittest.TestCase):
         restart(cluster, client, DROVER)
         self.assertEqual(client.get("/v1/client/identity")["Claims"]["nomad_node_pool"], "default")
 
-    def upgrade_without_one_server(self, cluster: SecureCluster) -> SecureServer:
+    def upgrade_without_one_server(self, cluster: ManualCluster) -> SecureServer:
         """Upgrades two servers, removes the third, and returns the removed one. Until its removal, that server keeps
         the cluster at the old feature level, even while it is stopped."""
         a, b, c = cluster.servers

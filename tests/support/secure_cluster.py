@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Three servers and a client with ACLs, mutual TLS, a variable, and a running task whose template reads it."""
+"""Clusters with ACLs, mutual TLS, a variable, and on each client a running task whose template reads it.
+
+Prefer RecommendedCluster (tests/cluster) to ManualCluster, unless a handwritten configuration is the test's subject."""
+import abc
 import contextlib
 import pathlib
+import shutil
+import signal
 import ssl
-from typing import Iterator, Optional
+from typing import Generic, Iterator, Optional, TypeVar
 
 from certificates import certificates, configure
 from drover import DROVER, job, process_start, task, wait_for
@@ -40,35 +45,41 @@ class SecureAgent(TokenAgent):
             self.program = program
         self.start(ready=False)
 
+    def is_running(self) -> bool:
+        return bool(self.process and self.process.poll() is None)
+
 
 class SecureServer(SecureAgent, Server):
-    pass
+    def erase(self) -> None:
+        self.stop(signal.SIGKILL)
+        shutil.rmtree(self.data_dir)
 
 
-class SecureCluster:
-    """A cluster with ACLs and TLS, created by secure_cluster(). Stop its agents with stop() or kill9(), and restart
-    them with launch()."""
+ServerT = TypeVar("ServerT", bound=SecureServer)
+ClientT = TypeVar("ClientT", bound=SecureAgent)
 
-    def __init__(self, server_config: str) -> None:
-        self.servers = [SecureServer(name, more=server_config) for name in ("a", "b", "c")]
-        self.client = SecureAgent(server=False, servers=[server.rpc_address for server in self.servers])
-        self.agents: list[SecureAgent] = [*self.servers, self.client]
+
+class SecureCluster(abc.ABC, Generic[ServerT, ClientT]):
+    """Stop the cluster's agents with stop() or kill9(), and restart them with launch()."""
+
+    def __init__(self, servers: list[ServerT], clients: list[ClientT]) -> None:
+        self.servers, self.clients = servers, clients
+        self.agents: list[ServerT | ClientT] = [*servers, *clients]
         self.token = ""
         self.value = "initial"  # the value that VARIABLE is expected to have
-        self.alloc_id = ""
-        self._task: tuple[int, Optional[int]] = (0, None)
+        self._allocs: dict[str, ClientT] = {}
+        self._start_times: dict[int, Optional[int]] = {}  # by the tasks' PIDs
         self._writes = 0
 
-    def running_servers(self) -> list[SecureServer]:
-        return [server for server in self.servers if server.process and server.process.poll() is None]
+    def running_servers(self) -> list[ServerT]:
+        return [server for server in self.servers if server.is_running()]
 
-    def leader(self) -> SecureServer:
+    def leader(self) -> ServerT:
         """Waits until the running servers agree on a leader."""
         leader = agree(list(self.running_servers()))
-        assert isinstance(leader, SecureServer)
-        return leader
+        return next(server for server in self.servers if server is leader)
 
-    def followers(self) -> list[SecureServer]:
+    def followers(self) -> list[ServerT]:
         leader = self.leader()
         return [server for server in self.running_servers() if server is not leader]
 
@@ -77,13 +88,19 @@ class SecureCluster:
         for agent in self.agents:
             agent.token = token
 
-    def bootstrap(self) -> None:
-        """Starts all servers as a new cluster, and uses its first management token."""
-        self.use_token("")
+    def erase_servers(self) -> str:
+        """Loses all servers with their data, and returns the management token that their snapshots contain."""
         for server in self.servers:
-            server.launch()
-        self.use_token(self.leader().put("/v1/acl/bootstrap")["SecretID"])
-        wait_voters(list(self.servers), 3)
+            server.erase()
+        return self.token
+
+    @abc.abstractmethod
+    def prepare_restore(self) -> ServerT:
+        """Follows the manual from the loss of all servers up to `snapshot restore`. Returns a server to run that on."""
+
+    @abc.abstractmethod
+    def finish_restore(self, token: str) -> None:
+        """Follows the manual after `snapshot restore`, with a management token of the snapshot."""
 
     def read_variable(self) -> str:
         return str(self.leader().get(f"/v1/var/{VARIABLE}")["Items"]["value"])
@@ -93,37 +110,68 @@ class SecureCluster:
         self.value = value
 
     def wait_rendered(self) -> None:
-        path = pathlib.Path(self.client.alloc_dir(self.alloc_id), "t/secrets/value")
-        wait_for(f"the template renders {self.value!r}", lambda: path.read_text() == self.value)
+        for alloc_id, client in self._allocs.items():
+            path = pathlib.Path(client.alloc_dir(alloc_id), "t/secrets/value")
+            wait_for(f"the template renders {self.value!r}", lambda: path.read_text() == self.value)
+
+    def run_everywhere(self, job_id: str, one_task: object) -> dict[str, ClientT]:
+        """Runs a service with one allocation on each client, and returns the clients by allocation ID."""
+        nodes = {pathlib.Path(client.data_dir, "client/client-id").read_text(): client for client in self.clients}
+        self.leader().run_job(job(job_id, [one_task], count=len(nodes), Constraints=[{"Operand": "distinct_hosts"}]))
+        return {alloc["ID"]: nodes[alloc["NodeID"]] for alloc in self.leader().wait_running(job_id, len(nodes))}
 
     def start_task(self) -> None:
         self.write_variable(self.value)
         template = {"EmbeddedTmpl": '{{ with nomadVar "%s" }}{{ .value }}{{ end }}' % VARIABLE,
                     "DestPath": "secrets/value", "ChangeMode": "noop"}
-        self.leader().run_job(job(JOB, [task(Templates=[template])]))
-        self.alloc_id = self.leader().wait_running(JOB, 1)[0]["ID"]
-        pid = self.client.wait_processes("^/bin/sleep 3600", 1)[0]
-        self._task = (pid, process_start(pid))
+        self._allocs = self.run_everywhere(JOB, task(Templates=[template]))
+        for client in self.clients:
+            pid, = client.wait_processes("^/bin/sleep 3600", 1)
+            self._start_times[pid] = process_start(pid)
 
     def assert_intact(self) -> None:
-        """Checks that the variable has `value`, that a new value reaches the template, and that the task never
+        """Checks that the variable has `value`, that a new value reaches the templates, and that the tasks never
         restarted."""
         found = wait_for("the variable is readable", self.read_variable)
         assert found == self.value, f"the variable is {found!r}, expected {self.value!r}"
         self._writes += 1
         self.write_variable(f"value-{self._writes}")
         self.wait_rendered()
-        pid, started = self._task
-        assert process_start(pid) == started, "the task was killed or restarted"
-        allocs = [(alloc["ID"], alloc["ClientStatus"]) for alloc in self.leader().allocs(JOB)]
-        assert allocs == [(self.alloc_id, "running")], allocs
+        for pid, started in self._start_times.items():
+            assert process_start(pid) == started, "a task was killed or restarted"
+        allocs = {alloc["ID"]: alloc["ClientStatus"] for alloc in self.leader().allocs(JOB)}
+        assert allocs == dict.fromkeys(self._allocs, "running"), allocs
+
+
+class ManualCluster(SecureCluster[SecureServer, SecureAgent]):
+    """Three servers and a client with handwritten configurations and the operator's own CA. See secure_cluster()."""
+
+    def __init__(self, server_config: str) -> None:
+        servers = [SecureServer(name, more=server_config) for name in ("a", "b", "c")]
+        self.client = SecureAgent(server=False, servers=[server.rpc_address for server in servers])
+        super().__init__(servers, [self.client])
+
+    def bootstrap(self) -> None:
+        """Starts all servers as a new cluster, and uses its first management token."""
+        self.use_token("")
+        for server in self.servers:
+            server.launch()
+        self.use_token(self.leader().put("/v1/acl/bootstrap")["SecretID"])
+        wait_voters(list(self.servers), 3)
+
+    def prepare_restore(self) -> SecureServer:
+        self.bootstrap()
+        return self.followers()[0]
+
+    def finish_restore(self, token: str) -> None:
+        self.use_token(token)
 
 
 @contextlib.contextmanager
-def secure_cluster(program: str = DROVER, server_config: str = "") -> Iterator[SecureCluster]:
+def secure_cluster(program: str = DROVER, server_config: str = "") -> Iterator[ManualCluster]:
     """Yields a running cluster. `server_config` goes into each `server` block."""
     with certificates() as certificate_dir, contextlib.ExitStack() as stack:
-        cluster = SecureCluster(server_config)
+        cluster = ManualCluster(server_config)
         for agent in cluster.agents:
             stack.push(agent)
             agent.program = program
@@ -131,6 +179,6 @@ def secure_cluster(program: str = DROVER, server_config: str = "") -> Iterator[S
         for server in cluster.servers:
             server.expect(3, list(cluster.servers))
         cluster.bootstrap()
-        cluster.client.launch()
+        cluster.client.start()
         cluster.start_task()
         yield cluster

@@ -15,8 +15,8 @@ class TokenAgent(Agent):  # type: ignore[misc]
 
     def request(self, method: str, path: str, body: Any = None, timeout: float = DEADLINE,
                 token: Optional[str] = None) -> Any:
-        request = urllib.request.Request(self.address + path, method=method,
-                                         data=None if body is None else json.dumps(body).encode())
+        payload = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
+        request = urllib.request.Request(self.address + path, payload, method=method)
         if secret := self.token if token is None else token:
             request.add_header("X-Nomad-Token", secret)
         try:
