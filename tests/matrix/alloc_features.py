@@ -51,7 +51,9 @@ volume_mount {
   destination = "/data"
 }
 """
-LOCK = ("@drover", "var", "lock", "-address=@agent", "-ttl=3m", "-verbose", "-shell=false", "locks/@id")
+LOCK = ("drover", "var", "lock", "-address=https://127.0.0.1:4646", "-ca-cert=/var/lib/drover/tls/ca.pem",
+        "-tls-server-name=client.global.nomad", "-token=@lock_token", "-ttl=3m", "-verbose", "-shell=false",
+        "locks/@id")
 # A standby task that waits for the lock held by the main task. The standby exits if it acquires the lock or gives up,
 # which ends the allocation. As the group's leader task, it is stopped before the main task releases the lock.
 STANDBY = f"""
@@ -81,7 +83,7 @@ def registered(w: Workload) -> None:
 
 
 def registered_in_consul(w: Workload) -> None:
-    expect("service tags", [one["Tags"] for one in w.cluster.consul.named(w.id)], [[w.value]])
+    expect("service tags", [one["Tags"] for one in w.node.consul.named(w.id)], [[w.value]])
 
 
 def is_healthy(w: Workload) -> bool:
@@ -98,12 +100,12 @@ def toggle_health(w: Workload) -> None:
 
 def health_reported(w: Workload) -> None:
     # The response can be null just after a restart.
-    checks = w.cluster.client.get(f"/v1/client/allocation/{w.alloc['ID']}/checks") or {}
+    checks = w.node.agent.get(f"/v1/client/allocation/{w.alloc['ID']}/checks") or {}
     expect("checks", [check["Status"] for check in checks.values()], ["success" if is_healthy(w) else "failure"])
 
 
 def health_in_consul(w: Workload) -> None:
-    expect("checks in Consul", w.cluster.consul.statuses(w.id), ["passing" if is_healthy(w) else "critical"])
+    expect("checks in Consul", w.node.consul.statuses(w.id), ["passing" if is_healthy(w) else "critical"])
 
 
 def download(w: Workload) -> str:

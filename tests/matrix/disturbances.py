@@ -24,27 +24,32 @@ class Disturbance:
     changes: str = "during"
 
 
-def agent_killed(cluster: Cluster) -> Iterator[None]:
-    cluster.client.kill9()
+def agents_down(cluster: Cluster, stop_signal: int) -> Iterator[None]:
+    for client in cluster.clients:
+        client.stop(stop_signal)
     yield
-    cluster.client.start()
+    for client in cluster.clients:
+        client.start()
+
+
+def agent_killed(cluster: Cluster) -> Iterator[None]:
+    return agents_down(cluster, signal.SIGKILL)
 
 
 def agent_stopped(cluster: Cluster) -> Iterator[None]:
-    cluster.client.stop(signal.SIGTERM)
-    yield
-    cluster.client.start()
+    return agents_down(cluster, signal.SIGTERM)
 
 
 def agent_restarted(cluster: Cluster) -> Iterator[None]:
-    cluster.client.kill9()
-    cluster.client.start(ready=False)
+    for client in cluster.clients:
+        client.kill9()
+        client.launch()
     cluster.wait_ticks(2)
     yield
 
 
 def plugins_killed(cluster: Cluster) -> Iterator[None]:
-    for pid, in [cluster.client.wait_processes(rf"^\S*{name} ", 1) for name in PLUGINS]:
+    for pid, in [client.wait_processes(rf"^\S*{name} ", 1) for client in cluster.clients for name in PLUGINS]:
         os.kill(pid, signal.SIGKILL)
     yield
 
@@ -93,18 +98,22 @@ def vault_rate_limiting(cluster: Cluster) -> Iterator[None]:
 
 
 def consul_down(cluster: Cluster) -> Iterator[None]:
-    cluster.proxy.stop()
-    cluster.consul.stop()
+    for node in cluster.nodes:
+        node.proxy.stop()
+        node.consul.stop()
     yield
     # Start the proxy before Consul, so that the client receives the errors that Consul returns while starting.
-    cluster.proxy.start()
-    cluster.consul.start()
+    for node in cluster.nodes:
+        node.proxy.start()
+        node.consul.start()
 
 
 def consul_rate_limiting(cluster: Cluster) -> Iterator[None]:
-    cluster.proxy.limiting = True
+    for node in cluster.nodes:
+        node.proxy.limiting = True
     yield
-    cluster.proxy.limiting = False
+    for node in cluster.nodes:
+        node.proxy.limiting = False
 
 
 def wait_renewals_near(cluster: Cluster) -> None:

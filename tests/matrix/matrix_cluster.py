@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The environment of one matrix run: three servers, a client, Vault, Consul, a CSI plugin and an artifact server."""
+"""The environment of one matrix run: the recommended cluster, Vault, Consul, a CSI plugin and an artifact server."""
 import os
 import re
 import shutil
-import subprocess
 import threading
 import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -11,10 +10,13 @@ from pathlib import Path
 from typing import Any
 
 from consul import VERSION_CONSTRAINT, Consul
-from drover import BUILD, Agent, wait_for
+from drover import BUILD, wait_for
 from fake_consul_proxy import FakeConsulProxy, Request, Response
+from machine_agent import MachineAgent
+from network import from_hosts
+from recommended_cluster import RecommendedCluster
 from require import require, require_program
-from servers import Server, agree, wait_voters
+from servers import agree
 from storage import Storage
 from vault import Vault
 
@@ -25,9 +27,8 @@ VAULT_TTL = 160
 
 CLIENT = """
 client {{
-  network_interface = "eth0"
-  cni_path          = "{cni_path}"
-  max_kill_timeout  = "10m"
+  cni_path         = "{cni_path}"
+  max_kill_timeout = "10m"
   host_volume "shared" {{ path = "{host_volume}" }}
   template {{ vault_default_lease_duration = "3s" }}
 }}
@@ -50,8 +51,16 @@ consul {{
   service_identity {{ aud = ["consul.io"] }}
 }}
 """
+LOCK_POLICY = """
+namespace "default" {
+  variables {
+    path "locks/*" { capabilities = ["read", "write"] }
+  }
+}
+"""
 TICKER = """
 job "ticker" {
+  type = "system"
   group "g" {
     task "main" {
       driver = "raw_exec"
@@ -65,7 +74,7 @@ job "ticker" {
         check {
           type     = "script"
           command  = "/bin/sh"
-          args     = ["-c", "echo >> %s"]
+          args     = ["-c", "echo >> /run/ticks"]
           interval = "1s"
           timeout  = "1m"
         }
@@ -100,72 +109,99 @@ class ArtifactHandler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-class Cluster:
+class Node:
+    """A client with its own Consul agent, which is also a separate Consul cluster."""
+
+    def __init__(self, test: unittest.TestCase, agent: MachineAgent, vault: Vault) -> None:
+        self.agent = agent
+        self.consul = Consul(test)
+        self.proxy = RateLimitingProxy(test, self.consul)
+        host_volume = Path(agent.dir, "host-volume")
+        host_volume.mkdir()
+        host_volume.chmod(0o777)
+        config = CLIENT.format(cni_path=CNI_PATH, host_volume=host_volume, vault=vault, proxy=self.proxy)
+        agent.add_config(from_hosts(config))
+        plugins = Path(agent.data_dir, "plugins")
+        plugins.mkdir(parents=True)
+        shutil.copy(f"{BUILD}/lib/drover/test-plugins/drover-device-mock", plugins)
+        self._ticks = agent.machine.path("/run/ticks")
+        self._ticks.touch()
+
+    def ticks(self) -> int:
+        return self._ticks.stat().st_size
+
+    def resources(self) -> dict[str, Any]:
+        machine = self.agent.machine
+        return {
+            "task resource": self.agent.left_of_tasks(),
+            "state file": [path for name in ("csi", "netns", "tokens")
+                           for path in (machine.data / "client" / name).rglob("*") if path.is_file()],
+            "Consul service": self.consul.services(),
+            "Consul check": self.consul.get("/v1/agent/checks"),
+            "Consul token": [claims["nomad_job_id"] for claims in list(self.proxy.logins.values())],
+            "IP address": [f"{path.name} {path.read_text()!r}" for root in ("/var/lib/cni", "/run/cni")
+                           for path in machine.path(root).rglob("172.*")],
+            "iptables rule": re.findall(r".*(?:CNI-[A-Z]+-[0-9a-f]{8}|-j DNAT|172\.26\.\S+/32).*",
+                                        machine.ok("iptables-save")),
+        }
+
+
+class Cluster(RecommendedCluster):
     """The agents and external services of one run. The test's cleanup stops and removes all of them."""
 
     def __init__(self, test: unittest.TestCase) -> None:
-        require(os.geteuid() == 0, "needs root")
         require(os.path.exists(f"{CNI_PATH}/bridge"), "the CNI plugins are not installed (run tools/setup tests)")
         require_program("busybox")
-        self._iptables_save = require_program("iptables-save")
-        self.vault, self.consul = Vault(test), Consul(test)
-        self.proxy = RateLimitingProxy(test, self.consul)
+        require_program("iptables-save")
         self.storage = Storage()
         test.addCleanup(self.storage.destroy)
+        super().__init__()
+        test.addCleanup(self.destroy)
+        self.vault = Vault(test)
+        self.nodes = [Node(test, client, self.vault) for client in self.clients]
         self.artifacts = test.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), ArtifactHandler))
         threading.Thread(target=self.artifacts.serve_forever, daemon=True).start()
         test.addCleanup(self.artifacts.shutdown)
 
-        # The node must not be marked down, however long its agent takes to restart.
-        self.servers = [Server(f"server-{number}", more='heartbeat_grace = "1h"') for number in range(3)]
         for server in self.servers:
-            test.addCleanup(server.destroy)
-            server.expect(3, self.servers)
-        self.start_servers(self.servers)
-        wait_voters(self.servers, 3)
+            # A node must not be marked down, however long its agent takes to restart.
+            server.add_config('server { heartbeat_grace = "1h" }')
+        self.form()
+        self.api = self.leader()
+        self.api.put("/v1/acl/policy/locks", {"Name": "locks", "Rules": LOCK_POLICY})
+        self.lock_token = self.api.put("/v1/acl/token", {"Type": "client", "Policies": ["locks"]})["SecretID"]
 
-        self.vault.enable_consul_secrets(self.consul, ttl=f"{VAULT_TTL}s")
+        self.vault.enable_consul_secrets(self.nodes[0].consul, ttl=f"{VAULT_TTL}s")
         self.vault.enable_pki()
         wait_for("a signing key", lambda: self.api.get("/.well-known/jwks.json")["keys"])
-        self.vault.enable_jwt_auth(self.api.address, token_period=VAULT_TTL, claim_mappings={"nomad_job_id": "job"})
+        self.vault.enable_jwt_auth(self.api.address, self.api.trust_bundle(), token_period=VAULT_TTL,
+                                   claim_mappings={"nomad_job_id": "job"})
 
-        self.client = self._make_client()
-        test.addCleanup(self.client.destroy)
-        self.client.start()
+        for client in self.clients:
+            client.wait_ready()
         self._preexisting = self._resources()
-        self._ticks = Path(self.client.dir, "ticks")
-        self._ticks.touch()
-        self.submit(TICKER % (VERSION_CONSTRAINT, self._ticks))
+        self.submit(TICKER % VERSION_CONSTRAINT)
         plugin = self.storage.plugin()
         plugin["TaskGroups"][0]["RestartPolicy"] = {"Delay": 5 * 10**9}
         self.api.run_job(plugin)
-        self.storage.wait_healthy(self.api, 1)
+        self.storage.wait_healthy(self.api, len(self.nodes))
 
-    def _make_client(self) -> Any:
-        host_volume = Path(self.storage.root, "host-volume")
-        host_volume.mkdir()
-        host_volume.chmod(0o777)
-        config = CLIENT.format(cni_path=CNI_PATH, host_volume=host_volume, vault=self.vault, proxy=self.proxy)
-        client = Agent(config, server=False, servers=[server.rpc_address for server in self.servers])
-        plugins = Path(client.data_dir, "plugins")
-        plugins.mkdir(parents=True)
-        shutil.copy(f"{BUILD}/lib/drover/test-plugins/drover-device-mock", plugins)
-        return client
-
-    def start_servers(self, servers: list[Server]) -> None:
+    def start_servers(self, servers: list[MachineAgent]) -> None:
         for server in servers:
-            server.start(ready=False)
-        self.api = agree(self.servers)
+            server.launch()
+        agree(list(self.servers))
+        self.api = self.leader()
 
     def submit(self, hcl: str) -> None:
         self.api.run_job(self.api.put("/v1/jobs/parse", {"JobHCL": hcl}))
 
     def wait_ticks(self, count: int) -> None:
-        """Waits until the agent has run a script check, whose interval is one second, `count` more times.
+        """Waits until each client has run a script check, whose interval is one second, `count` more times.
 
         Unlike a sleep, this ensures that the agent has had time to act on its tasks, even on a busy machine."""
-        target = self._ticks.stat().st_size + count
-        wait_for(f"{count} runs of a script check", lambda: self._ticks.stat().st_size >= target, every=0.2)
+        targets = {node: node.ticks() + count for node in self.nodes}
+        wait_for(f"{count} runs of a script check", lambda: all(node.ticks() >= targets[node] for node in self.nodes),
+                 every=0.2)
 
     def purge_jobs(self) -> None:
         """Purges all jobs, but keeps the CSI plugin's job until the plugin has detached all volumes."""
@@ -181,23 +217,15 @@ class Cluster:
         return sorted(self._resources() - self._preexisting)
 
     def _resources(self) -> set[str]:
-        rules = subprocess.check_output([self._iptables_save], text=True)
         found = {
-            "task resource": self.client.left_of_tasks(),
-            "state file": [path for name in ("csi", "netns", "tokens")
-                           for path in Path(self.client.data_dir, "client", name).rglob("*") if path.is_file()],
             "service": [one["ServiceName"] for space in self.api.get("/v1/services") for one in space["Services"]],
             "lock": [one["Path"] for one in self.api.get("/v1/vars?prefix=locks/")
                      if self.api.get(f"/v1/var/{one['Path']}").get("Lock")],
-            "Consul service": self.consul.services(),
-            "Consul check": self.consul.get("/v1/agent/checks"),
-            "Consul token": [claims["nomad_job_id"] for claims in list(self.proxy.logins.values())],
             "Vault token": [self.vault_token(accessor)["meta"]["job"] for accessor in self.vault.token_accessors()],
             "Vault lease": self.vault.leases(),
-            "IP address": [f"{path.name} {path.read_text()!r}" for root in ("/var/lib/cni", "/var/run/cni")
-                           for path in Path(root).rglob("172.*")],
-            "iptables rule": re.findall(r".*(?:CNI-[A-Z]+-[0-9a-f]{8}|-j DNAT|172\.26\.\S+/32).*", rules),
         }
+        for node in self.nodes:
+            found.update({f"{node.agent.name}: {kind}": items for kind, items in node.resources().items()})
         return {f"{kind} {item}" for kind, items in found.items() for item in items}
 
     def vault_token(self, accessor: str) -> Any:

@@ -2,6 +2,7 @@
 """Runs every feature under every disturbance, and reports each pair as DISTURBANCE/FEATURE. See README.md."""
 import argparse
 import contextlib
+import itertools
 import re
 import sys
 import time
@@ -33,8 +34,8 @@ class Column(unittest.TestCase):
     def setUp(self) -> None:
         self.began = time.monotonic()
         self.cluster = Cluster(self)
-        self.workloads = [Workload(self.cluster, feature, timing)
-                          for feature in self.features for timing in self.timings(feature)]
+        self.workloads = [Workload(self.cluster, node, feature, timing) for feature in self.features
+                          for timing, node in zip(self.timings(feature), itertools.cycle(self.cluster.nodes))]
 
     def timings(self, feature: Feature) -> list[str]:
         """Returns when to change the feature's value, relative to the disturbance. Each timing gets its own job,
@@ -125,9 +126,8 @@ class Column(unittest.TestCase):
                 print(f"       job {workload.id}: {workload.failure}", *workload.events()[-6:], sep="\n         ")
             if failures:
                 failed.append(feature.name)
-        if failed:
-            problems = re.findall(r".*\[(?:WARN|ERROR)\].*", self.cluster.client.log())
-            print("--- the client's last warnings and errors ---", *problems[-30:], sep="\n")
+        for client in self.cluster.clients if failed else ():
+            client.print_problems(30)
         return failed
 
 

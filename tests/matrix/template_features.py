@@ -69,12 +69,12 @@ def put_service(w: Workload) -> None:
 
 
 def put_consul_key(w: Workload) -> None:
-    w.cluster.consul.put_key(w.id, w.value)
+    w.node.consul.put_key(w.id, w.value)
 
 
 def put_consul_service(w: Workload) -> None:
-    w.cluster.consul.put("/v1/catalog/register", {"Node": "external", "Address": "127.0.0.1",
-                                                  "Service": {"Service": w.id, "Tags": [w.value]}})
+    w.node.consul.put("/v1/catalog/register", {"Node": "external", "Address": "127.0.0.1",
+                                               "Service": {"Service": w.id, "Tags": [w.value]}})
 
 
 def put_secret(w: Workload) -> None:
@@ -114,7 +114,7 @@ def vault_lease(w: Workload) -> str:
 
 def consul_token(w: Workload) -> str:
     token = w.read("secrets/consul_token")
-    expect("token is valid", token in w.cluster.proxy.logins, True)
+    expect("token is valid", token in w.node.proxy.logins, True)
     return token
 
 

@@ -9,11 +9,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Callable
 
-from drover import DROVER
-from matrix_cluster import Cluster
+from matrix_cluster import Cluster, Node
+from network import BRIDGE_ADDRESS
 
 JOB = """
 job "@id" {
+  constraint {
+    attribute = "${node.unique.name}"
+    value     = "@node"
+  }
   group "g" {
     restart {
       attempts = 0
@@ -98,8 +102,8 @@ class Placeholders(string.Template):
 
 
 class Workload:
-    def __init__(self, cluster: Cluster, feature: Feature, timing: str) -> None:
-        self.cluster, self.feature, self.timing = cluster, feature, timing
+    def __init__(self, cluster: Cluster, node: Node, feature: Feature, timing: str) -> None:
+        self.cluster, self.node, self.feature, self.timing = cluster, node, feature, timing
         self.id = f"{feature.name}-{timing}"
         self.version = 0
         self.changed_at = time.time()
@@ -118,8 +122,8 @@ class Workload:
 
     def expand(self, text: str) -> str:
         return Placeholders(text).substitute(
-            id=self.id, value=self.value, drover=Path(DROVER).resolve(), agent=self.cluster.client.address,
-            artifacts=f"http://127.0.0.1:{self.cluster.artifacts.server_port}")
+            id=self.id, value=self.value, node=self.node.agent.name, lock_token=self.cluster.lock_token,
+            artifacts=f"http://{BRIDGE_ADDRESS}:{self.cluster.artifacts.server_port}")
 
     def submit(self) -> None:
         feature = self.feature
@@ -136,7 +140,7 @@ class Workload:
         self.feature.change.apply(self)
 
     def path(self, name: str) -> Path:
-        return Path(self.cluster.client.alloc_dir(self.alloc["ID"]), name)
+        return Path(self.node.agent.alloc_dir(self.alloc["ID"]), name)
 
     def read(self, name: str) -> str:
         return self.path(f"main/{name}").read_text().strip()
