@@ -13,10 +13,12 @@ from steps import SOURCE, announce, launch, run
 
 CACHE = SOURCE / "build/releases"
 FAULTS_TEST = str(SOURCE / "tests/cluster/faults_test.py")
+UPGRADE_TEST = str(SOURCE / "tests/long/upgrade_test.py")
 TARGETS = ("drover", "drover-driver-exec", "drover-driver-raw_exec", "drover-logd", "drover-shim")
 # Each scenario's command, as the arguments that go before and after the path of the released binary.
 SCENARIOS: dict[str, tuple[list[str], list[str]]] = {
-    "upgrade": ([str(SOURCE / "tests/long/upgrade_test.py")], []),
+    "upgrade": ([UPGRADE_TEST], []),
+    "upgrade_under_load": ([UPGRADE_TEST], ["-k", "under_load"]),
     "linearizable": ([FAULTS_TEST, "--servers"], ["test_each_is_restarted_in_turn"]),
     "client": ([FAULTS_TEST, "--node"], ["test_a_node_hears_from_some_servers_only", "test_the_leader_is_killed",
                                          "test_all_are_killed_at_once", "test_each_is_restarted_in_turn"]),
@@ -24,6 +26,7 @@ SCENARIOS: dict[str, tuple[list[str], list[str]]] = {
 RELEASES = {
     "b758592": ["client"],  # this release has no server replication, so it cannot do a rolling upgrade
     "e55347d7": ["upgrade", "linearizable", "client"],
+    "eb9e835e": ["upgrade_under_load", "linearizable", "client"],
 }
 
 

@@ -2,3 +2,4 @@
 # Compatibility with the data, commands and SDK of released versions.
 drover_python_test(NAME released LABEL compiling SCRIPT released_test.py TIMEOUT 600 PROCESSORS 2)
 drover_python_test(NAME released_cluster LABEL e2e SCRIPT released_cluster_test.py TIMEOUT 600)
+drover_python_test(NAME released_enrolled LABEL e2e SCRIPT released_enrolled_test.py TIMEOUT 600)

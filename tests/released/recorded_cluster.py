@@ -1,0 +1,130 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The checks that apply to every release whose data comes from three servers and a client."""
+import os
+import re
+import shutil
+import time
+import unittest
+from pathlib import Path
+from typing import Any, Sequence
+
+from drover import wait_for
+from release import ABSENT, PLACE, Difference, Release
+from require import require
+from servers import agree
+from token_agent import TokenAgent
+
+SERVERS = ("server-1", "server-2", "server-3")
+NODE = r"(node|nodes.[\w-]+)"
+# These node fields change because the client fingerprints the test machine and the current drover version.
+FINGERPRINTED = [
+    rf"{NODE}.(ModifyIndex|Version|Drivers.\w+.UpdateTime|Drivers.exec.Attributes.driver.exec.runtime(.version)?)",
+    r"node.(ComputedClass|Attributes\..+)",
+    r"node.NodeResources.(Cpu.ReservableCpuCores|Cpu.TotalCpuCores|Devices|Networks|NodeNetworks|Processors)(\..+)?",
+]
+
+
+class ReleasedAgent(TokenAgent):
+    """An agent with the configuration recorded for the release. It must use the original ports, because the stored Raft
+    configuration refers to them."""
+
+    def __init__(self, name: str, config: str) -> None:
+        super().__init__()
+        self.http, self.rpc, self.serf = map(int, re.findall(r"(?:http|rpc|serf) += (\d+)", config))
+        self.rpc_address = f"{self.ip}:{self.rpc}"
+        # Keeps the node ready in tests that start no client.
+        Path(self.config).write_text(config.replace("server {", 'server {\n  failover_heartbeat_ttl = "1h"'))
+        self.data_dir = f"{PLACE}/{name}"
+        if name == "client":
+            self.cgroup = "cluster-released"
+
+    def destroy(self) -> None:
+        shutil.rmtree(os.path.dirname(self.config))
+        self.dir = self.data_dir  # Agent finds processes and mounts by this path
+        super().destroy()
+
+    def leader(self) -> str:
+        return str(self.get("/v1/status/leader"))
+
+
+class Cases(unittest.TestCase):
+    """Refer to this class as recorded_cluster.Cases: unittest would run it if it were imported by name."""
+    maxDiff = None
+    release: Release
+    corrected: dict[str, Any]  # the required values, by Difference.path
+    # Regular expressions over Difference.path:
+    changed_by_servers: list[str]
+    appended: list[str]
+
+    def setUp(self) -> None:
+        require(os.geteuid() == 0, "needs root")
+        os.mkdir(PLACE)
+        self.addCleanup(shutil.rmtree, PLACE)
+        self.index = self.release.load("index.json")
+
+    def agent(self, name: str) -> ReleasedAgent:
+        raise NotImplementedError
+
+    def has_expired(self, response: str) -> bool:
+        return bool(time.time() >= self.index.get("expires", {}).get(response, float("inf")))
+
+    def is_expected(self, difference: Difference, changing: Sequence[str]) -> bool:
+        patterns = [*self.changed_by_servers, *changing, *(self.appended if difference.recorded == ABSENT else [])]
+        return difference.path in self.corrected or any(re.fullmatch(pattern, difference.path) for pattern in patterns)
+
+    def start(self, name: str) -> Any:
+        agent = self.agent(name)
+        self.addCleanup(agent.destroy)
+        return agent.start(ready=False)
+
+    def assert_intact(self, server: TokenAgent, changing: Sequence[str] = ()) -> None:
+        """Compares every recorded response with this server's own copy of the state."""
+        # The variable "last" is the final write in the recorded data, so it appears once the whole log is applied.
+        wait_for("the server to apply its log", lambda: server.get("/v1/var/last?stale"))
+        found: list[Difference] = []
+        for name, request in self.index["questions"].items():
+            if self.has_expired(name):
+                continue
+            path = request if request.startswith("/") else f"/v1/{request}"
+            found += self.release.compare(name, server.get(path + ("&stale" if "?" in path else "?stale")))
+        self.assertEqual({one.path: one.current for one in found if one.path in self.corrected}, self.corrected)
+        self.assertEqual([one for one in found if not self.is_expected(one, changing)], [])
+
+    def assert_credentials_work(self, server: TokenAgent) -> None:
+        for name, request, status in self.index["rights"]:
+            token = self.index["secrets"][name]
+            self.assertEqual(server.status("GET", f"/v1/{request}", token=token), status, (name, request))
+        self.assertEqual(server.status("PUT", "/v1/acl/bootstrap", token=""), 400)
+
+    def wait_restarted(self, server: TokenAgent, recorded: Any) -> None:
+        def restarted() -> bool:
+            task = server.get(f"/v1/allocation/{recorded['ID']}?namespace={recorded['Namespace']}")["TaskStates"]["t"]
+            return bool(task["State"] == "running" and task["StartedAt"] != recorded["TaskStates"]["t"]["StartedAt"])
+        wait_for(f"the restart of {recorded['Name']}", restarted)
+
+    def stop_tasks(self, leader: TokenAgent, running: list[Any]) -> None:
+        for name, namespace in {(alloc["JobID"], alloc["Namespace"]) for alloc in running}:
+            leader.delete(f"/v1/job/{name}?namespace={namespace}")
+        wait_for("all tasks to stop", lambda: all(alloc["ClientStatus"] in ("complete", "failed")
+                                                  for alloc in leader.get("/v1/allocations?namespace=*")))
+
+    def test_servers_open_their_data(self) -> None:
+        self.release.extract(PLACE, "server")
+        servers = [self.start(name) for name in SERVERS]
+        agree(servers)
+        for server in servers:
+            self.assert_intact(server)
+        self.assert_credentials_work(agree(servers))
+
+    def test_each_server_has_all_data(self) -> None:
+        # Start each server as a cluster of one, since replication would hide data that it failed to read.
+        self.release.extract(PLACE, "server")
+        for name in SERVERS:
+            with self.subTest(name):
+                server = self.agent(name)
+                try:
+                    Path(server.data_dir, "server/peers.json").write_text(f'["{server.rpc_address}"]')
+                    agree([server.start(ready=False)])
+                    self.assert_intact(server)
+                finally:
+                    server.destroy()
