@@ -2,15 +2,15 @@
 # Optimization levels and precompiled headers, which must have the level of the targets that use them.
 #
 # In a release build, each target has one of three profiles:
-#   hot   -O2, for the targets listed below
+#   hot   -O2, for the libraries listed below and the benchmarks
 #   cold  -Oz with Clang, which compiles much faster; the rest of the product
 #   test  -O0, for targets that only tests need
-# A target belongs in the list if a benchmark in bench/ loses more than 5% without it.
-set(DROVER_HOT_TARGETS
-  drover_base drover_model drover_ports drover_proto_core drover_proto_raft drover_proto_peer drover_api
-  drover_server_fsm drover_server_log drover_server_scheduler drover_server_state
-  # The benchmarks themselves
-  cluster_clients drover-bench-scheduler plugin_numbers server_bench trace_bench)
+# Add a library to the list if a benchmark in bench/ loses more than 5% without it.
+set(DROVER_HOT_LIBRARIES
+  drover_api drover_base drover_model drover_ports drover_proto_core drover_proto_peer drover_proto_raft drover_replay
+  drover_server_broker drover_server_fsm drover_server_log drover_server_rpc drover_server_runtime drover_server_scheduler
+  drover_server_state drover_simulation)
+set(DROVER_HOT_TARGETS ${DROVER_HOT_LIBRARIES} cluster_clients drover-bench-scheduler plugin_numbers server_bench trace_bench)
 
 # Sets the optimization level of a target.
 function(drover_apply_profile target profile)
