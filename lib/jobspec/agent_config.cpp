@@ -4,6 +4,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <utility>
+
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"
@@ -68,6 +70,27 @@ void merge_blocks(Message& into, const Message& over, const FieldDescriptor* fie
     }
 }
 
+// Replaces entries with the same key. MergeFrom() would keep both, since config.proto is optimized for size.
+void merge_string_map(Message& into, const Message& over, const FieldDescriptor* field) {
+    const auto* reflection = into.GetReflection();
+    const FieldDescriptor* key = field->message_type()->map_key();
+    const FieldDescriptor* value = field->message_type()->map_value();
+    std::map<std::string, std::string> merged;
+    for (const Message* layer : {&std::as_const(into), &over}) {
+        for (int i = 0; i < reflection->FieldSize(*layer, field); ++i) {
+            const Message& entry = reflection->GetRepeatedMessage(*layer, field, i);
+            const auto* read = entry.GetReflection();
+            merged[read->GetString(entry, key)] = read->GetString(entry, value);
+        }
+    }
+    reflection->ClearField(&into, field);
+    for (const auto& [name, text] : merged) {
+        Message* entry = reflection->AddMessage(&into, field);
+        entry->GetReflection()->SetString(entry, key, name);
+        entry->GetReflection()->SetString(entry, value, text);
+    }
+}
+
 void merge_message(Message& into, const Message& over) {
     if (into.GetDescriptor() == model::MapValue::descriptor()) {
         // Free-form: the later file's keys win, the others stay.
@@ -81,14 +104,7 @@ void merge_message(Message& into, const Message& over) {
     reflection->ListFields(over, &set);
     for (const FieldDescriptor* field : set) {
         if (field->is_map()) {
-            // Map entries of the later file replace those of the same key: protobuf's own merge does that.
-            std::unique_ptr<Message> only(over.New());
-            only->CopyFrom(over);
-            std::vector<const FieldDescriptor*> others;
-            reflection->ListFields(*only, &others);
-            for (const FieldDescriptor* other : others)
-                if (other != field) reflection->ClearField(only.get(), other);
-            into.MergeFrom(*only);
+            merge_string_map(into, over, field);
         } else if (field->is_repeated()) {
             if (field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) {
                 merge_blocks(into, over, field);
