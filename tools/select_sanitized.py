@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Selects what the asan-changed preset compiles with sanitizers: the code that changed since tools/checked-commit.
 
-Lists all other objects for cmake/reuse-launcher, which copies them from an up-to-date build/release. Exits with 77 if no
-compiled code has changed.
+Lists all other objects for cmake/reuse-launcher, which copies them from an up-to-date build/release. Exits with 77 if
+no compiled code has changed.
 """
 import sys
 from pathlib import Path
@@ -26,7 +26,7 @@ def main() -> int:
     adapting = git("grep", "--files-with-matches", "DROVER_SANITIZED", "--", "*.cpp", "*.h").splitlines()
     selected += affected(root, units, adapting)
     # A target can have other sources in the release build, as the web UI has.
-    built = {(unit.output, frozenset(source.replace("build/release/", "build/asan-changed/") for source in unit.sources))
+    built = {(unit.output, frozenset(path.replace("build/release/", "build/asan-changed/") for path in unit.sources))
              for unit in read_units(root, release) if (release / unit.output).exists()}
     reused = "".join(f"{unit.output}\n" for unit in units
                      if unit not in selected and (unit.output, unit.sources) in built)

@@ -26,7 +26,7 @@ class ChangedCode(unittest.TestCase):
         generated = {
             UNITS["base.o"]: f'#include "{root}/lib/base/text.cpp"\n#include "{root}/lib/base/time.cpp"\n',
             "build/compile_commands.json": json.dumps(
-                [{"file": f"{root}/{file}", "command": f"c++ -o {output} -c {file}"} for output, file in UNITS.items()])}
+                [{"file": f"{root}/{file}", "command": f"c++ -o {out} -c {file}"} for out, file in UNITS.items()])}
         for name, text in (FILES | generated).items():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
             (root / name).write_text(text)
