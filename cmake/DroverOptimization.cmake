@@ -8,8 +8,8 @@
 # Add a library to the list if a benchmark in bench/ loses more than 5% without it.
 set(DROVER_HOT_LIBRARIES
   drover_api drover_base drover_model drover_ports drover_proto_core drover_proto_peer drover_proto_raft drover_replay
-  drover_server_broker drover_server_fsm drover_server_log drover_server_rpc drover_server_runtime drover_server_scheduler
-  drover_server_state drover_simulation)
+  drover_server_broker drover_server_fsm drover_server_leader drover_server_log drover_server_rpc drover_server_runtime
+  drover_server_scheduler drover_server_state drover_simulation)
 set(DROVER_HOT_TARGETS ${DROVER_HOT_LIBRARIES} cluster_clients drover-bench-scheduler plugin_numbers server_bench trace_bench)
 
 # Sets the optimization level of a target.
