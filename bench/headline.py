@@ -50,7 +50,10 @@ def measure(program: str) -> dict[str, float]:
         seconds = seconds_until(agent, batch, "Complete", BATCH_TASKS, every=0.02)
         cpu = first_light.system_cpu_seconds() - before
         wait_for("an idle agent", lambda: first_light.still(agent))
-        starts = [seconds_until(agent, job(f"service-{i}", [task()]), "Running", 1, every=0) for i in range(SERVICES)]
+        starts = []
+        for number in range(SERVICES):
+            time.sleep(number / SERVICES)  # Nomad reports on a timer, which back-to-back jobs would always just miss
+            starts.append(seconds_until(agent, job(f"service-{number}", [task()]), "Running", 1, every=0))
         supervisors = subprocess.check_output(["pgrep", "--full", SUPERVISORS], text=True).split()
         memory = first_light.pss_kb(supervisors)
         print(f"{program}: {len(supervisors)} supervisor processes for {SERVICES} tasks", flush=True)
