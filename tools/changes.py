@@ -40,7 +40,8 @@ def new_lines(since: str) -> Lines:
     """Returns the lines added or changed since a commit, by file. Moved and copied files do not count."""
     lines: Lines = {}
     path = ""
-    diff = git("diff", "--unified=0", "--find-copies-harder", "-l0", "--no-color", "--no-ext-diff", since)
+    diff = git("diff", "--unified=0", "--find-copies-harder", "-l0", "--no-color", "--no-ext-diff",
+               "--dst-prefix=b/", since)  # the user's configuration may set another prefix
     for line in diff.splitlines():
         if line.startswith("+++ "):
             path = line[6:] if line.startswith("+++ b/") else ""

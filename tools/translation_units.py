@@ -9,6 +9,7 @@ from typing import Iterable, NamedTuple
 
 from dependencies import INCLUDE
 
+IMPORT = re.compile(r'^import (?:public )?"([^"]+)"', re.M)
 INCLUDE_ROOTS = (".", "lib", "plugin-sdk/include")
 
 
@@ -32,10 +33,11 @@ def read_units(root: Path, build: Path) -> list[Unit]:
 def includers(root: Path, sources: Iterable[str]) -> dict[str, set[str]]:
     """Maps each header of the checkout that the sources use to the files that include it directly."""
     found: dict[str, set[str]] = {}
-    pending = [source for source in sources if (root / source).is_file()]
+    pending = [source for source in sources if not source.endswith(".pb.cc") and (root / source).is_file()]
     while pending:
         path = pending.pop()
-        for name in INCLUDE.findall((root / path).read_text(errors="replace")):
+        for name in (IMPORT if path.endswith(".proto") else INCLUDE).findall((root / path).read_text(errors="replace")):
+            name = re.sub(r"(\.grpc)?\.pb\.h$", ".proto", name)
             for folder in (os.path.dirname(path), *INCLUDE_ROOTS):
                 header = os.path.normpath(os.path.join(folder, name))
                 if (root / header).is_file():
@@ -49,7 +51,8 @@ def includers(root: Path, sources: Iterable[str]) -> dict[str, set[str]]:
 def affected(root: Path, units: list[Unit], changed: Iterable[str]) -> list[Unit]:
     """Returns the units with a changed source, the test beside it, or a source that includes a changed header.
 
-    A header that no source includes directly is followed through the headers that include it.
+    A header that no source includes directly is followed through the headers that include it. A proto file counts as
+    its generated header.
     """
     sources = {source for unit in units for source in unit.sources}
     users = includers(root, sources)

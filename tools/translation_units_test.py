@@ -12,7 +12,9 @@ FILES = {
     "lib/base/text.h": '#include "inner.h"\n',
     "lib/base/text.cpp": '#include "base/text.h"\n',
     "lib/base/text_test.cpp": "",
-    "lib/base/time.cpp": "#include <ctime>\n",
+    "lib/base/time.cpp": '#include "proto/model.pb.h"\n',
+    "proto/model.proto": 'import public "proto/job.proto";\n',
+    "proto/job.proto": "",
     "plugin-sdk/include/drover/driver.h": "",
     "agent/task.h": '#include "base/text.h"\n',
     "agent/task.cpp": '#include "agent/task.h"\n#include <drover/driver.h>\n',
@@ -42,6 +44,9 @@ class ChangedCode(unittest.TestCase):
 
     def test_a_header_that_only_headers_include_is_still_checked(self) -> None:
         self.assertEqual(self.selected("lib/base/inner.h"), {"base.o"})
+
+    def test_a_proto_file_selects_the_users_of_its_generated_header(self) -> None:
+        self.assertEqual(self.selected("proto/job.proto"), {"base.o"})
 
     def test_documents_and_deleted_files_select_nothing(self) -> None:
         self.assertEqual(self.selected("README.md", "agent/deleted.h"), set())

@@ -95,8 +95,9 @@ class MachineAgent(EnrolledAgent, SecureServer):
         return self
 
     def cli(self, *args: str, token: Optional[str] = None, **options: Any) -> Any:
-        done = self.machine.run(shlex.join([self.program, *args]), options.get("stdin", ""),
-                                NOMAD_TOKEN=self.token if token is None else token, **self.env)
+        assert options.keys() <= {"env", "ok", "stdin"}, f"found the options {list(options)}, expected env, ok or stdin"
+        env = {"NOMAD_TOKEN": self.token if token is None else token, **self.env, **options.get("env", {})}
+        done = self.machine.run(shlex.join([self.program, *args]), options.get("stdin", ""), **env)
         if options.get("ok", True) and done.returncode != 0:
             raise Failure(f"{self.name}: drover {' '.join(args)} exited {done.returncode}\n{done.stdout}{done.stderr}")
         return done

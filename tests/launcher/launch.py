@@ -147,6 +147,7 @@ def main() -> int:
         if os.geteuid() == 0:
             result.exit_code = run_isolated(args.command, args.timeout, result)
         else:
+            print("Not running as root, so the test has no isolation and no timeout.", flush=True)
             result.exit_code = run_unisolated(args.command, result)
     except OSError as error:
         report(f"{error}. Isolation needs namespaces and writable cgroups; a container must be privileged.", [])
