@@ -55,6 +55,15 @@ class ApiError(Exception):
         self.body = body
 
 
+def thaw(pid: int) -> None:
+    """Thaws a process's cgroup v1 freezer, in which SIGKILL has no effect. A supervisor that is killed while it stops a
+    task can leave the task frozen."""
+    with contextlib.suppress(OSError), open(f"/proc/{pid}/cgroup") as groups:
+        for group in re.findall(r"(?m)^\d+:freezer:(.*)", groups.read()):
+            with open(f"/sys/fs/cgroup/freezer{group}/freezer.state", "w") as state:
+                state.write("THAWED")
+
+
 class Agent:
     """An agent under a configuration file of its own. `with Agent() as a:` stops it, its tasks and plugins, and cleans."""
 
@@ -163,6 +172,7 @@ plugin "raw_exec" {{
                     os.kill(pid, signal.SIGKILL)
                 except ProcessLookupError:
                     pass
+                thaw(pid)
             return not pids
         wait_for("no process of the agent left", none_left, seconds)
 
