@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs every command of docs/operating/cluster.md verbatim on the cluster from examples/cluster."""
+"""Runs every command of docs/operating/local-cluster.md verbatim on the cluster from examples/cluster."""
 import os
 import re
 import sys
@@ -17,7 +17,7 @@ class ClusterPage(unittest.TestCase):
         self.addCleanup(self.checkout.remove)
 
     def test_each_command_works(self) -> None:
-        with open(f"{SOURCE}/docs/operating/cluster.md", encoding="utf-8") as file:
+        with open(f"{SOURCE}/docs/operating/local-cluster.md", encoding="utf-8") as file:
             commands = "".join(re.findall(r"```sh\n(.*?)```", file.read(), re.DOTALL)).splitlines()
         first, *walk, last = commands
         self.assertEqual((first, last), ("examples/cluster", "examples/cluster down"))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a node's secret allows, and how operators decide who joins a pool: docs/operating/node-access.md."""
+"""What a node's secret allows, and how operators decide who joins a pool: docs/operating/machine-identity.md."""
 import contextlib
 import json
 import signal
