@@ -71,7 +71,9 @@ struct Downloads::Version {
     void save() const {
         const auto lines = fmt::format("{}\n{}\n{}\n", boot_id, complete ? "complete" : "partial", text);
         const auto saved = cache.write(path, lines, {});
-        if (!saved) log::warn("client.artifacts", saved.error().message());
+        if (saved) return;
+        log::warn("client.artifacts", saved.error().message());
+        static_cast<void>(cache.remove(path));  // it describes other content
     }
 };
 
@@ -161,6 +163,7 @@ Result<Downloads::File> Downloads::fetch(Transfer& transfer) {
     if (!good) {
         // Download into a new file, since other tasks may still be reading the old one.
         if (version.complete) {
+            DROVER_CHECK(cache.remove(version.path));  // it must never describe the new, empty file
             DROVER_CHECK(cache.remove(transfer.key));
             DROVER_TRY(file, cache.create(transfer.key, {}));
             version.complete = false;

@@ -116,7 +116,7 @@ TEST_F(DownloadsTest, ResumesAfterAnAgentRestart) {
             peer.read();  // until the client disconnects
         } else {
             second = request;
-            peer.answer("bc", "206 Partial Content", "Content-Range: bytes 1-2/3\r\n");
+            peer.answer("bc", "206 Partial Content", "Content-Range: bytes 1-2/3\r\nETag: \"v\"\r\n");
         }
     });
     Caller given_up;
@@ -158,6 +158,25 @@ TEST_F(DownloadsTest, AFileWithoutAChecksumIsRevalidated) {
     EXPECT_EQ(asked, "new same ");
     version = "\"2\"";
     EXPECT_EQ(fetch(of(server.url())), "content \"2\"");
+}
+
+TEST_F(DownloadsTest, AFailedRefreshLeavesNoEmptyFileInTheCache) {
+    std::atomic<bool> refusing = false;
+    Server server([&](Peer& peer) {
+        for (std::string request; !(request = peer.read_request()).empty();) {
+            if (refusing)
+                peer.answer("", "403 Forbidden");
+            else if (request.find("If-None-Match") != std::string::npos)
+                peer.write("HTTP/1.1 304 Not Modified\r\n\r\n");
+            else
+                peer.answer("abc", "200 OK", "ETag: \"1\"\r\n");
+        }
+    });
+    EXPECT_EQ(fetch(of(server.url())), "abc");
+    refusing = true;
+    EXPECT_EQ(fetch(of(server.url())), "bad response code: 403");
+    refusing = false;
+    EXPECT_EQ(fetch(of(server.url())), "abc");
 }
 
 // When many allocations arrive together, the last one may request the file after the download has finished.

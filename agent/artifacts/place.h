@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Moves staged artifacts into an allocation directory. Both the tasks and the artifact may plant symlinks, so
-// all access goes through directory descriptors and cannot escape. Blocks.
+// all access goes through directory descriptors and cannot escape. Blocks until the files are synced to disk.
 #pragma once
 #include <optional>
 #include <string>

@@ -29,9 +29,12 @@ Range parse_content_range(std::string_view text) {
 }
 
 // Returns the validator for If-Range. A weak ETag is not usable, since it does not guarantee equal bytes.
+// Neither is a modification time in the current second, in which the file can change again.
 std::string version_of(const Exchange& response) {
     const std::string_view tag = response.header("etag");
-    return std::string(!tag.empty() && !starts_with(tag, "W/") ? tag : response.header("last-modified"));
+    if (!tag.empty() && !starts_with(tag, "W/")) return std::string(tag);
+    const std::string_view modified = response.header("last-modified");
+    return std::string(modified == response.header("date") ? "" : modified);
 }
 
 Error refused(int status) {
@@ -61,6 +64,8 @@ Status receive(Exchange& response, int file, uint64_t received, uint64_t total,
     for (;;) {
         DROVER_TRY(const std::string piece,
                    response.read(std::min(options.deadline, mono_now() + options.idle_timeout_ns)));
+        if (piece.empty() && received < total)  // a server may send less of a range than was requested
+            return Error(Code::Unavailable, "unexpected EOF", Retry::Yes);
         if (piece.empty()) return decoder ? decoder->finish() : Status();
         DROVER_CHECK(decoder ? decoder->write(piece, store) : store(piece));
         if (options.progress) options.progress(received, total);
@@ -86,18 +91,22 @@ Status download(const Client& client, Request request, int file, std::string& ve
         const auto response,
         client.begin(std::move(rest), std::min(options.deadline, mono_now() + options.idle_timeout_ns)));
     const Range range = parse_content_range(response->header("content-range"));
-    if (received > 0 && response->status() == 206 && range.first == received)
-        return receive(*response, file, received, range.total, options);
-    if (received > 0 && response->status() == 416 && range.total == received) return {};  // already complete
+    const std::string encoding = to_lower(response->header("content-encoding"));
+    const bool decode = options.decode && (encoding == "gzip" || encoding == "x-gzip");
     if (received > 0 && (response->status() == 206 || response->status() == 416)) {
-        version.clear();  // the range does not match our partial file: restart
+        // Some servers, such as S3 implementations, ignore If-Range. The response must prove its version.
+        if (version_of(*response) == version && !decode) {
+            if (response->status() == 206 && range.first == received)
+                return receive(*response, file, received, range.total, options);
+            if (response->status() == 416 && range.total == received) return {};  // already complete
+        }
+        version.clear();
         return download(client, std::move(request), file, version, options);
     }
     if (response->status() != 200) return refused(response->status());
-    version = version_of(*response);
     DROVER_CHECK(rewind(file));
-    const std::string encoding = to_lower(response->header("content-encoding"));
-    if (options.decode && (encoding == "gzip" || encoding == "x-gzip")) {
+    version = version_of(*response);
+    if (decode) {
         version.clear();  // a partial file cannot resume, because ranges refer to the encoded bytes
         GzipDecoder decoder;
         DROVER_CHECK(receive(*response, file, 0, 0, options, &decoder));

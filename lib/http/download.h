@@ -22,7 +22,7 @@ struct DownloadOptions {
 
 // Downloads into the open descriptor `file`. `version` starts empty and receives the ETag or Last-Modified
 // value, even if the download then fails. Pass it again with the same file to resume; the download restarts
-// if the content has changed.
+// unless the server confirms that the content is unchanged.
 // Returns ResourceExhausted above bytes_max or on a full disk. An HTTP error status becomes NotFound,
 // PermissionDenied or Unavailable ("bad response code: 404").
 Status download(const Client& client, Request request, int file, std::string& version,

@@ -42,7 +42,7 @@ TEST_F(DownloadTest, ResumesInterruptedDownload) {
         if (++requests == 1)
             return peer.write("HTTP/1.1 200 OK\r\nContent-Length: 10\r\nETag: \"v1\"\r\n\r\n0123");
         second = request;
-        peer.answer("456789", "206 Partial Content", "Content-Range: bytes 4-9/10\r\n");
+        peer.answer("456789", "206 Partial Content", "Content-Range: bytes 4-9/10\r\nETag: \"v1\"\r\n");
     });
     std::vector<std::string> steps;
     const DownloadOptions options{.progress = [&](uint64_t received, uint64_t total) {
@@ -78,12 +78,55 @@ TEST_F(DownloadTest, RestartsIfContentChanged) {
     EXPECT_EQ(content(), "x");
 }
 
+TEST_F(DownloadTest, RestartsIfServerIgnoresIfRange) {
+    const std::vector<std::pair<std::string, std::string>> responses{
+        {"206 Partial Content", "Content-Range: bytes 3-5/6\r\nETag: \"new\"\r\n"},
+        {"206 Partial Content", "Content-Range: bytes 3-5/6\r\n"},
+        {"416 Range Not Satisfiable", "Content-Range: bytes */3\r\nETag: \"new\"\r\n"},
+        {"416 Range Not Satisfiable", "Content-Range: bytes */3\r\n"}};
+    for (const auto& response : responses) {
+        ASSERT_TRUE(write_file(path_, "old"));
+        version_ = "\"old\"";
+        Server server([&](Peer& peer) {
+            for (std::string request; !(request = peer.read_request()).empty();) {
+                if (request.find("Range:") != request.npos)
+                    peer.answer("new", response.first, response.second);
+                else
+                    peer.answer("newnew");
+            }
+        });
+        EXPECT_EQ(fetch(server), "ok");
+        EXPECT_EQ(content(), "newnew") << response.second;
+    }
+}
+
+TEST_F(DownloadTest, ShortRangeDoesNotCompleteTheFile) {
+    ASSERT_TRUE(write_all(file_.get(), "01"));
+    version_ = "\"v\"";
+    Server server([](Peer& peer) {
+        peer.read_request();
+        peer.answer("23", "206 Partial Content", "Content-Range: bytes 2-3/10\r\nETag: \"v\"\r\n");
+    });
+    EXPECT_EQ(fetch(server), "unexpected EOF");
+    EXPECT_EQ(content(), "0123");
+}
+
+TEST_F(DownloadTest, DoesNotTrustModificationTimeInCurrentSecond) {
+    Server server([](Peer& peer) {
+        peer.read_request();
+        peer.answer("x", "200 OK",
+                    fmt::format("Date: {0}\r\nLast-Modified: {0}\r\n", "Thu, 01 Jan 2026 00:00:00 GMT"));
+    });
+    EXPECT_EQ(fetch(server), "ok");
+    EXPECT_EQ(version_, "");
+}
+
 TEST_F(DownloadTest, SkipsCompleteFile) {
     ASSERT_TRUE(write_all(file_.get(), "all"));
     version_ = "\"v\"";
     Server server([](Peer& peer) {
         peer.read_request();
-        peer.answer("", "416 Range Not Satisfiable", "Content-Range: bytes */3\r\n");
+        peer.answer("", "416 Range Not Satisfiable", "Content-Range: bytes */3\r\nETag: \"v\"\r\n");
     });
     EXPECT_EQ(fetch(server), "ok");
     EXPECT_EQ(content(), "all");

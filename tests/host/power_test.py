@@ -30,6 +30,15 @@ def wait_until_served(machine: Machine) -> str:
     return boot
 
 
+def run_with_artifact(machine: Machine, cluster: Cluster) -> str:
+    """Starts a task with an archive as its artifact, and returns its allocation's ID."""
+    machine.run("mkdir -p /srv/files; cd /srv/files; seq 3 | split -l1; tar cf ../files.tar .; sync")
+    job = shell_job("reader", "exec sleep 1000", "raw_exec")
+    job["TaskGroups"][0]["Tasks"][0]["Artifacts"] = [
+        {"GetterSource": "http://127.0.0.1:8001/files.tar", "RelativeDest": "../alloc/data/files"}]
+    return cluster.run_job(job)
+
+
 class Power(unittest.TestCase):
     def test_jobs_return_after_a_reboot_and_a_power_cut(self) -> None:
         with Machine() as machine:
@@ -48,15 +57,18 @@ class Power(unittest.TestCase):
             wait("the first restart", lambda: cluster.task_state(web)["Restarts"] == 1)
 
             cluster.cli("var", "put", "last", "write=acknowledged")
+            machine.run("sysctl vm.dirty_writeback_centisecs=0; systemd-run busybox httpd -f -p 8001 -h /srv")
+            reader = run_with_artifact(machine, cluster)
             # With periodic writeback off, this file shows that the power cut loses data that was not synced.
-            machine.run("sysctl vm.dirty_writeback_centisecs=0; echo data > unsynced")
+            machine.run("echo data > unsynced")
             machine.cut_power()
             machine.boot()
             machine.run("test ! -s unsynced")
+            machine.run(f"diff -r /srv/files /var/lib/drover/alloc/{reader}/alloc/data/files")
             wait_until_served(machine)
             wait("the second restart", lambda: cluster.task_state(web)["Restarts"] == 2)
             self.assertEqual(cluster.get("/v1/var/last")["Items"], {"write": "acknowledged"})
-            self.assertCountEqual([one["ID"] for one in cluster.get("/v1/allocations")], [once, web])
+            self.assertCountEqual([one["ID"] for one in cluster.get("/v1/allocations")], [once, web, reader])
             self.assertEqual(machine.run("cat runs"), "ran")
 
 
