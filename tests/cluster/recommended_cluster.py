@@ -8,6 +8,7 @@ from typing import Any, Optional
 
 from drover import wait_for
 from machine_agent import MachineAgent
+from machine_faults import MachineFaults
 from machines import Printed, require_machines
 from network import Network
 from secure_cluster import JOB, SecureCluster
@@ -18,9 +19,9 @@ class RecommendedCluster(SecureCluster[MachineAgent, MachineAgent]):
     """Creates empty machines, which a test can configure before it calls start() or form().
 
     The constructor moves the test into a new network. Start Vault, etcd and the like afterwards; the machines reach
-    them at network.from_hosts(address)."""
+    them at network.from_hosts(address). With `faults`, faults[agent] controls a machine's clock and disk."""
 
-    def __init__(self, servers: int = 3, clients: int = 2) -> None:
+    def __init__(self, servers: int = 3, clients: int = 2, faults: bool = False) -> None:
         require_machines()
         names = [f"{role}-{number + 1}" for role, count in (("server", servers), ("client", clients))
                  for number in range(count)]
@@ -28,6 +29,7 @@ class RecommendedCluster(SecureCluster[MachineAgent, MachineAgent]):
         self.network.expose_loopback()
         agents = [MachineAgent(name, host) for name, host in zip(names, self.network.hosts)]
         super().__init__(agents[:servers], agents[servers:])
+        self.faults = {agent: MachineFaults(agent.machine) for agent in agents if faults}
 
     def __enter__(self) -> "RecommendedCluster":
         return self
@@ -96,6 +98,7 @@ class RecommendedCluster(SecureCluster[MachineAgent, MachineAgent]):
 class SharedClusterTest(unittest.TestCase):
     """Runs all cases of a class on one cluster. A case may leave agents stopped and jobs running, but no machine
     erased. The case after a failure gets a new cluster."""
+    faults = False  # see RecommendedCluster
     _shared: Optional[RecommendedCluster] = None
 
     def setUp(self) -> None:
@@ -103,10 +106,13 @@ class SharedClusterTest(unittest.TestCase):
             self.cluster = self._shared
             self._reset()
         else:
-            self.cluster = type(self)._shared = RecommendedCluster()
+            self.cluster = type(self)._shared = RecommendedCluster(faults=self.faults)
             self.cluster.start()
 
     def _reset(self) -> None:
+        for faults in self.cluster.faults.values():
+            faults.set_clock(0)
+            faults.free_disk()
         for agent in self.cluster.agents:
             if not agent.is_running():
                 agent.launch()
