@@ -8,6 +8,7 @@ drover_room(NAME tls DEPS base LIBS drover_grpc
     expiry.cpp
     identity.cpp
     join_token.cpp
+    machine_name.cpp
     protocol.cpp
 )
 drover_fuzz(NAME enrollment SRCS enrollment_fuzz.cpp DEPS tls base)

@@ -9,6 +9,7 @@
 namespace drover::tls {
 
 inline constexpr std::string_view kServerRole = "server", kClientRole = "client";
+inline constexpr std::string_view kRegionRole = "region";  // of a token for `cluster federate`
 
 struct JoinToken {
     std::string role;            // lets a machine prepare itself; servers use the role that they stored

@@ -12,6 +12,7 @@ drover_server_module(
     job_health.cpp
     namespaces.cpp
     node_pools.cpp
+    removals.cpp
     request_mix.cpp
     scores.cpp
     state.cpp

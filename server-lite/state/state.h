@@ -131,13 +131,15 @@ struct State {
     Rows<AdmissionPolicies> admission_policies;
     Rows<UsageAccounts> usage_accounts;
     Rows<Prefetches> prefetches;
+    Rows<RemovedMachines> removed_machines;
+    Rows<Federation> federation;
     auto all() {
         return std::tie(jobs, versions, submissions, summaries, evals, nodes, allocs, deployments,
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
                         access_policies, access_tokens, access_roles, access_bootstrap, signing_keys,
                         namespaces, quotas, auth_methods, binding_rules, one_time_tokens, periodic_launches,
                         scaling, volumes, csi_volumes, node_pools, cluster_ca, join_tokens, machines,
-                        admission_policies, usage_accounts, prefetches);
+                        admission_policies, usage_accounts, prefetches, removed_machines, federation);
     }
     template <class T>
     Rows<T>& of() {

@@ -80,7 +80,9 @@ enum class TableId {
     Machines,
     AdmissionPolicies,
     UsageAccounts,
-    Prefetches
+    Prefetches,
+    RemovedMachines,
+    Federation
 };
 
 // Defaults for a table: no secondary indexes and no events.
@@ -318,6 +320,8 @@ struct JoinTokens : TableOf<cluster::JoinToken, TableId::JoinTokens, 33> {
 // The machines that joined with a token. A row outlives the garbage collection of its node, but not a purge.
 struct Machines : TableOf<cluster::Machine, TableId::Machines, 34> {
     static std::string key(const Row& machine) { return machine.id(); }
+    enum Group : size_t { ByRole };
+    static std::array<std::string, 1> groups(const Row& machine) { return {machine.role()}; }
 };
 
 struct AdmissionPolicies : TableOf<model::AdmissionPolicy, TableId::AdmissionPolicies, 35> {
@@ -347,13 +351,25 @@ struct Prefetches : TableOf<model::Prefetch, TableId::Prefetches> {
     }
 };
 
+// The last removal of each machine; see removals.h. A row stays if its machine joins again.
+struct RemovedMachines : TableOf<cluster::RemovedMachine, TableId::RemovedMachines> {
+    static std::string key(const Row& machine) { return machine.id(); }
+    enum Group : size_t { ByRole };
+    static std::array<std::string, 1> groups(const Row& machine) { return {machine.role()}; }
+};
+
+// At most one row, with an empty key.
+struct Federation : TableOf<cmd::StoredFederation, TableId::Federation> {
+    static std::string key(const Row& /*federation*/) { return ""; }
+};
+
 // All tables of the state, in the order of their TableId values.
-using Tables =
-    std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
-               ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,
-               AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods, BindingRules,
-               OneTimeTokens, PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools, ClusterCa,
-               JoinTokens, Machines, AdmissionPolicies, UsageAccounts, Prefetches>;
+using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
+                          ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies,
+                          AccessTokens, AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas,
+                          AuthMethods, BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes,
+                          CsiVolumes, NodePools, ClusterCa, JoinTokens, Machines, AdmissionPolicies,
+                          UsageAccounts, Prefetches, RemovedMachines, Federation>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for each table declaration T.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A preloaded library that shifts a process's wall clock by the seconds in /etc/clock-offset, which can change
-// at any time. Time namespaces cannot shift the wall clock. File times and the monotonic clocks stay real.
+// A preloaded library that shifts a process's wall clock by the seconds in /etc/clock-offset, which can
+// change at any time. Time namespaces cannot shift the wall clock. File times and the monotonic clocks stay
+// real.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -14,7 +15,7 @@
 #include <unistd.h>
 
 // Looks up on first use, because other libraries' constructors may run before this one's.
-#define FIND_REAL(name)         \
+#define FIND_REAL(name)        \
     static typeof(name)* real; \
     if (!real) real = dlsym(RTLD_NEXT, #name)
 
