@@ -24,6 +24,10 @@ class JoinableServer final : private ports::ClusterPort, private ports::MembersP
     Status health();
     // Joins like members()->join(), but never discards this server's cluster. Must return before stop().
     Result<int> join_discovered(const std::vector<std::string>& addresses);
+    // Calls `use` with the current Server, unless it is being replaced. Must return before stop().
+    void with_server(const std::function<void(Server&)>& use) {
+        if (const auto server = borrow()) use(*server);
+    }
     void leave();
     void stop();
 

@@ -12,10 +12,12 @@
 #include "server-lite/log/open_log.h"
 #include "server-lite/log/raft_io/network.h"
 #include "server-lite/membership/gossip_io/gossip.h"
+#include "server-lite/membership/known_servers.h"
 #include "server-lite/membership/members.h"
 #include "server-lite/rpc/grpc_listener.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/rpc/tcp_listener.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/unused_cluster.h"
 
 namespace drover::server {
@@ -122,6 +124,10 @@ ports::MembersPort* Server::members() {
     return impl_->core.membership.gossip();
 }
 
+gossip::Gossip* Server::gossip_pool() {
+    return impl_->core.membership.gossip();
+}
+
 void Server::leave() {
     if (auto* gossip = impl_->core.membership.gossip()) gossip->leave();
     impl_->peers->leave();
@@ -129,6 +135,28 @@ void Server::leave() {
 
 Status Server::health() const {
     return impl_->core.replica.health();
+}
+
+ClusterView Server::cluster_view() const {
+    const auto current = impl_->core.replica.store.snapshot();
+    ClusterView view;
+    view.healthy = health().has_value();
+    view.feature_level = state::feature_level(*current);
+    if (const auto ca = current->cluster_ca.get("")) {
+        view.ca_index = ca->modify_index();
+        view.ca_fingerprint = ca->authorities(0).fingerprint();
+    }
+    const auto known = impl_->core.membership.members();
+    for (const auto& member : known.members())
+        if (member.status() == "alive" && member_tag(member, "region") == known.server_region())
+            view.live_servers.push_back(member_tag(member, "http_addr"));
+    return view;
+}
+
+std::vector<std::string> Server::peer_addresses() const {
+    std::vector<std::string> addresses;
+    for (const auto& peer : impl_->core.replica.log().peers()) addresses.push_back(peer.address);
+    return addresses;
 }
 
 Status Server::check_unused() const {

@@ -5,6 +5,7 @@
 #pragma once
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 #include "server-lite/options.h"
@@ -15,6 +16,21 @@ class MembersPort;
 }
 
 namespace drover::server {
+
+namespace gossip {
+class Gossip;
+}
+
+// What a server knows of the things that a certificate renewal depends on. The agent renews when it changes.
+struct ClusterView {
+    bool healthy = false;
+    uint32_t feature_level = 0;
+    uint64_t ca_index = 0;
+    std::string ca_fingerprint;
+    std::vector<std::string> live_servers;  // HTTP addresses in this region, including its own
+
+    bool operator==(const ClusterView&) const = default;
+};
 
 class Server {
  public:
@@ -33,6 +49,7 @@ class Server {
 
     // Its fellow servers; null where it has no gossip. Until stop().
     ports::MembersPort* members();
+    gossip::Gossip* gossip_pool();  // the same object
     // Tells them that it will not come back soon; before stop().
     void leave();
 
@@ -41,6 +58,8 @@ class Server {
 
     // Fails if the server has no leader or does not apply the log.
     Status health() const;
+    ClusterView cluster_view() const;
+    std::vector<std::string> peer_addresses() const;  // the RPC addresses of the log's members
     // Fails unless the server is alone and holds nothing that a user wrote. Also valid after stop().
     Status check_unused() const;
 

@@ -17,13 +17,25 @@ void rotate_cluster_ca(const ExchangePtr& exchange) {
     call_acl<cluster::WriteMeta>(exchange, "ClusterCA.Rotate", std::move(request), answer_done);
 }
 
-void enroll_machine(const ExchangePtr& exchange) {
+void request_certificate(const ExchangePtr& exchange, std::string_view method, ErrorHandler on_error) {
     if (const auto size = exchange->request.body.size(); size > kEnrollBodyBytesMax)
         return exchange->fail(
             413, fmt::format("the body has {} bytes, expected at most {}", size, kEnrollBodyBytesMax));
     cluster::EnrollRequest request;
     if (!read_body(exchange, request)) return;
-    call_acl<cluster::EnrollResponse>(exchange, "Machines.Enroll", std::move(request), answer_json);
+    ask<cluster::EnrollResponse>(exchange, method, std::move(request), answer_json, on_error);
+}
+
+void fall_back_to_leader(const ExchangePtr& exchange, const Error& error) {
+    if (error.code() != Code::FailedPrecondition) return fail_acl(exchange, error);
+    request_certificate(exchange, "Machines.Enroll", fail_acl);
+}
+
+void enroll_machine(const ExchangePtr& exchange) {
+    bool leaderless = false;
+    if (!read_flag(exchange, "leaderless", leaderless)) return;
+    if (leaderless) return request_certificate(exchange, "Machines.RenewWithoutLeader", fall_back_to_leader);
+    request_certificate(exchange, "Machines.Enroll", fail_acl);
 }
 
 constexpr Route kEnrollmentRoutes[] = {

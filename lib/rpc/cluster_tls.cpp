@@ -209,6 +209,14 @@ Status ClusterTls::reload(const agentconfig::Tls& config) {
     return {};
 }
 
+Status ClusterTls::replace(std::string ca, std::string certificate, std::string key) {
+    if (!identity_) return {};
+    DROVER_CHECK(identity_->replace({std::move(ca), std::move(certificate), std::move(key)}));
+    const std::lock_guard lock(mutex_);
+    ++generation_;
+    return {};
+}
+
 uint64_t ClusterTls::generation() const {
     const std::lock_guard lock(mutex_);
     return generation_;

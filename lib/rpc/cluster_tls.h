@@ -38,6 +38,8 @@ class ClusterTls {
     static Result<std::shared_ptr<ClusterTls>> create(const agentconfig::AgentConfig& config);
     // Reloads the certificate files for new connections. Changes nothing on error.
     Status reload(const agentconfig::Tls& config);
+    // Like reload(), for PEM text that is in no file.
+    Status replace(std::string ca, std::string certificate, std::string key);
     // Increases with each reload. Channels from an earlier generation still present the old certificate.
     uint64_t generation() const;
     // Returns the certificates for other TLS users such as HTTP, or null if none are configured.

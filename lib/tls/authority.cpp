@@ -95,6 +95,16 @@ X509Ptr begin(EVP_PKEY* key, long from_s, long until_s) {
     return made;
 }
 
+// Records when the certificate was issued, as the start of its privateKeyUsagePeriod.
+Status set_issue_time(X509* certificate, int64_t now_ns) {
+    PKEY_USAGE_PERIOD period{ASN1_GENERALIZEDTIME_set(nullptr, now_ns / kSecond), nullptr};
+    const int added =
+        X509_add1_ext_i2d(certificate, NID_private_key_usage_period, &period, 0, X509V3_ADD_DEFAULT);
+    ASN1_GENERALIZEDTIME_free(period.notBefore);
+    if (added != 1) return failed("set a certificate's issue time");
+    return {};
+}
+
 Status name(X509* certificate, const std::string& field, const std::string& value) {
     if (value.empty()) return {};
     const auto* bytes = reinterpret_cast<const unsigned char*>(value.data());
@@ -149,6 +159,7 @@ Result<Authority> Authority::create(const AuthorityOptions& options) {
     KeyPtr key(EVP_EC_gen("P-256"));
     if (!key) return failed("make a key");
     auto made = begin(key.get(), -kBackdateSeconds, options.days * kDayS);
+    if (options.valid_from_epoch) ASN1_TIME_set(X509_getm_notBefore(made.get()), 0);
     for (const auto& [field, value] : options.subject) DROVER_CHECK(name(made.get(), field, value));
     X509_set_issuer_name(made.get(), X509_get_subject_name(made.get()));
     DROVER_CHECK(extend(made.get(), made.get(), NID_basic_constraints, "critical,CA:TRUE"));
@@ -191,11 +202,15 @@ Result<Certificate> Authority::issue(const std::string& common_name, const std::
 }
 
 Result<std::string> Authority::sign(std::string_view csr_pem, const std::vector<std::string>& names,
-                                    int64_t now_ns, int64_t ttl_ns) const {
+                                    int64_t now_ns, int64_t ttl_ns, ValidFrom from) const {
     DROVER_ASSERT(!names.empty());
     DROVER_TRY(const auto key, requested_key(csr_pem));
     const auto made = begin(key.get(), 0, 0);
-    ASN1_TIME_set(X509_getm_notBefore(made.get()), now_ns / kSecond - kBackdateSeconds);
+    DROVER_CHECK(set_issue_time(made.get(), now_ns));
+    if (from == ValidFrom::Authority)
+        X509_set1_notBefore(made.get(), X509_get0_notBefore(certificate_.get()));
+    else
+        ASN1_TIME_set(X509_getm_notBefore(made.get()), now_ns / kSecond - kBackdateSeconds);
     ASN1_TIME_set(X509_getm_notAfter(made.get()), (now_ns + ttl_ns) / kSecond);
     DROVER_CHECK(sign_leaf(made, names.front(), names));
     return certificate_pem(made.get());

@@ -20,10 +20,15 @@ struct AuthorityOptions {
     std::vector<std::pair<std::string, std::string>> subject;
     int days = 1825;
     std::vector<std::string> domains;  // name constraints; empty permits all domains
+    bool valid_from_epoch = false;     // makes the CA valid for clocks that are behind by any amount
 };
 
 // Certificates are valid from this long before they are issued, to allow for clock skew.
 inline constexpr int64_t kBackdateSeconds = 3600;
+
+// The start of a certificate's validity. With `Authority` it is that of the CA, whatever the issuer's clock
+// says.
+enum class ValidFrom { Authority, Issuance };
 
 struct SigningRequest {
     std::string pem;
@@ -51,7 +56,7 @@ class Authority {
     // Issues a certificate for the key in a CSR, and ignores the rest of the CSR. The first of `names` is
     // also the common name. `now_ns` is Unix time.
     Result<std::string> sign(std::string_view csr_pem, const std::vector<std::string>& names, int64_t now_ns,
-                             int64_t ttl_ns) const;
+                             int64_t ttl_ns, ValidFrom from = ValidFrom::Authority) const;
     // Issues a CA certificate with the name and key of `next`, so that its certificates also chain to this
     // CA.
     Result<std::string> cross_sign(const Authority& next) const;

@@ -47,6 +47,14 @@ int64_t time_of(const ASN1_TIME* time) {
     return std::clamp(seconds.value_or(0), -kSecondsMax, kSecondsMax) * kSecond;
 }
 
+int64_t issue_time(X509* certificate) {
+    auto* period = static_cast<PKEY_USAGE_PERIOD*>(
+        X509_get_ext_d2i(certificate, NID_private_key_usage_period, nullptr, nullptr));
+    const int64_t time = period ? time_of(period->notBefore) : 0;
+    PKEY_USAGE_PERIOD_free(period);
+    return time;
+}
+
 std::string ip_text(const ASN1_OCTET_STRING* address) {
     char text[INET6_ADDRSTRLEN] = "?";
     const int size = ASN1_STRING_length(address);
@@ -144,6 +152,7 @@ CertificateInfo certificate_info(x509_st* certificate) {
     out.common_name = common_name(subject);
     out.issuer_common_name = common_name(issuer);
     out.expires = time_of(X509_get0_notAfter(certificate));
+    out.issued = issue_time(certificate);
     out.domains = permitted(certificate);
     auto* names =
         static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr));

@@ -34,6 +34,7 @@ struct CertificateInfo {
     int64_t expires = 0;  // unix ns
     std::vector<std::string> names, addresses;
     std::vector<std::string> domains;  // a CA's name constraints
+    int64_t issued = 0;                // unix ns; 0 if the certificate does not say
 };
 CertificateInfo certificate_info(x509_st* certificate);
 

@@ -24,7 +24,10 @@ Status check_certificate_ttl(int64_t ttl_ns) {
 }
 
 Result<Authority> create_cluster_ca() {
-    return Authority::create({{{"CN", std::string(kClusterCaNamePrefix) + new_uuid()}}, kClusterCaDays, {}});
+    return Authority::create({.subject = {{"CN", std::string(kClusterCaNamePrefix) + new_uuid()}},
+                              .days = kClusterCaDays,
+                              .domains = {},
+                              .valid_from_epoch = true});
 }
 
 Result<std::vector<std::string>> agent_certificate_names(std::string_view role, const std::string& region,

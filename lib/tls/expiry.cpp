@@ -23,8 +23,11 @@ Expiry expiry_of(X509* certificate, bool is_ca) {
     const bool from_cluster_ca = issued_by_cluster_ca(info);
     int days = 0, seconds = 0;
     ASN1_TIME_diff(&days, &seconds, X509_get0_notBefore(certificate), X509_get0_notAfter(certificate));
-    // The cluster CA backdates by an hour, which can be most of a short certificate's validity.
-    const int64_t lifetime_s = days * kSecondsPerDay + seconds - (from_cluster_ca ? kHour / kSecond : 0);
+    int64_t lifetime_s = days * kSecondsPerDay + seconds;
+    // The cluster CA backdates its certificates: by an hour if they do not say when they were issued.
+    if (from_cluster_ca)
+        lifetime_s =
+            info.issued != 0 ? info.expires / kSecond - info.issued / kSecond : lifetime_s - kHour / kSecond;
     const int64_t max_s = (is_ca ? kCaWarningDaysMax : kCertificateWarningDaysMax) * kSecondsPerDay;
     return {.is_ca = is_ca,
             .from_cluster_ca = from_cluster_ca,

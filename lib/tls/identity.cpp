@@ -32,14 +32,24 @@ struct Identity::Loaded {
     ~Loaded() { X509_STORE_free(trusted); }
 
     static Result<std::shared_ptr<const Loaded>> from(const Files& files);
+    // `files` names the origin of `given` in errors.
+    static Result<std::shared_ptr<const Loaded>> parse(Pems given,
+                                                       const Files& files = {"(in memory)", "(in memory)",
+                                                                             "(in memory)"});
     Result<std::vector<std::string>> check(std::string_view chain) const;
 };
 
 Result<std::shared_ptr<const Identity::Loaded>> Identity::Loaded::from(const Files& files) {
+    Pems given;
+    DROVER_TRY(given.ca, read_pem("ca_file", files.ca));
+    DROVER_TRY(given.certificate, read_pem("cert_file", files.certificate));
+    DROVER_TRY(given.key, read_pem("key_file", files.key));
+    return parse(std::move(given), files);
+}
+
+Result<std::shared_ptr<const Identity::Loaded>> Identity::Loaded::parse(Pems given, const Files& files) {
     auto read = std::make_shared<Loaded>();
-    DROVER_TRY(read->pems.ca, read_pem("ca_file", files.ca));
-    DROVER_TRY(read->pems.certificate, read_pem("cert_file", files.certificate));
-    DROVER_TRY(read->pems.key, read_pem("key_file", files.key));
+    read->pems = std::move(given);
     DROVER_TRY(const auto authorities, read_certificates(read->pems.ca).context("ca_file " + files.ca));
     for (const auto& authority : authorities) X509_STORE_add_cert(read->trusted, authority.get());
     // Accept a configured intermediate CA as a trust anchor, without its root.
@@ -93,6 +103,18 @@ Status Identity::reload(const Files& files) {
     DROVER_TRY(auto read, Loaded::from(files));
     const std::lock_guard lock(mutex_);
     loaded_.swap(read);
+    return {};
+}
+
+Result<std::shared_ptr<Identity>> Identity::create(Pems pems) {
+    DROVER_TRY(auto parsed, Loaded::parse(std::move(pems)));
+    return std::shared_ptr<Identity>(new Identity(std::move(parsed)));
+}
+
+Status Identity::replace(Pems pems) {
+    DROVER_TRY(auto parsed, Loaded::parse(std::move(pems)));
+    const std::lock_guard lock(mutex_);
+    loaded_.swap(parsed);
     return {};
 }
 

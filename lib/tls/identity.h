@@ -27,6 +27,9 @@ class Identity {
     struct Pems {
         std::string ca, certificate, key;
     };
+    // Like read() and reload(), for certificates that are in memory.
+    static Result<std::shared_ptr<Identity>> create(Pems pems);
+    Status replace(Pems pems);
     // Returns the current certificates and key. Each reload creates a new object, so comparing pointers
     // detects a reload.
     std::shared_ptr<const Pems> pems() const;

@@ -17,6 +17,7 @@ struct IssuedCertificate {
 // Signs `csr` with the encrypted copy of the cluster CA in the data directory. Uses only `config`, `data_dir`
 // and `keystore_cipher` of `options`, and works whether or not the server runs. Blocks on the disk and Vault.
 Result<IssuedCertificate> issue_own_certificate(const ServerOptions& options, const std::string& csr,
-                                                const std::vector<std::string>& hosts);
+                                                const std::vector<std::string>& hosts,
+                                                const std::string& machine_name);
 
 }  // namespace drover::server

@@ -91,9 +91,9 @@ Result<cmd::StoredCA> rotated_ca(const cmd::StoredCA& ca, const Keyring& keyring
 }
 
 Result<std::string> issue_chain(const cmd::StoredCA& ca, const Keyring& keyring, std::string_view csr,
-                                const std::vector<std::string>& names, int64_t now) {
+                                const std::vector<std::string>& names, int64_t now, tls::ValidFrom from) {
     DROVER_TRY(const auto active, decrypt_ca(ca, keyring));
-    DROVER_TRY(auto chain, active.sign(csr, names, now, ca.authorities(0).certificate_ttl()));
+    DROVER_TRY(auto chain, active.sign(csr, names, now, ca.authorities(0).certificate_ttl(), from));
     for (const auto& authority : ca.authorities()) chain += authority.cross_certificate();
     return chain;
 }

@@ -24,6 +24,7 @@ Result<cmd::StoredCA> rotated_ca(const cmd::StoredCA& ca, const Keyring& keyring
 
 // Signs `csr`, and returns the certificate followed by the cross-signed CA certificates.
 Result<std::string> issue_chain(const cmd::StoredCA& ca, const Keyring& keyring, std::string_view csr,
-                                const std::vector<std::string>& names, int64_t now);
+                                const std::vector<std::string>& names, int64_t now,
+                                tls::ValidFrom from = tls::ValidFrom::Authority);
 
 }  // namespace drover::server

@@ -168,25 +168,54 @@ Result<cluster::Machine> authenticate_machine(const State& state, const cluster:
     return machine;
 }
 
-Result<cluster::EnrollResponse> machine_credentials(const Replica& replica, const Keyring& keyring,
-                                                    const Membership& membership,
+Result<cluster::EnrollResponse> machine_credentials(const Replica& replica, const State& state,
+                                                    const Keyring& keyring, const Membership& membership,
                                                     const cluster::Machine& machine,
                                                     const cluster::EnrollRequest& r) {
     const int64_t now = replica.runtime.unix_now();
-    DROVER_TRY(const auto ca, require_ca(*replica.store.snapshot()));
+    DROVER_TRY(const auto ca, require_ca(state));
     const std::vector<std::string> hosts(r.hosts().begin(), r.hosts().end());
     DROVER_TRY(const auto names, tls::agent_certificate_names(machine.role(), replica.region, hosts));
-    DROVER_TRY(auto chain, issue_chain(*ca, keyring, r.csr(), names, now));
+    // Older agents take the whole validity for the lifetime, and would always warn of the expiry.
+    const auto from = r.feature_level() == 0 ? tls::ValidFrom::Issuance : tls::ValidFrom::Authority;
+    DROVER_TRY(auto chain, issue_chain(*ca, keyring, r.csr(), names, now, from));
     cluster::EnrollResponse response;
     response.set_certificate(std::move(chain));
     response.set_trust_bundle(trust_bundle(*ca, now));
     response.set_role(machine.role());
     response.set_region(replica.region);
     response.set_node_pool(machine.node_pool());
-    if (machine.role() == tls::kServerRole && !r.token().empty() && membership.gossip())
-        response.set_gossip_key(membership.gossip()->primary_key());
     add_live_servers(membership, *response.mutable_servers());
     return response;
+}
+
+// Gossip keys are not in the log, so the leader may be the server that missed a rotation.
+void exchange_gossip_keys(gossip::Gossip& pool, const cluster::EnrollRequest& r,
+                          cluster::EnrollResponse& response) {
+    if (r.gossip_keyring().version() > pool.local_keyring().version())
+        if (const auto adopted = pool.adopt_keyring(r.gossip_keyring()); !adopted)
+            log::warn("server.gossip", "cannot adopt a follower's newer keys",
+                      {{"error", adopted.error().message()}});
+    *response.mutable_gossip_keyring() = pool.local_keyring();
+    response.set_gossip_key(pool.primary_key());
+}
+
+// The CA and the machines come from one version of the state, so a removed machine never gets a certificate
+// from a CA that was created after its removal. The gossip keys can be newer than the state, and are left
+// out.
+void renew_without_leader(const Replica& replica, const Keyring& keyring, const Membership& membership,
+                          const cluster::EnrollRequest& r, Reply<cluster::EnrollResponse> done) {
+    if (replica.log().standing().leader || !r.token().empty())
+        return done(Error(Code::FailedPrecondition, "this request must go to the leader"));
+    const auto state = replica.store.snapshot();
+    const auto machine = authenticate_machine(*state, r, replica.runtime.unix_now());
+    // Not PermissionDenied, since the machine may have joined while this server was down.
+    if (!machine || machine->role() != tls::kServerRole)
+        return done(
+            Error(Code::Unknown, "there is no leader, and this server does not know the caller as a server"));
+    auto response = machine_credentials(replica, *state, keyring, membership, *machine, r);
+    if (response) response->set_stale(true);
+    done(std::move(response));
 }
 
 void enroll(Replica& replica, const Keyring& keyring, const Membership& membership,
@@ -195,7 +224,9 @@ void enroll(Replica& replica, const Keyring& keyring, const Membership& membersh
     const auto machine = authenticate_machine(*state, r, replica.runtime.unix_now());
     if (!machine) return done(machine.error());
     // Sign first, so that an invalid CSR does not use the token.
-    auto response = machine_credentials(replica, keyring, membership, *machine, r);
+    auto response = machine_credentials(replica, *state, keyring, membership, *machine, r);
+    if (response && machine->role() == tls::kServerRole && membership.gossip())
+        exchange_gossip_keys(*membership.gossip(), r, *response);
     if (!response || is_enrolled(*state, *machine)) return done(std::move(response));
     cmd::Command command;
     *command.mutable_enrollment_change()->mutable_enroll() = *machine;
@@ -235,6 +266,7 @@ void register_enrollment_endpoints(Endpoints& e, const Keyring& keyring, const M
         [&replica](const auto&, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto ca, require_ca(s));
             out.set_region(replica.region);
+            out.set_cluster_id(s.cluster_id);
             out.set_trust_bundle(trust_bundle(*ca, replica.runtime.unix_now()));
             *out.mutable_authorities() = ca->authorities();
             return s.table(TableId::ClusterCa);
@@ -263,6 +295,8 @@ void register_enrollment_endpoints(Endpoints& e, const Keyring& keyring, const M
     // Anybody can call this, so it must not share the threads that serve heartbeats.
     e.handle<EnrollRequest, EnrollResponse>({"Machines.Enroll", RunOn::ReadPool},
                                             bind_handler(enroll, replica, keyring, membership));
+    e.handle<EnrollRequest, EnrollResponse>({"Machines.RenewWithoutLeader", RunOn::ReadPool},
+                                            bind_handler(renew_without_leader, replica, keyring, membership));
     e.write<DeleteByNameRequest, WriteMeta>("Machines.Remove", bind_handler(remove_machine, replica));
     e.list<ListRequest, MachineListResponse>(
         "Machines.List", {TableId::Machines}, [](const auto& r, const State& s, const auto&, auto& out) {

@@ -10,6 +10,7 @@
 #include "server-lite/testing/server_fixture.h"
 #include "tls/cluster_ca.h"
 #include "tls/join_token.h"
+#include "tls/machine_name.h"
 
 namespace drover::server {
 namespace {
@@ -231,7 +232,8 @@ TEST_F(Enrollment, TheCaOutlivesItsRootKeyAndSignsWithoutALeader) {
 
     server_.reset();
     advance(kHour);
-    const auto own = issue_own_certificate(simulated(options(dir_.path)), csr_, {});
+    const auto own = issue_own_certificate(simulated(options(dir_.path)), csr_, {},
+                                           tls::format_machine_name({first_.id(), 0}));
     ASSERT_TRUE(own) << own.error().message();
     EXPECT_EQ(first_certificate(own->certificate).issuer, issuer);
     EXPECT_GT(first_certificate(own->certificate).expires, simulation().unix_now());

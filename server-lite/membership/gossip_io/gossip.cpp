@@ -7,6 +7,7 @@
 
 #include "base/host_port.h"
 #include "base/strings.h"
+#include "proto/cluster/enrollment.pb.h"
 #include "server-lite/membership/gossip_io/gossip_impl.h"
 
 namespace drover::server::gossip {
@@ -293,6 +294,14 @@ std::vector<Member> Gossip::members() const {
 
 std::string Gossip::primary_key() const {
     return impl_->on_thread([this] { return impl_->primary_key(); });
+}
+
+cluster::GossipKeyring Gossip::local_keyring() const {
+    return impl_->on_thread([this] { return impl_->local_keys().to_keyring(); });
+}
+
+Status Gossip::adopt_keyring(const cluster::GossipKeyring& offered) {
+    return impl_->on_thread([&] { return impl_->local_keys().adopt(offered); });
 }
 
 uint16_t Gossip::port() const {

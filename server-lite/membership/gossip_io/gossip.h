@@ -12,6 +12,10 @@
 #include "ports/members_port.h"
 #include "proto/gossip/gossip.pb.h"
 
+namespace drover::cluster {
+class GossipKeyring;
+}
+
 namespace drover::server::gossip {
 
 struct Options {
@@ -44,6 +48,10 @@ class Gossip final : public ports::MembersPort {
     uint16_t port() const;
     std::string primary_key() const;  // in base64; empty without encryption
     void leave();                     // announces the leave, and waits up to a few seconds for it to spread
+
+    // These read and change the keys of this server only; see Keys::adopt().
+    cluster::GossipKeyring local_keyring() const;
+    Status adopt_keyring(const cluster::GossipKeyring& offered);
 
     // Joins the servers at `addresses`, and returns how many joins succeeded. If all fail, the error is
     // `AlreadyExists` when a server of this region belongs to a different cluster, and otherwise

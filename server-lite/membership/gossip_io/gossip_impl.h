@@ -61,6 +61,7 @@ class Gossip::Impl {
     void leave();
     void pump();
     std::string primary_key() const { return keys_.any() ? keys_.list().front() : ""; }
+    Keys& local_keys() { return keys_; }
 
     const Options o;
     asio::io_context io;

@@ -6,6 +6,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "proto/cluster/enrollment.pb.h"
 
 namespace drover::server::gossip {
 namespace {
@@ -43,7 +44,7 @@ Result<Keys> Keys::open(std::string file, const std::string& encrypt) {
         configured.push_back(std::move(key));
     }
     if (keys.file_.empty() || !path_exists(keys.file_)) {
-        if (!configured.empty()) DROVER_CHECK(keys.store(std::move(configured)));
+        if (!configured.empty()) DROVER_CHECK(keys.store(std::move(configured), 0));
         return keys;
     }
     constexpr uint64_t kFileBytesMax = 64 << 10;
@@ -55,6 +56,7 @@ Result<Keys> Keys::open(std::string file, const std::string& encrypt) {
         keys.keys_.push_back(std::move(*key));
     }
     crypto::wipe(text);
+    keys.version_ = parse_uint(read_file(keys.version_file(), kFileBytesMax).value_or("")).value_or(0);
     if (!configured.empty() && (keys.keys_.empty() || !same(keys.keys_[0], configured[0])))
         log::warn("server.gossip", "server { encrypt } is ignored: the stored keyring takes precedence",
                   {{"file", keys.file_}});
@@ -82,6 +84,7 @@ Status Keys::apply(const std::string& action, const std::string& text) {
     } else if (action == "use") {
         if (found == next.end())
             return make_error(Code::FailedPrecondition, "the key is not installed: install it first");
+        if (found == next.begin()) return {};
         std::rotate(next.begin(), found, found + 1);
     } else if (action == "remove") {
         if (found == next.begin() && found != next.end())
@@ -92,17 +95,43 @@ Status Keys::apply(const std::string& action, const std::string& text) {
         return make_error(Code::InvalidArgument,
                           "keyring action \"{}\": list, install, use or remove is expected", action);
     }
-    return store(std::move(next));
+    return store(std::move(next), version_ + 1);
 }
 
-Status Keys::store(std::vector<crypto::Key> keys) {
+cluster::GossipKeyring Keys::to_keyring() const {
+    cluster::GossipKeyring keyring;
+    for (auto& key : list()) keyring.add_keys(std::move(key));
+    keyring.set_version(version_);
+    return keyring;
+}
+
+Status Keys::adopt(const cluster::GossipKeyring& keyring) {
+    const std::vector<std::string> texts(keyring.keys().begin(), keyring.keys().end());
+    if (texts.empty() || keyring.version() < version_) return {};
+    if (keyring.version() == version_ && texts == list()) return {};
+    if (texts.size() > kKeysMax)
+        return make_error(Code::InvalidArgument, "received {} gossip keys, expected at most {}", texts.size(),
+                          kKeysMax);
+    std::vector<crypto::Key> next;
+    for (const auto& text : texts) {
+        DROVER_TRY(auto key, parse_key(text));
+        next.push_back(std::move(key));
+    }
+    return store(std::move(next), keyring.version());
+}
+
+Status Keys::store(std::vector<crypto::Key> keys, uint64_t version) {
     if (!file_.empty()) {
         std::string text;
         for (const crypto::Key& key : keys) text += base64_encode(key.bytes()) + "\n";
         auto written = write_file_durable(file_, text);
         crypto::wipe(text);
         DROVER_CHECK(std::move(written).context("store the gossip keys"));
+        // The version comes second, so that a crash cannot make old keys look new.
+        if (version != version_ || path_exists(version_file()))
+            DROVER_CHECK(write_file_durable(version_file(), std::to_string(version)));
     }
+    version_ = version;
     keys_ = std::move(keys);
     return {};
 }

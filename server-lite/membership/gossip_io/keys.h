@@ -10,6 +10,10 @@
 #include "base/result.h"
 #include "crypto/aead.h"
 
+namespace drover::cluster {
+class GossipKeyring;
+}
+
 namespace drover::server::gossip {
 
 class Keys {
@@ -24,13 +28,18 @@ class Keys {
     // Applies a keyring action to `key`: "install", "use" or "remove". The change is stored before it takes
     // effect. The action "list" is accepted and changes nothing.
     Status apply(const std::string& action, const std::string& key);
+    cluster::GossipKeyring to_keyring() const;
+    // Replaces the keys with those of another server, unless that has none or has seen fewer changes.
+    Status adopt(const cluster::GossipKeyring& keyring);
 
     Result<std::string> encrypt(std::string_view plain, std::string_view aad) const;
     Result<std::string> decrypt(std::string_view ciphertext, std::string_view aad) const;
 
  private:
-    Status store(std::vector<crypto::Key> keys);
+    Status store(std::vector<crypto::Key> keys, uint64_t version);
+    std::string version_file() const { return file_ + ".version"; }
     std::string file_;
+    uint64_t version_ = 0;  // counts the changes; has its own file, since older releases read only keys
     std::vector<crypto::Key> keys_;
 };
 
