@@ -212,6 +212,7 @@ Result<ResolvedService> resolve_service(const model::Service& written, const Wor
     row.set_service_name(service.name());
     row.set_alloc_id(workload.alloc.id());
     row.set_provider(service.provider());
+    row.set_passing_only(service.passing_only());
     if (workload.task != nullptr) row.set_task_name(workload.task->name());
     row.set_address(endpoint->host);
     row.set_port(endpoint->port);

@@ -11,7 +11,7 @@ constexpr RpcRoute kServiceInstances =
 
 constexpr Route kServiceRoutes[] = {
     {"GET", "/v1/services", rpc<cluster::ListRequest>("Service.List").returns("namespaces")},
-    {"GET", "/v1/service/*", kServiceInstances.path("service_name").param("choose")},
+    {"GET", "/v1/service/*", kServiceInstances.path("service_name").param("choose").param("all")},
     {"DELETE", "/v1/service/*/*",
      rpc<cluster::ServiceDeleteRequest>("Service.Delete").path("service_name").path("id").returns_nothing()},
     {"GET", "/v1/job/**/services", kServiceInstances.path("job_id")},

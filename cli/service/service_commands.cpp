@@ -100,6 +100,7 @@ int service_info(Invocation& in) {
     if (!service) return kExitError;
     auto query = page_query(in);
     query.emplace_back("namespace", service->namespace_name);
+    query.emplace_back("all", "true");
     auto reply = client->get("/v1/service/" + api::escape_segment(service->name), query);
     if (!reply) return fail(in, "Error listing service registrations: {}", reply.error().message());
     auto instances = read_list<ServiceRegistration>(reply->body);

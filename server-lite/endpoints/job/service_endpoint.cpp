@@ -172,6 +172,8 @@ struct ServiceIndex {
 };
 
 bool matches_request(const cluster::ServiceInstancesRequest& r, const ServiceRegistration& service) {
+    const bool hidden = service.passing_only() && service.status() != model::kServicePassing;
+    if (hidden && !r.service_name().empty() && !r.all()) return false;
     return (r.service_name().empty() || service.service_name() == r.service_name()) &&
            (r.job_id().empty() || service.job_id() == r.job_id()) &&
            (r.node_id().empty() || service.node_id() == r.node_id());

@@ -106,7 +106,7 @@ export const Service = ({ id, namespace }) => (
         </>
       }
     />
-    <Loaded query={useQuery(v1`service/${id}?namespace=${namespace}`, topics('Service'))} what="this service">
+    <Loaded query={useQuery(v1`service/${id}?namespace=${namespace}&all=true`, topics('Service'))} what="this service">
       {(list) => <Table label="Instances" columns={INSTANCE_COLUMNS} rows={list ?? []} order="Address" tall />}
     </Loaded>
   </>
