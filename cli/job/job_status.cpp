@@ -163,7 +163,7 @@ void JobStatus::show_dependencies(const JobFacts& facts) {
         in_.io.line("It will never run. To retry, run that job again and then resubmit this one.");
 }
 
-// Explains a failed or degraded job. Prints nothing if the servers are too old to compute health.
+// Explains a failed, degraded or stuck job. Prints nothing if the servers are too old to compute health.
 void JobStatus::show_health(const model::Job& job) {
     // An exact ID sorts first among prefix matches.
     const auto jobs = get_list<model::JobListStub>(
@@ -171,13 +171,16 @@ void JobStatus::show_health(const model::Job& job) {
         {{"prefix", job.id()}, {"namespace", job.namespace_()}, {"per_page", "1"}, {"health", "true"}});
     if (!jobs || jobs->empty() || jobs->front().id() != job.id()) return;
     const auto& health = jobs->front().health();
-    // Other sections explain why a job waits.
-    if (health.description().empty() || health.status() == "waiting" || health.status() == "skipped") return;
+    // Other sections explain why a job waits for capacity or a dependency.
+    const bool impaired =
+        !health.description().empty() && health.status() != "waiting" && health.status() != "skipped";
+    if (!impaired && health.waits().empty()) return;
     KeyValues pairs = {{"Health", health.status()}};
     if (!health.last_run_id().empty())
         pairs.emplace_back("Last Run",
                            fmt::format("{} ({})", health.last_run_id(), health.last_run_status()));
-    pairs.emplace_back("Cause", health.description());
+    if (impaired) pairs.emplace_back("Cause", health.description());
+    for (const auto& wait : health.waits()) pairs.emplace_back("Waiting", wait.description());
     auto text = key_values(pairs);
     if (!health.task().empty()) {
         auto agent = client_for_extras(client_);

@@ -30,6 +30,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     run_schedule.cpp
     server_fields.cpp
     status.cpp
+    template_restart.cpp
     time_zone.cpp
     validate.cpp
     validate_connect.cpp

@@ -145,6 +145,11 @@ Findings check_update(const UpdateStrategy& update) {
     if (update.progress_deadline() != 0 && update.healthy_deadline() >= update.progress_deadline())
         findings.add("update healthy_deadline {} must be shorter than progress_deadline {}",
                      format_duration(update.healthy_deadline()), format_duration(update.progress_deadline()));
+    if (update.template_deadline() != 0 && update.template_deadline() <= update.min_healthy_time())
+        findings.add(
+            "update template_deadline {} must be longer than min_healthy_time {}, or 0 to turn rolling "
+            "restarts off",
+            format_duration(update.template_deadline()), format_duration(update.min_healthy_time()));
     if (update.stagger() <= 0)
         findings.add("update stagger is {}: more than 0 is needed", format_duration(update.stagger()));
     return findings;

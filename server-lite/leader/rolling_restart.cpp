@@ -3,40 +3,14 @@
 
 #include "base/clock.h"
 #include "model/status.h"
+#include "server-lite/state/feature_level.h"
+#include "server-lite/state/template_restarts.h"
 
 namespace drover::server {
 namespace {
 
 constexpr int64_t kRestartReportNs = 2 * kSecond;  // time for a client to report a granted restart
-
-bool is_restarting(const model::TaskState& state) {
-    for (int i = state.events_size() - 1; i >= 0; --i) {
-        if (state.events(i).type() == "Restart Signaled") return true;
-        if (state.events(i).type() == "Started") break;
-    }
-    return false;
-}
-
-bool tasks_healthy(const model::TaskGroup& group, const model::Allocation& alloc) {
-    return std::all_of(group.tasks().begin(), group.tasks().end(), [&](const model::Task& task) {
-        const auto& hook = task.lifecycle().hook();
-        if (hook == model::kLifecyclePoststop) return true;
-        const auto found = alloc.task_states().find(task.name());
-        if (found == alloc.task_states().end()) return false;
-        const auto& state = found->second;
-        const bool ends = !hook.empty() && !task.lifecycle().sidecar();
-        return state.state() == (ends ? "dead" : "running") && !state.failed() && !is_restarting(state);
-    });
-}
-
-bool is_serving(const State& state, const model::TaskGroup& group, const model::Allocation& alloc) {
-    if (alloc.client_status() != model::kAllocClientRunning || !tasks_healthy(group, alloc)) return false;
-    if (group.update().health_check() != "checks") return true;
-    return std::ranges::all_of(
-        state.services.in(ServiceRegistrations::ByAlloc, alloc.id()), [](const ServicePtr& service) {
-            return service->status().empty() || service->status() == model::kServicePassing;
-        });
-}
+constexpr int64_t kRecoveryPollNs = kSecond;
 
 // Returns a lower bound on the time since the allocation's most recent task start. To tolerate clock skew, it
 // adds an interval measured on the client's clock to one measured on the server's.
@@ -53,24 +27,20 @@ int64_t settle_time(const model::TaskGroup& group) {
     return std::max(group.update().min_healthy_time(), kRestartReportNs);
 }
 
-// Returns the group's live allocations, plus its failed allocations that still need a replacement.
-std::vector<AllocPtr> restart_peers(const State& state, const model::Job& job,
-                                    const model::TaskGroup& group) {
-    auto peers = state.job_allocs(job.namespace_(), job.id());
-    std::erase_if(peers, [&](const AllocPtr& record) {
-        return record->brief.server_terminal || record->brief.client_status == model::kAllocClientComplete ||
-               record->alloc->task_group() != group.name() || !record->alloc->next_allocation().empty();
-    });
-    const auto live = std::ranges::count_if(peers, [](const AllocPtr& record) {
-        return !record->brief.client_terminal && !record->alloc->deployment_status().canary();
-    });
-    std::erase_if(peers, [&](const AllocPtr& record) {
-        if (!record->brief.client_terminal) return false;
-        if (!model::runs_on_every_node(job.type())) return live >= group.count();
-        const auto node = state.node(record->alloc->node_id());
-        return !node || !node_ready(*node);
-    });
-    return peers;
+// Returns whether an allocation that is serving now has yet to show that it stays up. If it fails after a
+// restart, the template change need not be the cause.
+bool is_unproven(const model::TaskGroup& group, const model::Allocation& alloc, int64_t now) {
+    if (alloc.deployment_status().canary() && !alloc.deployment_status().healthy()) return true;
+    return started_after_failure(alloc) && min_uptime(alloc, now) < settle_time(group);
+}
+
+// Older servers cannot store which allocations a template change has restarted.
+bool records_restarts(const State& of) {
+    return state::feature_level(of) >= 3;
+}
+
+std::string restart_group_key(const JobId& job, const std::string& group) {
+    return pair_key(job_key(job.first, job.second), group);
 }
 
 }  // namespace
@@ -78,6 +48,48 @@ std::vector<AllocPtr> restart_peers(const State& state, const model::Job& job,
 void RollingRestart::begin(const State& /*state*/) {
     const std::lock_guard lock(mutex_);
     term_start_ = replica_.runtime.unix_now();
+    term_.post([this] { resume(); });
+}
+
+void RollingRestart::resume() {
+    const auto state = replica_.store.snapshot();
+    state->jobs.each([&](std::string_view, const JobPtr& job) {
+        if (std::none_of(job->task_groups().begin(), job->task_groups().end(), has_templates)) return;
+        state->allocs.each_in(Allocs::ByJob, Jobs::key(*job), [&](const AllocPtr& record) {
+            if (template_restart_time(*record) == 0) return;
+            const std::lock_guard lock(mutex_);
+            watch_group({job->namespace_(), job->id()}, record->alloc->task_group());
+        });
+    });
+}
+
+void RollingRestart::watch_group(const JobId& id, const std::string& name) {
+    if (watched_.insert(restart_group_key(id, name)).second)
+        term_.after(kRecoveryPollNs, [this, id, name] { record_progress(id, name); });
+}
+
+void RollingRestart::record_progress(const JobId& id, const std::string& name) {
+    // Proposing under the lock orders this command before any later grant.
+    const std::lock_guard lock(mutex_);
+    const auto key = restart_group_key(id, name);
+    watched_.erase(key);
+    if (granting_.contains(key)) return watch_group(id, name);
+    const auto state = replica_.store.snapshot();
+    const auto job = state->job(id.first, id.second);
+    const auto* group = job ? model::find_group(*job, name) : nullptr;
+    if (!group) return;
+    const auto holders = unrecovered(*state, *job, *group, replica_.runtime.unix_now());
+    cmd::Command command;
+    auto& transitions = *command.mutable_alloc_transition()->mutable_transitions();
+    for (const auto& record : state->job_allocs(id.first, id.second)) {
+        if (record->alloc.task_group() != name) continue;
+        const std::string alloc_id(record->brief.id);
+        const int64_t since = holders.contains(alloc_id) ? holders.at(alloc_id) : 0;
+        if (since != template_restart_time(*record)) transitions[alloc_id].set_template_restart_time(since);
+    }
+    if (!holders.empty() || !transitions.empty()) watch_group(id, name);
+    if (!transitions.empty())
+        term_.propose_quietly(std::move(command), "record a rolling restart's progress");
 }
 
 bool RollingRestart::is_down(const State& state, const model::TaskGroup& group,
@@ -86,19 +98,36 @@ bool RollingRestart::is_down(const State& state, const model::TaskGroup& group,
     // time. The modification may have been the previous leader granting a restart.
     const int64_t stable_for =
         std::min(min_uptime(alloc, now), now - std::min(alloc.modify_time(), term_start_));
-    return settling_.contains(alloc.id()) || stable_for < settle_time(group) ||
+    const auto settling = settling_.find(alloc.id());
+    return (settling != settling_.end() && settling->second > now) || stable_for < settle_time(group) ||
            !is_serving(state, group, alloc);
 }
 
-std::string RollingRestart::blocker(const State& state, const model::Job& job, const model::TaskGroup& group,
-                                    const model::Allocation& alloc, int64_t now) const {
+RollingRestart::RestartTimes RollingRestart::unrecovered(const State& state, const model::Job& job,
+                                                         const model::TaskGroup& group, int64_t now) const {
+    auto restarts = unfinished_restarts(state, job, group, now);
+    std::erase_if(restarts, [&](const auto& restart) {
+        return !is_down(state, group, *state.alloc(restart.first)->alloc, now);
+    });
+    return restarts;
+}
+
+RollingRestart::Decision RollingRestart::decide(const State& state, const model::Job& job,
+                                                const model::TaskGroup& group, const model::Allocation& alloc,
+                                                int64_t now) const {
     // Restarting an allocation that is not serving costs no capacity, and may be what repairs it.
-    if (alloc.client_status() != model::kAllocClientUnknown && !is_serving(state, group, alloc)) return "";
-    auto free = group.update().max_parallel();
-    for (const auto& other : restart_peers(state, job, group))
-        if (other->alloc->id() != alloc.id() && is_down(state, group, *other->alloc, now) && --free == 0)
-            return other->alloc->id();
-    return "";
+    if (alloc.client_status() != model::kAllocClientUnknown && !is_serving(state, group, alloc)) return {};
+    auto holders = unrecovered(state, job, group, now);
+    if (!records_restarts(state))
+        for (const auto& peer : restart_peers(state, job, group))
+            if (is_down(state, group, *peer->alloc, now)) holders.emplace(peer->alloc->id(), now);
+    const auto own = holders.extract(alloc.id());
+    const int64_t limit = group.update().max_parallel();
+    if (limit > 0 && std::ssize(holders) >= limit) return {.held_by = holders.begin()->first};
+    if (!records_restarts(state)) return {};
+    // Further changes do not extend the deadline.
+    if (own) return {.restart_time = own.mapped()};
+    return {.restart_time = is_unproven(group, alloc, now) ? 0 : now};
 }
 
 void RollingRestart::take(const std::string& alloc_id, const Done& done) {
@@ -107,28 +136,31 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     const auto record = state->alloc(alloc_id);
     if (!record) return done(make_error(Code::NotFound, "alloc not found"));
     const auto& alloc = *record->alloc;
-    const auto group = pair_key(job_key(alloc.namespace_(), alloc.job_id()), alloc.task_group());
+    const JobId job_id(alloc.namespace_(), alloc.job_id());
+    const auto group = restart_group_key(job_id, alloc.task_group());
     const auto job = state->job(alloc.namespace_(), alloc.job_id());
     const auto* spec = job ? model::find_group(*job, alloc.task_group()) : nullptr;
     const int64_t now = replica_.runtime.unix_now();
     std::erase_if(settling_, [&](const auto& turn) { return turn.second <= now; });
-    std::string blocked_by;
+    Decision decision;
     if (const auto granting = granting_.find(group); granting != granting_.end())
-        blocked_by = granting->second;
+        decision.held_by = granting->second;
     else if (spec)
-        blocked_by = blocker(*state, *job, *spec, alloc, now);
-    if (!blocked_by.empty()) {
+        decision = decide(*state, *job, *spec, alloc, now);
+    if (!decision.held_by.empty()) {
         cluster::TakeTurnResponse response;
         response.mutable_meta()->set_index(state->index);
-        response.set_held_by(std::move(blocked_by));
+        response.set_held_by(std::move(decision.held_by));
         return done(std::move(response));
     }
     granting_[group] = alloc.id();
+    watch_group(job_id, alloc.task_group());
     lock.unlock();
-    // Record the granted restart in the log as an empty desired transition. That updates the allocation's
-    // modify time, from which a new leader infers that the allocation may have restarted.
+    // Even an empty transition updates the allocation's modify time, from which a new leader infers that the
+    // client may not have reported the restart yet.
     cmd::Command command;
-    (*command.mutable_alloc_transition()->mutable_transitions())[alloc.id()];
+    auto& desired = (*command.mutable_alloc_transition()->mutable_transitions())[alloc.id()];
+    if (decision.restart_time != 0) desired.set_template_restart_time(decision.restart_time);
     const int64_t settle = spec ? settle_time(*spec) : 0;
     term_.propose(std::move(command), [this, group, alloc_id, settle, done](const Result<uint64_t>& index) {
         {

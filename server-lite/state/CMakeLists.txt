@@ -10,6 +10,7 @@ drover_server_module(
     indexes.cpp
     job_diagnosis.cpp
     job_health.cpp
+    job_waits.cpp
     namespaces.cpp
     node_pools.cpp
     removals.cpp
@@ -18,6 +19,7 @@ drover_server_module(
     state.cpp
     state_store.cpp
     table_tree.cpp
+    template_restarts.cpp
     usage_report.cpp
     usage_series.cpp
 )

@@ -15,9 +15,7 @@
 #include "agent/templates/update.h"
 #include "base/clock.h"
 #include "base/strings.h"
-#include "model/canonicalize.h"
-#include "model/equal.h"
-#include "model/status.h"
+#include "model/template_restart.h"
 #include "ports/cluster_port.h"
 #include "proto/agent/config.pb.h"
 #include "proto/client/state.pb.h"
@@ -85,19 +83,6 @@ SourceRetries retries_of(const agentconfig::Template& client) {
     };
     const auto nomad = read(client.nomad_retry(), {});
     return {nomad, read(client.consul_retry(), nomad), read(client.vault_retry(), nomad)};
-}
-
-// Returns whether the group's update block asks for rolling restarts. A block with only default values does
-// not, because Nomad's CLI sends one for every service job.
-bool uses_rolling_restart(const model::TaskGroup& group) {
-    static const model::UpdateStrategy kImplied = [] {
-        model::Job job;
-        job.set_type(std::string(model::kJobTypeService));
-        job.add_task_groups();
-        model::canonicalize_api(job);
-        return job.task_groups(0).update();
-    }();
-    return group.update().max_parallel() > 0 && !model::same_message(group.update(), kImplied);
 }
 
 // Copies the data that rendering needs, because rendering runs on a pool thread while the strand may change
@@ -331,7 +316,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
     void perform(const watch_action::Restart&) {
         if (control_.record().restart_requested()) return;
         note_restart();
-        if (!uses_rolling_restart(*context_->group)) return control_.restart(kRestartReason, false);
+        if (!model::uses_rolling_restart(*context_->group)) return control_.restart(kRestartReason, false);
         if (permit_ == Permit::None) request_permit();
     }
     // Polls the servers for permission to restart, until they grant it or the task restarts for another
@@ -357,7 +342,7 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
         if (result && result->held_by().empty()) return control_.restart(kRestartReason, false);
         if (result && !std::exchange(wait_reported_, true))
             control_.emit_event(events::about_template(
-                unix_now(), fmt::format("Restarts when allocation {} of its group is healthy",
+                unix_now(), fmt::format("{} {} of its group is healthy", model::kRestartHeldPrefix,
                                         result->held_by().substr(0, 8))));
         permit_ = Permit::Waiting;
         permit_timer_.expires_after(kPermitPollInterval);

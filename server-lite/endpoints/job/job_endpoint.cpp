@@ -18,6 +18,7 @@
 #include "server-lite/leader/evaluations.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"
+#include "server-lite/state/job_waits.h"
 
 namespace drover::server {
 namespace {
@@ -288,7 +289,7 @@ Status job_list(const cluster::ListRequest& request, const State& state, const L
 }
 
 Status job_list_with_health(const cluster::ListRequest& request, const State& state, const ListFilter& scope,
-                            cluster::JobListResponse& response) {
+                            int64_t now, cluster::JobListResponse& response) {
     DROVER_CHECK(job_list(request, state, scope, response));
     const auto read_job = acl::RequiredCapability::parse("read-job");
     for (auto& stub : *response.mutable_jobs()) {
@@ -300,6 +301,7 @@ Status job_list_with_health(const cluster::ListRequest& request, const State& st
         health.set_description(diagnosis.description);
         health.set_alloc_id(diagnosis.alloc_id);
         health.set_task(diagnosis.task);
+        for (auto& wait : job_and_run_waits(state, *job, now)) *health.add_waits() = std::move(wait);
     }
     return {};
 }
@@ -400,10 +402,13 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
             return job->modify_index();
         });
     e.list<ListRequest, JobListResponse>("Job.List", {TableId::Jobs, TableId::Summaries}, job_list);
-    e.list<ListRequest, JobListResponse>("Job.ListWithHealth",
-                                         {TableId::Jobs, TableId::Summaries, TableId::Allocs, TableId::Evals,
-                                          TableId::Deployments, TableId::ServiceRegistrations},
-                                         job_list_with_health);
+    e.list<ListRequest, JobListResponse>(
+        "Job.ListWithHealth",
+        {TableId::Jobs, TableId::Summaries, TableId::Allocs, TableId::Evals, TableId::Deployments,
+         TableId::ServiceRegistrations},
+        [&replica](const ListRequest& r, const State& s, const ListFilter& scope, JobListResponse& out) {
+            return job_list_with_health(r, s, scope, replica.runtime.unix_now(), out);
+        });
     e.read<JobVersionsRequest, JobVersionsResponse>(
         "Job.Versions",
         [](const auto& r) { return Endpoints::Keys{watch::group<Versions>(Versions::ByJob, key_of(r))}; },

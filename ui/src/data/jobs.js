@@ -1,22 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 // Requests shared by the job pages: job lists with health, and a job's source file.
+import { useEffect } from 'preact/hooks';
 import { json, v1 } from './api.js';
 import { useQuery } from './live.js';
 
 const NOT_FOUND = 404;
 const NOT_IMPLEMENTED = 501;
+const WAITS_POLL_MS = 10_000;
 
 // Fetches the job list at `path` (/v1/jobs?...) with each job's health. Falls back to the plain list if the leader does
 // not support health yet, as during a rolling upgrade.
 export function useJobs(path, when) {
   const withHealth = useQuery(`${path}&health=true`, when);
+  // Waits are reported as time passes, without an event. A long list is refetched less often.
+  useEffect(() => {
+    if (!withHealth.data) return;
+    const timer = setTimeout(withHealth.reload, WAITS_POLL_MS + 10 * withHealth.data.length);
+    return () => clearTimeout(timer);
+  }, [withHealth.data]);
   const unsupported = withHealth.error?.status === NOT_IMPLEMENTED;
   const plain = useQuery(unsupported ? path : null, when);
   return unsupported ? plain : withHealth;
 }
 
-export const jobHealth = (job) =>
-  ['failed', 'degraded'].includes(job.Health?.LastRunStatus) ? 'last run failed' : (job.Health?.Status ?? job.Status);
+export function jobHealth({ Health, Status }) {
+  if (['failed', 'degraded'].includes(Health?.LastRunStatus)) return 'last run failed';
+  if (Health?.Waits && ['starting', 'deploying', 'scheduled'].includes(Health.Status)) return 'waiting';
+  return Health?.Status ?? Status;
+}
 
 export const jobJson = (job) => JSON.stringify(job, (_, value) => value ?? undefined, 2);
 

@@ -11,7 +11,7 @@ import { Action, Field } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
 import { Ago, Card, Counts, Empty, Facts, Head, Loaded, Search, Tabs, Tags } from '../parts/basics.jsx';
 import { Deployment, inProgress } from '../parts/deployment.jsx';
-import { JobDiagnosis } from '../parts/diagnosis.jsx';
+import { JobDiagnosis, JobWaits } from '../parts/diagnosis.jsx';
 import { Diff } from '../parts/diff.jsx';
 import { Failures } from '../parts/failures.jsx';
 import { DispatchButton, JobLinks, NextLaunch } from '../parts/job_tools.jsx';
@@ -139,6 +139,7 @@ function Overview({ job, summary, health }) {
           Description: job.UI?.Description,
         }}
       />
+      <JobWaits waits={health?.Waits} />
       {health?.Description && (health.AllocID || !failed) && <JobDiagnosis health={health} namespace={job.Namespace} />}
       {failed && (
         <Card title="Placement failures" kind="diagnosis warn" tools={<a href={to.eval(failed.ID)}>Evaluation</a>}>

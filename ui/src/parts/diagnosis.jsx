@@ -7,7 +7,7 @@ import { useQuery } from '../data/live.js';
 import { entries, moment, tone } from '../data/model.js';
 import { to } from '../data/route.js';
 import { useWork } from '../data/signal.js';
-import { AllocLink, Card, Facts, Loaded, NodeLink } from './basics.jsx';
+import { Ago, AllocLink, Card, Facts, Loaded, NodeLink } from './basics.jsx';
 import { ESCAPES } from './logs.jsx';
 import { eventTone, timeText } from './timeline.jsx';
 
@@ -120,6 +120,18 @@ export function JobDiagnosis({ health, namespace }) {
     </Card>
   );
 }
+
+export const JobWaits = ({ waits = [] }) =>
+  waits.map(({ Kind, Description, AllocID, Time }) => (
+    <Card key={Kind} title={Description} kind="diagnosis warn">
+      <Facts
+        of={{
+          Allocation: AllocID && <AllocLink id={AllocID} />,
+          [Kind === 'launch-skipped' ? 'Last skipped' : 'Began']: <Ago time={Time} />,
+        }}
+      />
+    </Card>
+  ));
 
 export const AllocDiagnosis = ({ alloc }) =>
   entries(alloc.TaskStates)

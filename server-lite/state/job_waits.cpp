@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/state/job_waits.h"
+
+#include "base/clock.h"
+#include "model/status.h"
+#include "model/template_restart.h"
+#include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/template_restarts.h"
+
+namespace drover::server {
+namespace {
+
+using OptionalWait = std::optional<model::JobWait>;
+
+constexpr int64_t kWaitReportedAfterNs = kMinute;
+
+model::JobWait make_wait(const char* kind, std::string_view description, int64_t time,
+                         const std::string& alloc_id) {
+    model::JobWait wait;
+    wait.set_kind(kind);
+    wait.set_description(summary_line(description));
+    wait.set_time(time);
+    wait.set_alloc_id(alloc_id);
+    return wait;
+}
+
+void keep_longest(OptionalWait& longest, OptionalWait other) {
+    if (other && (!longest || other->time() < longest->time())) longest = std::move(other);
+}
+
+// Returns a pending task's latest event that is about its start, or null.
+const model::TaskEvent* latest_start_event(const model::TaskState& task) {
+    for (int i = task.events_size() - 1; i >= 0; --i) {
+        const auto& type = task.events(i).type();
+        if (type != "Alloc Unhealthy" && type != "Reconnected" && type != "Prefetch") return &task.events(i);
+    }
+    return nullptr;
+}
+
+// Returns when the task became pending, on the servers' clock. The client's clock only measures an interval.
+int64_t pending_since(const model::Allocation& alloc, const model::TaskState& task) {
+    int64_t began = task.last_restart(), latest = 0;
+    for (const auto& event : task.events())
+        if (event.type() == "Running" || event.type() == "Failed Restoring Task")
+            began = std::max(began, event.time());
+    if (began == 0 && task.started_at() == 0) return alloc.create_time();
+    for (const auto& [name, other] : alloc.task_states())
+        for (const auto& event : other.events()) latest = std::max(latest, event.time());
+    return alloc.modify_time() - (began == 0 ? 0 : std::max<int64_t>(0, latest - began));
+}
+
+// Explains why a pending task has not started. `prestart` names a running task that must finish first.
+OptionalWait pending_task_wait(const model::Allocation& alloc, const model::Task& task,
+                               const std::string& prestart) {
+    const auto& shown = alloc.task_states().at(task.name());
+    const auto* event = latest_start_event(shown);
+    // A pause is intended, and a restart delay is reported as the failure that caused it.
+    if (model::is_pause(shown.paused()) || (event && event->start_delay() > 0)) return {};
+    std::string cause = "the node is preparing the allocation";
+    if (!prestart.empty())
+        cause = fmt::format("prestart task {:?} has not finished", prestart);
+    else if (event && event->type() != "Received")
+        cause = event->display_message();
+    const bool poststop = task.lifecycle().hook() == model::kLifecyclePoststop;
+    return make_wait("task-waiting", fmt::format("Task {:?} has not started: {}", task.name(), cause),
+                     poststop ? alloc.modify_time() : pending_since(alloc, shown), alloc.id());
+}
+
+// Looks only at the first lifecycle stage that has a pending task, since the later stages wait for that one.
+OptionalWait alloc_wait(const model::TaskGroup& group, const model::Allocation& alloc) {
+    if (alloc.task_states().empty())
+        return make_wait(
+            "task-waiting",
+            fmt::format("Node {:?} has not reported on allocation {:.8}", alloc.node_name(), alloc.id()),
+            alloc.create_time(), alloc.id());
+    std::string prestart;
+    bool running = false;
+    for (const auto stage : {model::kLifecyclePrestart, std::string_view(), model::kLifecyclePoststart,
+                             model::kLifecyclePoststop}) {
+        if (stage == model::kLifecyclePoststop && running) break;
+        const std::string awaited = prestart;
+        OptionalWait longest;
+        bool pending = false;
+        for (const auto& task : group.tasks()) {
+            const auto found = alloc.task_states().find(task.name());
+            if (task.lifecycle().hook() != stage || found == alloc.task_states().end()) continue;
+            if (found->second.state() == model::kTaskStatePending) {
+                pending = true;
+                keep_longest(longest, pending_task_wait(alloc, task, awaited));
+            } else if (found->second.state() == model::kTaskStateRunning) {
+                running = true;
+                if (stage == model::kLifecyclePrestart && !task.lifecycle().sidecar()) prestart = task.name();
+            }
+        }
+        if (pending) return longest;
+    }
+    return {};
+}
+
+OptionalWait longest_task_wait(const State& state, const model::Job& job, int64_t now) {
+    OptionalWait longest;
+    int64_t count = 0;
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+        const auto& brief = record->brief;
+        if (brief.terminal() || brief.client_status == model::kAllocClientUnknown || !record->job ||
+            now - brief.create_time < kWaitReportedAfterNs)
+            return;
+        // Searching the bytes is much cheaper than parsing them.
+        if (record->alloc.bytes().find(model::kTaskStatePending) == std::string::npos) return;
+        const auto alloc = record->alloc.without(kAllocMetrics | kAllocResources);
+        const auto* group = model::find_group(*record->job, alloc.task_group());
+        auto wait = group ? alloc_wait(*group, alloc) : OptionalWait();
+        if (!wait || now - wait->time() < kWaitReportedAfterNs) return;
+        ++count;
+        keep_longest(longest, std::move(wait));
+    });
+    if (longest && count > 1)
+        *longest->mutable_description() += fmt::format(" ({} allocations are waiting)", count);
+    return longest;
+}
+
+bool reports_held_restart(const AllocPtr& record) {
+    for (const auto& [name, task] : record->alloc->task_states()) {
+        if (task.state() != model::kTaskStateRunning) continue;
+        int i = task.events_size() - 1;
+        for (; i >= 0 && task.events(i).type() != "Started"; --i)
+            if (task.events(i).display_message().starts_with(model::kRestartHeldPrefix)) return true;
+        // A task keeps only its latest events, so the report may have been dropped.
+        if (i < 0) return true;
+    }
+    return false;
+}
+
+OptionalWait held_template_change(const State& state, const model::Job& job, const model::TaskGroup& group,
+                                  int64_t now) {
+    if (!has_templates(group)) return {};
+    const auto restarts = unfinished_restarts(state, job, group, now);
+    if (std::ssize(restarts) < group.update().max_parallel()) return {};
+    for (const auto& [id, since] : restarts) {
+        const auto record = state.alloc(id);
+        const bool failed = record->brief.client_terminal || started_after_failure(*record->alloc);
+        if (!failed && (now - since < kWaitReportedAfterNs || is_serving(state, group, *record->alloc)))
+            continue;
+        const auto held = [&](const AllocPtr& peer) {
+            return !restarts.contains(peer->alloc->id()) && reports_held_restart(peer);
+        };
+        if (std::ranges::none_of(restart_peers(state, job, group), held)) return {};
+        const int64_t deadline = since + std::min(model::template_deadline(group), INT64_MAX - since);
+        return make_wait(
+            "template-held",
+            fmt::format("Allocation {:.8} is unhealthy after a template change. Other allocations of group "
+                        "{:?} keep the old data until it recovers, or until {} (template_deadline)",
+                        id, group.name(), format_rfc3339(deadline - deadline % kSecond)),
+            since, id);
+    }
+    return {};
+}
+
+OptionalWait skipped_launches(const State& state, const model::Job& job) {
+    const auto last = state.periodic_launches.get(Jobs::key(job));
+    if (!last || last->skipped() == 0 || !model::is_periodic_active(job)) return {};
+    const auto run = state.job(job.namespace_(), last->unfinished_run_id());
+    if (!run || run->status() == model::kJobStatusDead) return {};
+    return make_wait("launch-skipped",
+                     fmt::format("Skipped {} launch{} because run {:?} has not finished (prohibit_overlap)",
+                                 last->skipped(), last->skipped() == 1 ? "" : "es", run->id()),
+                     last->at(), "");
+}
+
+}  // namespace
+
+std::vector<model::JobWait> job_waits(const State& state, const model::Job& job, int64_t now) {
+    std::vector<model::JobWait> waits;
+    if (job.stop()) return waits;
+    OptionalWait held;
+    for (const auto& group : job.task_groups())
+        keep_longest(held, held_template_change(state, job, group, now));
+    if (held) waits.push_back(std::move(*held));
+    if (auto wait = skipped_launches(state, job)) waits.push_back(std::move(*wait));
+    if (auto wait = longest_task_wait(state, job, now)) waits.push_back(std::move(*wait));
+    return waits;
+}
+
+std::vector<model::JobWait> job_and_run_waits(const State& state, const model::Job& job, int64_t now) {
+    auto waits = job_waits(state, job, now);
+    if (!model::is_periodic(job) && !model::is_parameterized(job)) return waits;
+    OptionalWait longest;
+    for (const auto& run : state.job_children(job.namespace_(), job.id()))
+        if (run->status() != model::kJobStatusDead)
+            keep_longest(longest, longest_task_wait(state, *run, now));
+    if (longest) waits.push_back(std::move(*longest));
+    return waits;
+}
+
+}  // namespace drover::server
