@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "agent/common/failpoint.h"
+#include "base/clock.h"
 
 namespace drover::agent {
 
@@ -26,8 +27,14 @@ void HookRunner::cancel() {
     if (hooks_[index_]) hooks_[index_]->cancel();
 }
 
+std::optional<HookRunner::Progress> HookRunner::progress() const {
+    if (!done_) return std::nullopt;
+    return Progress{index_, entry_began_ns_};
+}
+
 void HookRunner::run_from(size_t index) {
     index_ = index;
+    entry_began_ns_ = unix_now();
     if (index == entries_.size()) return finish(index, {});
     if (cancelled_) return finish(index, make_error(Code::Aborted, "cancelled by a stop request"));
     const Resume resume = [weak = weak_from_this(), strand = strand_, index, run = run_](size_t next,

@@ -4,6 +4,7 @@
 #pragma once
 #include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "agent/common/lifecycle_hook.h"
@@ -32,6 +33,12 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
     using Done = std::function<void(size_t index, Status)>;
     void prestart(Done done);
     void cancel();  // interrupts the prestart in progress, if any
+    struct Progress {
+        size_t index;
+        int64_t since_ns;  // Unix time
+    };
+    // Returns the entry that the prestart in progress is running, if any.
+    std::optional<Progress> progress() const;
 
     void make();  // creates the hooks that prestart() has not created yet
     // Creates the hooks that an updated job needs. Unlike make(), it also calls the factories that returned
@@ -66,6 +73,7 @@ class HookRunner : public std::enable_shared_from_this<HookRunner> {
     size_t index_ = 0;                                   // the entry that prestart is running
     uint64_t run_ = 0;  // counts prestart() calls, to discard stale callbacks
     bool cancelled_ = false;
+    int64_t entry_began_ns_ = 0;
 };
 
 }  // namespace drover::agent

@@ -115,8 +115,10 @@ void TaskRunner::input(const TaskInput& event) {
     for (auto& action : machine_->step(event, tick())) queue_.push_back(std::move(action));
     log_events();
     if (machine_->dead() && !was_dead) release_all();
-    if (const auto phase = lifecycle_state().phase; phase != client::SETUP && phase != client::STARTING)
+    if (const auto phase = lifecycle_state().phase; phase != client::SETUP && phase != client::STARTING) {
         permit_.reset();
+        if (std::exchange(awaited_, nullptr)) wait_timer_.cancel();
+    }
     notify_hooks(before);
     update_cores();
     pump();
@@ -154,6 +156,7 @@ void TaskRunner::detach() {
         cores_.reset();  // only a watch: reserved cores stay so while the other tasks are let go
     timer_.cancel();
     retry_timer_.cancel();
+    wait_timer_.cancel();
 }
 
 // Actions are performed in order; a Persist holds back those behind it until it is on disk.
@@ -219,6 +222,7 @@ void TaskRunner::setup_failed(model::TaskEvent event, Retry retry) {
 }
 
 void TaskRunner::perform(const task_action::RunSetup&) {
+    begin_wait("the allocation's network and volumes");
     if (releasing_) {
         setup_waits_ = true;
         return;
@@ -231,6 +235,7 @@ void TaskRunner::perform(const task_action::RunSetup&) {
 }
 
 void TaskRunner::ask_capabilities() {
+    begin_wait("the driver to respond");
     auto found = driver();
     if (!found) return setup_failed(events::driver_failure(unix_now(), found.error().message()), Retry::No);
     (*found)->capabilities(on_strand([](TaskRunner& self, Result<sdk::Capabilities> result) {
@@ -239,6 +244,7 @@ void TaskRunner::ask_capabilities() {
             return self.setup_failed(events::driver_failure(unix_now(), error.message()),
                                      plugin_lost(error) ? Retry::Yes : error.retry());
         }
+        self.begin_wait("other tasks on the node to start");
         self.deps_.start_limiter->take(
             self.on_strand([can = std::move(*result)](TaskRunner& next, StartLimiter::Permit permit) {
                 next.permit_ = std::move(permit);
@@ -273,6 +279,7 @@ void TaskRunner::run_hooks(sdk::Capabilities capabilities) {
 }
 
 void TaskRunner::decode_config() {
+    begin_wait("the driver to respond");
     auto found = driver();
     if (!found) return setup_failed(events::driver_failure(unix_now(), found.error().message()), Retry::No);
     auto config = std::shared_ptr<const model::MapValue>(alloc_, &task_->config());
@@ -297,6 +304,7 @@ void TaskRunner::decode_config() {
 // ---- driver calls
 
 void TaskRunner::perform(const task_action::StartTask& action) {
+    begin_wait("the driver to start the task");
     auto found = driver();
     logs_drained_ = true;  // unless it starts: Destroy looks again
     if (!found) return input(task_event::StartFailed{found.error().message(), Retry::No, false});

@@ -137,6 +137,10 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void ask_capabilities();
     void run_hooks(sdk::Capabilities capabilities);
     void decode_config();
+    // Notes that the start now waits for `what`, which a task event names if it takes long.
+    void begin_wait(const char* what);
+    void watch_wait();
+    void report_wait();
     struct LifecycleState {
         client::TaskPhase phase;
         bool attached;
@@ -189,7 +193,10 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     bool logs_drained_ = false;    // after the last exit: nothing is left in the FIFOs
     bool releasing_ = false;       // a start that comes meanwhile waits
     bool setup_waits_ = false;
-    std::shared_ptr<void> permit_;  // from StartLimiter, held during a start
+    std::shared_ptr<void> permit_;   // from StartLimiter, held during a start
+    const char* awaited_ = nullptr;  // null unless the task is starting
+    int64_t awaited_since_ns_ = 0;
+    boost::asio::steady_timer wait_timer_{strand_};
 
     std::shared_ptr<void> cores_;             // holds its own, or watches what is left to it
     std::optional<std::string> confined_to_;  // empty: nobody knows, as after a start of the agent

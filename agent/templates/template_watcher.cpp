@@ -60,6 +60,7 @@ void TemplateWatcher::on(const watch_event::Begin& event) {
     act_at_.reset();
     ready_ = false;
     report_at_ = tick_.now_ns + kReportAfterNs;
+    last_report_.clear();
     refresh_until_ = tick_.now_ns + kRefreshWaitNs;
     const bool render_all = !begun_ || event.force || event.new_environment;
     begun_ = true;

@@ -3,6 +3,7 @@
 #include <random>
 #include "agent/alloc/hooks/factories.h"
 #include "agent/storage/csi/csi.h"
+#include "agent/task/events.h"
 #include "base/backoff.h"
 #include "base/clock.h"
 
@@ -14,6 +15,8 @@ namespace {
 constexpr int64_t kPluginRetryWindowNs = kMinute;
 // A mount that waits for less than this time does not report the wait in a task event.
 constexpr int64_t kMountQuietNs = kSecond;
+// The same for a single attempt that has not returned.
+constexpr int64_t kSlowMountNs = 20 * kSecond;
 
 class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<CsiHook> {
  public:
@@ -64,6 +67,12 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
     void attempt(size_t at) {
         if (*cancelled_)
             return std::exchange(done_, nullptr)(make_error(Code::Cancelled, "cancelled by a stop request"));
+        timer_.expires_after(std::chrono::nanoseconds(kSlowMountNs));
+        timer_.async_wait([weak = weak_from_this(), at](const boost::system::error_code& error) {
+            if (const auto self = weak.lock(); self && !error && self->done_)
+                self->report(
+                    fmt::format("Waiting for volume {:?} to be mounted", self->volumes_[at].volume_id()));
+        });
         auto done =
             callback_on(control_.strand(), weak_from_this(),
                         [at](CsiHook& self, Result<std::string> result) { self.attempted(at, result); });
@@ -72,7 +81,16 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
         });
     }
 
+    void report(const std::string& why) {
+        if (std::exchange(reported_, why) == why) return;
+        // report_wait() does nothing once the tasks have a state.
+        if (control_.has_run() || !control_.alloc()->task_states().empty())
+            return control_.emit_event(events::task_setup(unix_now(), why));
+        control_.report_wait(why);
+    }
+
     void attempted(size_t at, const Result<std::string>& result) {
+        timer_.cancel();
         if (result && result->empty()) return mount(at + 1);
         const int64_t now = mono_now();
         failing_since_ = result ? 0 : failing_since_ == 0 ? now : failing_since_;
@@ -80,7 +98,7 @@ class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<
         if (!result && (result.error().retry() == Retry::No || now > failing_since_ + kPluginRetryWindowNs))
             return std::exchange(done_, nullptr)(Error(result.error()).context(what));
         const auto why = fmt::format("Waiting for {}: {}", what, result ? *result : result.error().message());
-        if (now > began_ + kMountQuietNs && std::exchange(reported_, why) != why) control_.report_wait(why);
+        if (now > began_ + kMountQuietNs) report(why);
         timer_.expires_after(
             std::chrono::nanoseconds(*cancelled_ ? 0 : backoff_.next(std::random_device{}())));
         timer_.async_wait([weak = weak_from_this(), at](const boost::system::error_code&) {

@@ -114,6 +114,8 @@ struct Hook {
     std::function<std::shared_ptr<LifecycleHook>(TaskControl&)> make = {};
     HookFailure failure = HookFailure::Setup;  // which event a failure becomes
     bool again_to_recover = false;  // also run (without side effects) to rebuild the config of a running task
+    // Completes "Waiting for ..." if the hook is slow. Consecutive `run` hooks use the text of the first.
+    const char* awaits = "the task's setup";
 };
 
 Status validate_hook(TaskContext& context);
