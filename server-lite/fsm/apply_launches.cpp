@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -16,10 +17,20 @@ void put_launch(StateWriter& w, const model::Job& job, int64_t at) {
     w.put<PeriodicLaunches>(std::move(launch));
 }
 
-bool has_live_child(const State& state, const model::Job& parent) {
-    const auto children = state.job_children(parent.namespace_(), parent.id());
-    return std::any_of(children.begin(), children.end(),
-                       [](const JobPtr& child) { return child->status() != model::kJobStatusDead; });
+JobPtr unfinished_child(const State& state, const model::Job& parent) {
+    for (const auto& child : state.job_children(parent.namespace_(), parent.id()))
+        if (child->status() != model::kJobStatusDead) return child;
+    return nullptr;
+}
+
+void skip_launch(StateWriter& w, const cmd::PeriodicLaunch& last, int64_t at, const model::Job& unfinished) {
+    auto launch = std::make_shared<cmd::PeriodicLaunch>(last);
+    launch->set_at(at);
+    if (state::feature_level(w.state()) >= 3) {
+        launch->set_skipped(last.skipped() + 1);
+        launch->set_unfinished_run_id(unfinished.id());
+    }
+    w.put<PeriodicLaunches>(std::move(launch));
 }
 
 // Returns a child job ID that ends in the launch time, in Unix seconds. If a forced launch has taken that ID,
@@ -55,8 +66,12 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
         const bool up_to_date = parent && !parent->stop() && last && last->at() == launch.last().at() &&
                                 parent->job_modify_index() == launch.parent_modify_index();
         if (!up_to_date) return {};
+        if (const auto run =
+                parent->periodic().prohibit_overlap() ? unfinished_child(state, *parent) : nullptr) {
+            skip_launch(w, *last, launch.child_at(), *run);
+            return {};
+        }
         put_launch(w, *parent, launch.child_at());
-        if (parent->periodic().prohibit_overlap() && has_live_child(state, *parent)) return {};
     }
     if (!parent || parent->stop())
         return make_error(Code::FailedPrecondition, "job \"{}\" was stopped just now", child.parent_id());

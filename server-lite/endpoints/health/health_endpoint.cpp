@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The ClusterHealth service: problems and utilization, filtered by the caller's ACL token.
+#include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/health/problems.h"
@@ -16,11 +17,14 @@ class JobProblemCache {
  public:
     std::shared_ptr<const ProblemVector> get(const Replica& replica) {
         constexpr int64_t kReuseFactor = 10;
+        constexpr int64_t kUnchangedReuseNs = 5 * kSecond;  // a wait becomes a problem as time passes
         const std::lock_guard lock(mutex_);
         const auto state = replica.store.snapshot();
         const auto began = replica.runtime.mono_now();
-        if (problems_ && (state->index == index_ || began < reuse_until_)) return problems_;
-        problems_ = std::make_shared<const ProblemVector>(find_job_problems(*state));
+        if (problems_ && began < reuse_until_ + (state->index == index_ ? kUnchangedReuseNs : 0))
+            return problems_;
+        problems_ =
+            std::make_shared<const ProblemVector>(find_job_problems(*state, replica.runtime.unix_now()));
         index_ = state->index;
         const auto ended = replica.runtime.mono_now();
         reuse_until_ = ended + kReuseFactor * (ended - began);

@@ -7,6 +7,7 @@
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"
+#include "server-lite/state/job_waits.h"
 #include "tls/expiry.h"
 
 namespace drover::server {
@@ -136,13 +137,19 @@ void add_device_problems(const model::Node& node, const ProblemSubject& subject)
 
 }  // namespace
 
-ProblemVector find_job_problems(const State& state) {
+ProblemVector find_job_problems(const State& state, int64_t now) {
     ProblemVector out;
     state.jobs.each([&](std::string_view, const JobPtr& job) {
         // A parent stands for its finished runs.
         const bool finished_run = !job->parent_id().empty() && job->status() == model::kJobStatusDead &&
                                   state.job(job->namespace_(), job->parent_id());
-        if (!job->stop() && !finished_run) add_job_problems(state, *job, out);
+        if (job->stop() || finished_run) return;
+        add_job_problems(state, *job, out);
+        for (const auto& wait : job_waits(state, *job, now))
+            ProblemSubject(out, *job).add(
+                wait.kind().c_str(), kSeverityWarning,
+                Diagnosis{
+                    .description = wait.description(), .time = wait.time(), .alloc_id = wait.alloc_id()});
     });
     return out;
 }

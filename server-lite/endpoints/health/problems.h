@@ -11,7 +11,7 @@ using ProblemVector = std::vector<cluster::Problem>;
 
 // Returns the problems of the jobs in all namespaces. Visits every allocation of every job that is not
 // stopped.
-ProblemVector find_job_problems(const State& state);
+ProblemVector find_job_problems(const State& state, int64_t now);
 ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now);
 // Returns the problems that concern every user of the region.
 ProblemVector find_region_problems(const State& state, const std::string& region);
