@@ -2,6 +2,7 @@
 // Tests rolling restarts through the RPCs that clients use.
 #include <gtest/gtest.h>
 
+#include "proto/cluster/health.pb.h"
 #include "proto/cluster/restart.pb.h"
 #include "server-lite/testing/server_fixture.h"
 
@@ -17,7 +18,8 @@ class RollingRestartTest : public ::testing::Test {
     void begin() {
         client_ = nullptr;
         server_ = nullptr;
-        server_ = start(dir_.path);
+        server_ = start(
+            options(dir_.path, [](auto& config) { config.mutable_server()->set_heartbeat_grace(kHour); }));
         client_ = std::make_unique<FakeClient>(server_->port());
         if (node_) client_->node = *node_;
         node_ = client_->node;
@@ -30,12 +32,16 @@ class RollingRestartTest : public ::testing::Test {
         update.set_min_healthy_time(min_healthy_time);
         update.set_healthy_deadline(2 * kHour);
         update.set_progress_deadline(3 * kHour);
+        if (template_deadline_) update.set_template_deadline(*template_deadline_);
+        auto& block = *job.mutable_task_groups(0)->mutable_tasks(0)->add_templates();
+        block.set_embedded_tmpl("data");
+        block.set_dest_path("local/data");
         run(*server_, job);
         ASSERT_TRUE(client_->report_healthy(client_->wait_for_allocs(static_cast<size_t>(count))));
         ASSERT_TRUE(client_->report(client_->allocs(), "running"));
         for (const auto& alloc : client_->allocs()) ids_.push_back(alloc.id());
     }
-    // Reports a task event as the client would: "Restart Signaled", "Started" or "failed".
+    // Reports a task event as the client would: an event type or message, or "failed".
     bool report_event(const std::string& id, const std::string& what) {
         NodeUpdateAllocsRequest request;
         request.set_node_id(node_->id());
@@ -48,6 +54,8 @@ class RollingRestartTest : public ::testing::Test {
         task.set_failed(what == "failed");
         task.add_events()->set_type("Started");
         task.add_events()->set_type(what);
+        task.mutable_events(1)->set_display_message(what);
+        if (what == "Restarting") task.mutable_events(1)->set_start_delay(kSecond);
         const int64_t client_now = runtime().unix_now() - kHour;  // simulates clock skew
         if (what == "Started" || !started_.contains(id)) started_[id] = client_now;
         task.set_started_at(started_[id]);
@@ -66,6 +74,13 @@ class RollingRestartTest : public ::testing::Test {
         service.add_checks()->set_status(status);
         ASSERT_TRUE(call_rpc<NodeUpdateServicesResponse>(server_->port(), "Node.UpdateServices", request));
     }
+    // Returns the allocation that the problem "template-held" blames, or "".
+    std::string reported_holder() {
+        const auto response = ask<ProblemsResponse>(server_->port(), "ClusterHealth.Problems", ListRequest());
+        for (const auto& problem : response.list().problems())
+            if (problem.kind() == "template-held") return problem.alloc_id();
+        return "";
+    }
     bool eventually_granted(const std::string& id) {
         return eventually([&] { return request_restart(id).empty(); });
     }
@@ -80,6 +95,7 @@ class RollingRestartTest : public ::testing::Test {
     }
 
     TempDir dir_;
+    std::optional<int64_t> template_deadline_;
     std::unique_ptr<Server> server_;
     std::unique_ptr<FakeClient> client_;
     std::optional<model::Node> node_;
@@ -109,6 +125,9 @@ TEST_F(RollingRestartTest, HonorsMaxParallel) {
 
 TEST_F(RollingRestartTest, HonorsMinHealthyTime) {
     run_healthy(2, 1, kHour);
+    ASSERT_EQ(request_restart(ids_[1]), "");
+    ASSERT_TRUE(report_event(ids_[1], "Started"));
+    advance(kMinute);
     EXPECT_EQ(request_restart(ids_[0]), ids_[1]);
 }
 
@@ -136,12 +155,75 @@ TEST_F(RollingRestartTest, AFailureBlocksRestartsUntilItsReplacementIsHealthy) {
 
 TEST_F(RollingRestartTest, AllocationsWithFailingChecksNeedNoTurn) {
     run_healthy(3, 1);
+    ASSERT_EQ(request_restart(ids_[0]), "");
     report_check(ids_[0], "critical");
     report_check(ids_[1], "critical");
-    advance(3 * kSecond);
-    EXPECT_NE(request_restart(ids_[2]), "") << "the last one that serves must wait";
     EXPECT_EQ(request_restart(ids_[0]), "");
     EXPECT_EQ(request_restart(ids_[1]), "");
+    advance(5 * kSecond);
+    EXPECT_EQ(request_restart(ids_[2]), ids_[0]) << "a second change has not repaired it";
+}
+
+TEST_F(RollingRestartTest, AllocationsThatWereAlreadyUnhealthyHoldNothingBack) {
+    run_healthy(4, 1);
+    report_check(ids_[0], "critical");
+    ASSERT_TRUE(report_event(ids_[1], "failed"));
+    ASSERT_TRUE(report_event(ids_[2], "Restarting"));  // runs between two crashes
+    EXPECT_EQ(request_restart(ids_[0]), "");
+    EXPECT_EQ(request_restart(ids_[2]), "");
+    EXPECT_EQ(request_restart(ids_[3]), "");
+}
+
+TEST_F(RollingRestartTest, ADisconnectedNodeHoldsNothingBack) {
+    FakeClient other(server_->port());
+    ASSERT_TRUE(other.register_node());
+    auto logs = testing::job("logs", "system", 1);
+    logs.mutable_task_groups(0)->mutable_disconnect()->set_lost_after(24 * kHour);
+    run(*server_, logs);
+    ASSERT_TRUE(client_->report(client_->wait_for_allocs(1), "running"));
+    ASSERT_TRUE(other.report(other.wait_for_allocs(1), "running"));
+    advance(40 * kMinute);
+    ASSERT_TRUE(client_->register_node());
+    advance(40 * kMinute);
+    ASSERT_EQ(std::ranges::count_if(allocs_of(*server_, "logs"),
+                                    [](const auto& alloc) { return alloc.client_status() == "unknown"; }),
+              1);
+    EXPECT_EQ(request_restart(client_->allocs().front().id()), "");
+}
+
+TEST_F(RollingRestartTest, AFailureAfterRecoveryHoldsNothingBack) {
+    run_healthy(2, 1);
+    ASSERT_EQ(request_restart(ids_[0]), "");
+    begin();  // the next leader must notice the recovery
+    ASSERT_TRUE(report_event(ids_[0], "Started"));
+    advance(5 * kSecond);
+    report_check(ids_[0], "critical");
+    EXPECT_EQ(request_restart(ids_[1]), "");
+}
+
+TEST_F(RollingRestartTest, AHoldIsReportedAndEndsAtTheDeadline) {
+    template_deadline_ = 2 * kMinute;
+    run_healthy(3, 1);
+    ASSERT_EQ(request_restart(ids_[0]), "");
+    report_check(ids_[0], "critical");
+    for (const auto& id : ids_) ASSERT_TRUE(report_event(id, "Started"));
+    advance(90 * kSecond);
+    EXPECT_EQ(reported_holder(), "") << "no allocation is waiting";
+    ASSERT_TRUE(report_event(ids_[1], "Restarts when allocation 01234567 of its group is healthy"));
+    begin();
+    EXPECT_EQ(reported_holder(), ids_[0]);
+    EXPECT_EQ(request_restart(ids_[0]), "") << "another change, which must not extend the deadline";
+    EXPECT_EQ(request_restart(ids_[1]), ids_[0]);
+    advance(31 * kSecond);
+    EXPECT_EQ(reported_holder(), "");
+    EXPECT_EQ(request_restart(ids_[1]), "");
+    EXPECT_EQ(request_restart(ids_[2]), ids_[1]) << "the rest still restart one at a time";
+}
+
+TEST_F(RollingRestartTest, ADeadlineOfZeroTurnsWaitingOff) {
+    template_deadline_ = 0;
+    run_healthy(2, 1);
+    for (const auto& id : ids_) EXPECT_EQ(request_restart(id), "");
 }
 
 TEST_F(RollingRestartTest, FrequentTaskEventsDoNotBlockTheGroup) {
@@ -172,7 +254,11 @@ TEST_F(RollingRestartTest, AFailedAllocationThatNeedsNoReplacementDoesNotBlock) 
     logs.mutable_task_groups(0)->mutable_update()->set_max_parallel(1);
     run(*server_, logs);
     ASSERT_TRUE(client_->report(client_->wait_for_allocs(1), "running"));
-    ASSERT_TRUE(other.report(other.wait_for_allocs(1), "failed"));
+    ASSERT_TRUE(other.report(other.wait_for_allocs(1), "running"));
+    node_ = other.node;
+    ASSERT_EQ(request_restart(other.allocs().front().id()), "");
+    node_ = client_->node;
+    ASSERT_TRUE(other.report(other.allocs(), "failed"));
     const auto id = client_->allocs().front().id();
     EXPECT_EQ(request_restart(id), other.allocs().front().id());
     NodeDeregisterRequest purge;

@@ -9,5 +9,6 @@ drover_python_test(NAME cluster_scheduler_workers LABEL e2e SCRIPT scheduler_wor
 drover_python_test(NAME cluster_repair LABEL e2e SCRIPT repair_test.py TIMEOUT 900)
 drover_python_test(NAME cluster_histories LABEL e2e SCRIPT history_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_disks LABEL e2e SCRIPT disks_test.py TIMEOUT 600)
+drover_python_test(NAME cluster_waits LABEL e2e SCRIPT waits_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_faults_long LABEL long SCRIPT faults_test.py ARGS --seed 2 --rounds 5 TIMEOUT 3600
   PROCESSORS 2)

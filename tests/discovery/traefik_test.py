@@ -10,7 +10,8 @@ from ports import free_ports
 
 # An HTTP server that responds with the ID of the allocation in which it runs.
 SERVER = """
-import http.server, json, os
+import http.server, json, os, time
+time.sleep(int(os.environ.get("NOMAD_META_startup_seconds", 0)))
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.send_response(200)
@@ -30,11 +31,12 @@ discovery {{ consul_api = "127.0.0.1:{self.consul_port}" }}""")
         self.addCleanup(self.agent.destroy)
         self.agent.start()
 
-    def run_job(self, provider: str, count: int, path: str, **group: object) -> None:
+    def run_job(self, provider: str, count: int, path: str, passing_only: bool = False, **group: object) -> None:
         # The service needs a check. Traefik's Consul watch sees only service names, tags and checks, so it would miss
         # an added instance without one.
         check = {"Type": "tcp", "Interval": 10**9, "Timeout": 30 * 10**9}
         service = {"Name": "web", "Provider": provider, "PortLabel": "http", "Checks": [check],
+                   "PassingOnly": passing_only or None,
                    "Tags": ["traefik.enable=true", "traefik.http.routers.web.entrypoints=traefik",
                             f"traefik.http.routers.web.rule=Path(`{path}`)"]}
         server = task(command="/usr/bin/python3", args=["-c", SERVER], Resources={"CPU": 10, "MemoryMB": 64})
@@ -79,8 +81,16 @@ discovery {{ consul_api = "127.0.0.1:{self.consul_port}" }}""")
         self.check_routing("consul", "consulcatalog", f"127.0.0.1:{self.consul_port}")
 
     def test_rolling_update_loses_no_request(self) -> None:
+        self.check_rolling_update("consul", "consulcatalog", f"127.0.0.1:{self.consul_port}")
+
+    def test_rolling_update_loses_no_request_with_passing_only(self) -> None:
+        self.check_rolling_update("nomad", "nomad", self.agent.address, passing_only=True)
+
+    def check_rolling_update(self, service_provider: str, traefik_provider: str, address: str,
+                             passing_only: bool = False) -> None:
         def deploy(version: int) -> None:
-            self.run_job("consul", 2, "/", Meta={"version": str(version)}, ShutdownDelay=3 * 10**9,
+            self.run_job(service_provider, 2, "/", passing_only,
+                         Meta={"startup_seconds": str(2 * version)}, ShutdownDelay=3 * 10**9,
                          Update={"MaxParallel": 1, "MinHealthyTime": 2 * 10**9})
             wait_for(f"version {version} is stable", lambda: self.agent.get("/v1/job/web")["Stable"])
 
@@ -92,7 +102,7 @@ discovery {{ consul_api = "127.0.0.1:{self.consul_port}" }}""")
             return responders
 
         deploy(0)
-        self.start_traefik("consulcatalog", f"127.0.0.1:{self.consul_port}")
+        self.start_traefik(traefik_provider, address)
         self.wait_routed(2, "/")
         old = {alloc["ID"] for alloc in self.agent.allocs("web")}
         finished = threading.Event()
