@@ -108,9 +108,8 @@ Status run_cluster_join(Invocation& in) {
     DROVER_TRY(const auto parsed, tls::parse_join_token(token));
     DROVER_TRY(const auto machine, open_machine(in, parsed.role == tls::kServerRole));
     const bool repeated = machine->is_committed();
-    DROVER_CHECK(join_cluster(*machine, origin, token, [&](std::string_view problem) {
-        in.io.warn_line(fmt::format("Keeping this machine's existing enrollment: {}", problem));
-    }));
+    DROVER_CHECK(join_cluster(*machine, origin, token,
+                              [&](std::string_view message) { in.io.warn_line(std::string(message)); }));
     if (!path_exists(profile_path())) save_local_profile(in, machine->profile(""));
     in.io.line(fmt::format("This machine {} as a {}. Its configuration is in {}.\n{}",
                            repeated ? "is already set up" : "joined the cluster", parsed.role,
@@ -178,8 +177,8 @@ std::vector<Command> cluster_setup_commands() {
          .description =
              "Obtains a certificate from the server at <address>, writes cluster.hcl, and starts the agent. "
              "The join token determines the role and node pool; \"-\" reads it from standard input.\n\n"
-             "Repeating the command starts the agent if necessary, and uses the token only if the machine "
-             "was removed from the cluster.",
+             "Repeating the command gives the agent the current servers and CA, and starts it if necessary. "
+             "That counts as a use of the token only if the machine is no longer enrolled.",
          .general = General::None,
          .flags = with(machine_flags, {token_file}),
          .args = {1, 2, "This command takes a server's address and a join token"},

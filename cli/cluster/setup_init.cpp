@@ -95,6 +95,20 @@ Result<daemon::IssuedCredentials> enroll_local_server(const MachineSetup& machin
     return daemon::request_credentials(server, machine.config(), token);
 }
 
+// Forgets the etcd prefix, so that the command can be repeated with another one.
+Status refuse_occupied_etcd(const MachineSetup& machine) {
+    const auto& config = machine.config();
+    const auto& separate = config.server().data_dir();
+    DROVER_TRY(const auto directory,
+               Directory::open((separate.empty() ? config.data_dir() : separate) + "/"));
+    DROVER_CHECK(directory.remove("server/etcd"));
+    return make_error(Code::FailedPrecondition,
+                      "etcd already holds a cluster. If one of its servers is left, remove {} and run "
+                      "`drover cluster join` instead. Otherwise set server.log.prefix to an unused prefix, "
+                      "repeat this command, and restore a backup (docs/operating/recovery.md)",
+                      config.data_dir());
+}
+
 Status create_cluster(MachineSetup& machine, int64_t certificate_ttl_ns) {
     const auto& data = machine.data();
     const bool resumed = data.exists(kPendingTokenFile);
@@ -118,6 +132,9 @@ Status create_cluster(MachineSetup& machine, int64_t certificate_ttl_ns) {
     });
     stop_temporary_agent(process);
     DROVER_CHECK(data.remove_all(kTemporaryConfigDir));
+    if (!issued && machine.config().server().log().engine() == "etcd" &&
+        issued.error().message().find("ACL bootstrap already done") != std::string::npos)
+        return refuse_occupied_etcd(machine);
     if (!issued) return issued.error();
     issued->response.clear_servers();  // there is no other server to join
     return machine.commit(*issued);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "agent/common/failpoint.h"
+#include "base/strings.h"
 #include "cli/cluster/setup_machine.h"
 #include "cli/cluster/setup_remote.h"
 #include "tls/join_token.h"
@@ -29,20 +30,33 @@ Status enroll_new_machine(MachineSetup& machine, const std::string& origin, cons
     return machine.commit(*issued);
 }
 
-// Renews the certificate and the list of servers. Uses the token only if the machine has been removed.
-Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::string& token) {
+bool has_registered_with(const agentconfig::AgentConfig& config, const std::string& cluster_id) {
+    const auto state = Directory::open(daemon::client_state_dir(config) + "/");
+    return state && !cluster_id.empty() &&
+           trim(state->read("cluster-id", daemon::kCredentialBytesMax).value_or("")) == cluster_id;
+}
+
+// Renews the certificate, the trust bundle and the list of servers, which the agent reads when it is
+// reloaded. Uses the token only if the machine is not enrolled.
+Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::string& token,
+                       const std::function<void(std::string_view)>& notify) {
     const auto& config = machine.config();
     DROVER_TRY(const auto trusted,
                machine.data().read(daemon::kTrustBundleFile, daemon::kCredentialBytesMax));
     const auto is_trusted = [&](const auto& ca) {
         return trusted.find(ca.certificate()) != std::string::npos;
     };
-    if (std::none_of(server.ca.authorities().begin(), server.ca.authorities().end(), is_trusted))
-        return make_error(
-            Code::FailedPrecondition,
-            "this machine belongs to another cluster: to move it, stop the agent and remove {} and {}",
-            machine.cluster_file(), config.data_dir());
-    server.endpoint.options.tls.ca_pem = trusted;  // only the machine's own cluster may see its secret
+    const bool knows_ca =
+        std::any_of(server.ca.authorities().begin(), server.ca.authorities().end(), is_trusted);
+    // A restore can bring back a CA that a client has retired. The token then vouches for it, as at the first
+    // join.
+    const bool restored = !config.server().enabled() && has_registered_with(config, server.ca.cluster_id());
+    if (server.ca.region() != config.region() || (!knows_ca && !restored))
+        return make_error(Code::FailedPrecondition,
+                          "this machine belongs to another cluster. If the servers were rebuilt, restore "
+                          "their backup first. To move the machine, stop the agent and remove {} and {}",
+                          machine.cluster_file(), config.data_dir());
+    if (knows_ca) server.endpoint.options.tls.ca_pem = trusted;  // listing a CA does not prove having its key
     DROVER_CHECK(machine.create_identity());
     DROVER_CHECK(machine.transfer_ownership());
     auto issued = daemon::request_credentials(server.endpoint, config);
@@ -55,13 +69,21 @@ Status refresh_machine(MachineSetup& machine, PinnedServer server, const std::st
                           "this machine is enrolled in the node pool {:?}: set client.node_pool in {}, and "
                           "restart the agent",
                           pool, machine.cluster_file());
-    return daemon::store_credentials(config.data_dir(), *issued);
+    DROVER_CHECK(daemon::store_credentials(config.data_dir(), *issued));
+    if (!knows_ca)
+        notify(
+            "Replaced this machine's trusted CAs with those of the token's cluster, which has the same ID.");
+    notify("Renewed the certificate and the server addresses. Waiting for the agent to connect.");
+    return {};
 }
 
 }  // namespace
 
 Status join_cluster(MachineSetup& machine, const std::string& origin, const std::string& token,
-                    const std::function<void(std::string_view)>& warn) {
+                    const std::function<void(std::string_view)>& notify) {
+    const auto warn = [&](const std::string& problem) {
+        notify("Keeping this machine's existing enrollment: " + problem);
+    };
     DROVER_TRY(const auto parsed, tls::parse_join_token(token));
     // An enrolled machine starts its agent even if this server is down or has no leader.
     if (!machine.is_committed()) {
@@ -69,7 +91,7 @@ Status join_cluster(MachineSetup& machine, const std::string& origin, const std:
     } else if (auto server = connect_pinned(origin, parsed.ca_fingerprint); !server) {
         if (server.error().code() == Code::Unauthenticated) return server.error();
         warn(server.error().message());
-    } else if (auto refreshed = refresh_machine(machine, std::move(*server), token); !refreshed) {
+    } else if (auto refreshed = refresh_machine(machine, std::move(*server), token, notify); !refreshed) {
         if (!is_transient(refreshed.error())) return refreshed;
         warn(refreshed.error().message());
     }

@@ -69,8 +69,8 @@ Status finish_init(const MachineSetup& machine);
 Result<std::string> request_join_token(const daemon::AgentEndpoint& server, std::string_view role,
                                        uint32_t max_uses);
 
-// Enrolls the machine with the server at `origin`, and starts the agent.
+// Enrolls the machine with the server at `origin`, and starts the agent. `notify` gets messages for the user.
 Status join_cluster(MachineSetup& machine, const std::string& origin, const std::string& token,
-                    const std::function<void(std::string_view)>& warn);
+                    const std::function<void(std::string_view)>& notify);
 
 }  // namespace drover::cli

@@ -57,10 +57,12 @@ Result<std::unique_ptr<RaftLog>> RaftLog::open(RaftLogOptions options, Runtime& 
     log->snapshot_bytes_ = log->store_->snapshot_bytes();
     DROVER_CHECK(log->open_core(std::move(stored)));
     if (log->core_->recovering() && log->alone() && log->options_.expects_peers)
-        return with_repair_advice(make_error(Code::DataLoss,
-                                             "{} is a copy from when this server was the only voter, but "
-                                             "bootstrap_expect is not 1, so it might lead a second cluster",
-                                             log->options_.dir));
+        return with_repair_advice(
+            make_error(Code::DataLoss,
+                       "{} is a copy from when this server was the only voter, but "
+                       "bootstrap_expect is not 1, so it might lead a second cluster. "
+                       "If it is still the only server, set server.bootstrap_expect = 1 for one start",
+                       log->options_.dir));
     return log;
 }
 
