@@ -23,6 +23,7 @@ drover_room(NAME daemon PCH FULL
     agent_self.cpp
     certificate_renewer.cpp
     config_json.cpp
+    credential_sources.cpp
     dev_docker.cpp
     expiry_monitor.cpp
     join/auto_joiner.cpp

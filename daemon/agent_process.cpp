@@ -214,12 +214,18 @@ Status AgentProcess::start_client() {
 }
 
 void AgentProcess::start_renewal() {
-    const auto reload = [this] {
+    const auto load = [this](const IssuedCredentials* unsaved) {
         const std::lock_guard lock(settings_mutex_);
-        return tls_->reload(settings_.config.tls());
+        const auto& c = settings_.config;
+        // The operator may have configured other files.
+        if (!unsaved || !uses_enrolled_certificate(c)) return tls_->reload(c.tls());
+        const bool issued_ca = c.tls().ca_file() == join_path(c.data_dir(), kTrustBundleFile);
+        return tls_->replace(issued_ca ? unsaved->response.trust_bundle() : tls_->identity()->pems()->ca,
+                             unsaved->response.certificate(), unsaved->key_pem);
     };
     renewer_ = std::make_unique<CertificateRenewer>(
-        CertificateRenewer::Options{settings_.config, tls_->identity(), reload, server_options_});
+        EnrolledAgent{settings_.config, tls_->identity(), remote_.get(), server_.get(), server_options_},
+        load);
 }
 
 void AgentProcess::serve_http() {
@@ -314,6 +320,7 @@ void AgentProcess::leave(const std::function<bool(int64_t)>& interrupted_within)
             log::error("agent", "leaving a node that is not drained", {{"error", done.error().message()}});
     }
     joiner_.reset();
+    renewer_.reset();  // it would join the servers again
     if (server_) server_->leave();
 }
 
@@ -348,7 +355,9 @@ Status AgentProcess::reload(const agentconfig::AgentConfig& config, const std::v
     if (audit_) audit_->reopen();
     {
         std::lock_guard lock(settings_mutex_);
-        DROVER_CHECK(tls_->reload(config.tls()));  // under the lock, since renewal also reloads
+        if (!renewer_ || !uses_enrolled_certificate(config) || !renewer_->files_are_outdated())
+            DROVER_CHECK(tls_->reload(config.tls()));  // under the lock, since renewal also reloads
+        if (renewer_) renewer_->renew_soon();          // `cluster join` may have stored other servers
         *settings_.config.mutable_client()->mutable_meta() = config.client().meta();
         *settings_.config.mutable_plugin() = config.plugin();
         settings_.config.set_plugin_dir(config.plugin_dir());

@@ -8,6 +8,7 @@
 #include "agent/services/consul_advertiser.h"
 #include "base/host_port.h"
 #include "daemon/agent_process.h"
+#include "daemon/certificate_renewer.h"
 #include "daemon/join/auto_joiner.h"
 #include "daemon/join/probe.h"
 #include "server-lite/joinable_server.h"
@@ -28,6 +29,7 @@ Status AgentProcess::advertise_and_join() {
     o.connected = [this] { return (server_ ? server_->health() : client_->health()).has_value(); };
     o.join = [this, region = config.region()](const std::vector<std::string>& addresses,
                                               const http::Canceller& canceller) -> Result<int> {
+        if (renewer_) renewer_->set_discovered(addresses);  // joining may need a renewal first
         if (server_) return server_->join_discovered(addresses);
         DROVER_TRY(const auto servers, probe_servers(addresses, tls_, region, canceller));
         remote_->set_discovered(servers);

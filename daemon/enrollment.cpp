@@ -9,6 +9,7 @@
 #include "base/files.h"
 #include "base/host_port.h"
 #include "base/strings.h"
+#include "model/feature_level.h"
 #include "model/json/json.h"
 #include "tls/authority.h"
 
@@ -72,24 +73,43 @@ Status AgentEndpoint::call(std::string_view path, std::string body,
     return response ? model::json::decode(reply.body, *response).context("invalid response") : Status();
 }
 
-Result<IssuedCredentials> request_credentials(const AgentEndpoint& server,
-                                              const agentconfig::AgentConfig& config,
-                                              const std::string& join_token) {
+Result<std::shared_ptr<tls::Identity>> IssuedCredentials::verify() const {
+    DROVER_TRY(auto identity,
+               tls::Identity::create({response.trust_bundle(), response.certificate(), key_pem})
+                   .context("the issued certificate"));
+    if (const auto valid = identity->check(response.certificate()); !valid)
+        return make_error(
+            Code::Unavailable,
+            "the issued certificate is unusable: {}; compare the clocks of this machine and the leader",
+            valid.error().message());
+    return identity;
+}
+
+Result<PreparedEnrollment> prepare_enrollment(const agentconfig::AgentConfig& config) {
     DROVER_TRY(const auto state, Directory::open(client_state_dir(config) + "/"));
     DROVER_TRY(const auto id, state.read(kMachineIdFile, kCredentialBytesMax));
     DROVER_TRY(const auto secret, state.read(kMachineSecretFile, kCredentialBytesMax));
     DROVER_TRY(auto signing, tls::create_signing_request());
     cluster::EnrollRequest request;
-    request.set_token(join_token);
+    request.set_feature_level(model::kFeatureLevel);
     request.set_node_id(std::string(trim(id)));
     request.set_secret_id(std::string(trim(secret)));
     request.set_name(config.name());
     request.set_csr(signing.pem);
     for (auto& host : certificate_hosts(config)) request.add_hosts(std::move(host));
-    IssuedCredentials issued{{}, std::move(signing.key_pem)};
-    DROVER_CHECK(server.call("/v1/cluster/enroll", model::json::encode(request), &issued.response));
-    DROVER_CHECK(tls::read_certificates(issued.response.certificate()).context("the issued certificate"));
-    DROVER_CHECK(tls::read_certificates(issued.response.trust_bundle()).context("the trust bundle"));
+    return PreparedEnrollment{std::move(request), std::move(signing.key_pem)};
+}
+
+Result<IssuedCredentials> request_credentials(const AgentEndpoint& server,
+                                              const agentconfig::AgentConfig& config,
+                                              const std::string& join_token) {
+    DROVER_TRY(auto prepared, prepare_enrollment(config));
+    prepared.request.set_token(join_token);
+    IssuedCredentials issued{{}, std::move(prepared.key_pem)};
+    const auto path =
+        fmt::format("/v1/cluster/enroll{}", config.server().enabled() ? "?leaderless=true" : "");
+    DROVER_CHECK(server.call(path, model::json::encode(prepared.request), &issued.response));
+    DROVER_CHECK(issued.verify());
     return issued;
 }
 

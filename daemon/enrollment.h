@@ -49,9 +49,20 @@ struct AgentEndpoint {
 struct IssuedCredentials {
     cluster::EnrollResponse response;
     std::string key_pem;
+
+    // Checks the certificate against the key, the trust bundle and this machine's clock.
+    Result<std::shared_ptr<tls::Identity>> verify() const;
 };
 
+struct PreparedEnrollment {
+    cluster::EnrollRequest request;  // without a join token
+    std::string key_pem;
+};
+// Generates a key, and this machine's request for its certificate.
+Result<PreparedEnrollment> prepare_enrollment(const agentconfig::AgentConfig& config);
+
 // Generates a key and requests a certificate for it. Without a join token, the machine must be enrolled.
+// An enrolled server gets a `stale` response if there is no leader.
 Result<IssuedCredentials> request_credentials(const AgentEndpoint& server,
                                               const agentconfig::AgentConfig& config,
                                               const std::string& join_token = "");

@@ -9,6 +9,8 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "proto/agent/config.pb.h"
+#include "proto/cluster/enrollment.pb.h"
+#include "server-lite/membership/gossip_io/gossip.h"
 
 namespace drover::server {
 namespace {
@@ -71,6 +73,27 @@ Result<int> JoinableServer::join_discovered(const std::vector<std::string>& addr
     if (!server) return server_restarting();
     if (!server->members()) return Error(Code::Unavailable, "gossip is not running on this server");
     return server->members()->join(addresses);
+}
+
+ClusterView JoinableServer::cluster_view() {
+    const auto server = borrow();
+    return server ? server->cluster_view() : ClusterView();
+}
+
+std::vector<std::string> JoinableServer::peer_addresses() {
+    const auto server = borrow();
+    return server ? server->peer_addresses() : std::vector<std::string>();
+}
+
+cluster::GossipKeyring JoinableServer::gossip_keyring() {
+    const auto server = borrow();
+    return server && server->gossip_pool() ? server->gossip_pool()->local_keyring()
+                                           : cluster::GossipKeyring();
+}
+
+Status JoinableServer::adopt_gossip_keyring(const cluster::GossipKeyring& offered) {
+    const auto server = borrow();
+    return server && server->gossip_pool() ? server->gossip_pool()->adopt_keyring(offered) : Status();
 }
 
 ports::MembersPort* JoinableServer::members() {

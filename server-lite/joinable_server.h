@@ -12,6 +12,10 @@
 #include "ports/members_port.h"
 #include "server-lite/server.h"
 
+namespace drover::cluster {
+class GossipKeyring;
+}
+
 namespace drover::server {
 
 class JoinableServer final : private ports::ClusterPort, private ports::MembersPort {
@@ -24,10 +28,11 @@ class JoinableServer final : private ports::ClusterPort, private ports::MembersP
     Status health();
     // Joins like members()->join(), but never discards this server's cluster. Must return before stop().
     Result<int> join_discovered(const std::vector<std::string>& addresses);
-    // Calls `use` with the current Server, unless it is being replaced. Must return before stop().
-    void with_server(const std::function<void(Server&)>& use) {
-        if (const auto server = borrow()) use(*server);
-    }
+    // For certificate renewal. They too must return before stop(), and return empty values without a Server.
+    ClusterView cluster_view();
+    std::vector<std::string> peer_addresses();
+    cluster::GossipKeyring gossip_keyring();
+    Status adopt_gossip_keyring(const cluster::GossipKeyring& offered);
     void leave();
     void stop();
 

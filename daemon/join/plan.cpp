@@ -7,6 +7,7 @@
 
 #include "base/host_port.h"
 #include "cloud/discover.h"
+#include "daemon/enrollment.h"
 
 namespace drover::daemon {
 namespace {
@@ -56,6 +57,7 @@ JoinPlan join_plan(const agentconfig::AgentConfig& config) {
     plan.retry_max = block.retry_max();
     plan.needs_servers =
         !server || (config.server().bootstrap_expect() != 1 && config.server().log().engine() != "etcd");
+    if (server && uses_enrolled_certificate(config)) plan.needs_servers = false;  // renewal finds them
 
     for (const auto& consul : config.consul()) {
         if (!consul.name().empty() && consul.name() != "default") continue;

@@ -17,7 +17,7 @@ struct JoinPlan {
     int64_t discovered_port = 0;               // for discovered addresses that have no port
     int64_t retry_interval_ns = 0;
     int64_t retry_max = 0;       // 0: unlimited
-    bool needs_servers = false;  // the agent cannot work alone
+    bool needs_servers = false;  // the configuration must say how to find servers
     bool consul = false;         // looks for servers in the default Consul cluster
     // There is no default `consul` block, but the agent needs other servers and has no other way to find
     // them.

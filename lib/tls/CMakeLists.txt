@@ -10,10 +10,12 @@ drover_room(NAME tls DEPS base LIBS drover_grpc
     join_token.cpp
     machine_name.cpp
     protocol.cpp
+    renewal.cpp
 )
 drover_fuzz(NAME enrollment SRCS enrollment_fuzz.cpp DEPS tls base)
 drover_test(NAME tls DEPS tls
   SRCS
     identity_test.cpp
     protocol_test.cpp
+    renewal_test.cpp
 )
