@@ -42,9 +42,12 @@ StaticClaims static_claims(const State& state, const model::Job& job, const mode
         auto& last = claims[record->alloc->name()];
         if (!last || rank(*last) < rank(*record)) last = record;
     }
-    // Drop allocations that used a dynamic volume. Only dynamic volumes appear in an allocation's volumes().
+    // A dynamic volume stores its own claims, except for allocations that predate `sticky`. Only dynamic
+    // volumes appear in an allocation's volumes().
     std::erase_if(claims, [&](const auto& claim) {
-        return claim.second->alloc->volumes().contains(*block_of(*claim.second));
+        const auto& volumes = claim.second->alloc->volumes();
+        const auto used = volumes.find(*block_of(*claim.second));
+        return used != volumes.end() && (used->second.sticky() || !state.volumes.get(used->second.id()));
     });
     return claims;
 }

@@ -19,7 +19,8 @@ bool is_matched_late(const State& state, const model::Job& job, const model::Vol
 
 // A static host volume (one from a client's configuration) stores no claims. For a sticky volume, the last
 // allocation that mounted it serves as the claim instead, and pins later allocations of the same name to its
-// node. static_claims() returns these allocations by name.
+// node. So does one that mounted a dynamic volume before the request became sticky. static_claims() returns
+// these allocations by name.
 using StaticClaims = std::map<std::string, AllocPtr>;
 StaticClaims static_claims(const State& state, const model::Job& job, const model::TaskGroup& group,
                            const model::VolumeRequest& request);
