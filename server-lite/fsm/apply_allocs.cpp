@@ -144,6 +144,17 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
     if (model::client_terminal(update)) release_volumes(w, found);
 }
 
+// Returns the versions in the job's history and in its allocations, by JobModifyIndex.
+std::map<uint64_t, JobPtr> placeable_versions(const State& state, const cmd::Plan& plan) {
+    std::map<uint64_t, JobPtr> versions;
+    if (plan.earlier_versions().empty()) return versions;
+    for (const auto& job : state.job_versions(plan.namespace_(), plan.job_id()))
+        versions.try_emplace(job->job_modify_index(), job);
+    for (const auto& record : state.job_allocs(plan.namespace_(), plan.job_id()))
+        if (record->job) versions.try_emplace(record->job->job_modify_index(), record->job);
+    return versions;
+}
+
 }  // namespace
 
 Status apply_plan(StateWriter& w, cmd::Plan& plan) {
@@ -177,11 +188,16 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
     const auto job = w.state().job_version(plan.namespace_(), plan.job_id(), plan.job_version());
     for (const auto& update : plan.updates()) update_alloc(w, update, job);
     const std::set<std::string> as_before(plan.as_before().begin(), plan.as_before().end());
+    const auto versions = placeable_versions(w.state(), plan);
     if (job && current && !current->stop())
         w.state().allocs.each_near(*plan.mutable_placements(), &model::Allocation::id, [&](auto& placed) {
             const auto previous =
                 as_before.contains(placed.id()) ? w.state().alloc(placed.previous_allocation()) : nullptr;
-            place_alloc(w, placed, previous ? previous->job : job);
+            const auto earlier = plan.earlier_versions().find(placed.id());
+            if (earlier == plan.earlier_versions().end())
+                place_alloc(w, placed, previous ? previous->job : job);
+            else if (const auto version = versions.find(earlier->second); version != versions.end())
+                place_alloc(w, placed, version->second);
         });
     for (const auto& followup : plan.followups()) follow_up(w, followup);
     put_evals(w, plan.evals());

@@ -9,6 +9,13 @@ Status job_scaling(StateWriter& w, const cmd::JobScaling& scaling) {
     if (scaling.has_job()) DROVER_CHECK(job_upsert(w, scaling.job()));
     const auto key = job_key(scaling.namespace_(), scaling.job_id());
     if (!w.state().jobs.get(key)) return make_error(Code::NotFound, "job not found");
+    // An unchanged count creates no version.
+    if (scaling.has_failed_deployment() && w.state().jobs.get(key)->job_modify_index() == w.index()) {
+        auto deployment = scaling.failed_deployment();
+        deployment.set_job_modify_index(w.index());
+        deployment.set_job_spec_modify_index(w.index());
+        w.put_deployment(std::move(deployment));
+    }
     const auto known = w.state().scaling.get(key);
     auto history = known ? *known : model::ScalingHistory();
     history.set_namespace_(scaling.namespace_());

@@ -142,13 +142,15 @@ struct Collector {
             if (model::deployment_active(deployment->status()) ||
                 deployment->modify_time() > cutoffs.deployment)
                 return;
-            // Keep the current version's failed deployment, or the scheduler would resume the rollout.
+            // A failed deployment keeps the scheduler from placing its version, whether that is the job's
+            // current one or only an allocation's.
             const auto job = state.job(deployment->namespace_(), deployment->job_id());
-            if (deployment->status() == model::kDeploymentFailed && job && !job->stop() &&
-                is_of_version(*deployment, *job))
-                return;
+            const bool withholds = deployment->status() == model::kDeploymentFailed && job && !job->stop();
+            if (withholds && is_of_version(*deployment, *job)) return;
             for (const auto& record : state.job_allocs(deployment->namespace_(), deployment->job_id()))
-                if (record->brief.deployment_id == deployment->id() && !record->brief.terminal()) return;
+                if ((record->brief.deployment_id == deployment->id() && !record->brief.terminal()) ||
+                    (withholds && is_of_version(*deployment, *record->job)))
+                    return;
             out.add_deployments(deployment->id());
         });
     }

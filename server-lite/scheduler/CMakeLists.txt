@@ -7,6 +7,7 @@ drover_server_module(LIBS re2
     assign.cpp
     device_match.cpp
     disconnect.cpp
+    fallback.cpp
     feasible.cpp
     fit.cpp
     fragmentation.cpp
@@ -47,5 +48,6 @@ drover_server_module(LIBS re2
     system.cpp
     unmet.cpp
     version.cpp
+    version_placers.cpp
     volume_match.cpp
 )

@@ -2,12 +2,20 @@
 #include "server-lite/scheduler/alloc_names.h"
 
 #include "model/status.h"
+#include "server-lite/scheduler/fallback.h"
 
 namespace drover::server {
 
 void sort_by_index(std::vector<AllocPtr>& records) {
     std::ranges::stable_sort(records, {},
                              [](const AllocPtr& one) { return model::alloc_index(one->brief.name); });
+}
+
+void sort_for_stopping(std::vector<AllocPtr>& records, const Fallback& fallback) {
+    std::ranges::stable_sort(records, std::greater(), [&](const AllocPtr& one) {
+        return std::tuple(one->brief.client_terminal, fallback.withholds(*one->job),
+                          model::alloc_index(one->brief.name));
+    });
 }
 
 AllocNames::AllocNames(const std::string& job, const std::string& group, int64_t count)

@@ -10,7 +10,11 @@
 
 namespace drover::server {
 
+class Fallback;
+
 void sort_by_index(std::vector<AllocPtr>& records);
+// Puts failed allocations first, then those of withheld versions, then the highest indexes.
+void sort_for_stopping(std::vector<AllocPtr>& records, const Fallback& fallback);
 
 class AllocNames {
  public:

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "model/status.h"
+#include "server-lite/scheduler/fallback.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {
@@ -74,7 +75,9 @@ int64_t stopped_by_client_at(const AllocRecord& record, int64_t now) {
     return disconnected_since(*record.alloc, now) + group.disconnect().stop_on_client_after() + kill;
 }
 
-bool original_wins(const AllocRecord& original, const AllocRecord& replacement) {
+bool original_wins(const AllocRecord& original, const AllocRecord& replacement, const Fallback& fallback) {
+    if (fallback.withholds(*original.job) != fallback.withholds(*replacement.job))
+        return fallback.withholds(*replacement.job) || replacement.brief.client_terminal;
     if (replacement.job->job_modify_index() > original.job->job_modify_index()) return false;
     if (replacement.alloc->client_status() == model::kAllocClientFailed) return true;
     if (replacement.alloc->client_status() == model::kAllocClientComplete) return false;

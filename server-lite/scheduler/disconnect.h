@@ -8,6 +8,8 @@
 
 namespace drover::server {
 
+class Fallback;
+
 bool is_unknown(const model::Allocation& alloc);
 // Returns when the allocation became unknown or lost, or `now` if it has not yet.
 int64_t disconnected_since(const model::Allocation& alloc, int64_t now);
@@ -26,6 +28,6 @@ int64_t stopped_by_client_at(const AllocRecord& record, int64_t now);
 
 // Chooses between a reconnected allocation and its replacement, by the `reconcile` setting of the original's
 // group.
-bool original_wins(const AllocRecord& original, const AllocRecord& replacement);
+bool original_wins(const AllocRecord& original, const AllocRecord& replacement, const Fallback& fallback);
 
 }  // namespace drover::server

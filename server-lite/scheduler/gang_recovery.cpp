@@ -4,6 +4,7 @@
 #include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/fallback.h"
 
 namespace drover::server::detail {
 namespace {
@@ -106,7 +107,7 @@ class GangRecovery {
             if (record && holds_resources(*record)) stops_.add(stop_of(record, why::kNotNeeded));
         }
         std::erase_if(wanted_.place, [&](const PlaceWish& wish) {
-            if (wish.group->gang() != policy_.name()) return false;
+            if (model::find_group(*work_.job, wish.group->name())->gang() != policy_.name()) return false;
             if (const auto found = named.find(wish.name); found != named.end() && !wish.in_stead)
                 found->second->wish = wish;
             return true;
@@ -121,7 +122,8 @@ class GangRecovery {
         if (!member.record) return GangMember::Unplaced;
         if (stops_.contains(member.record)) return GangMember::Displaced;
         const auto& alloc = *member.record->alloc;
-        const bool current = member.record->job->job_modify_index() == work_.job->job_modify_index();
+        const bool current = member.record->job->job_modify_index() == work_.job->job_modify_index() ||
+                             fallback_.applies(*member.group);
         const bool failed = current && alloc.client_status() == model::kAllocClientFailed;
         if (model::server_terminal(alloc)) {
             if (current && alloc.desired_description() == why::kGangFailed) return GangMember::Abandoned;
@@ -244,7 +246,7 @@ class GangRecovery {
                                                    : member.wish    ? why::kUpdating
                                                                     : why::kGangRestarted);
             placed_.insert(&member);
-            wanted_.place.push_back(std::move(wish));
+            wanted_.place.push_back(fallback_.resolve(std::move(wish)));
         }
     }
 
@@ -289,6 +291,7 @@ class GangRecovery {
     Reconciled& wanted_;
     PlannedStops& stops_;
     const model::GangPolicy& policy_;
+    const Fallback fallback_{work_.state, work_.job};
     std::vector<GangMember> members_;  // by rank
     std::set<const GangMember*> placed_;
 };

@@ -9,6 +9,7 @@
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/scheduler.h"
+#include "server-lite/scheduler/version_placers.h"
 
 namespace drover::server::detail {
 namespace {
@@ -40,8 +41,8 @@ class Placements {
     void run(std::vector<PlaceWish> wishes) {
         // What keeps the job as it is goes first, then what makes room for itself, before others take the
         // room.
-        const auto newest = std::stable_partition(wishes.begin(), wishes.end(),
-                                                  [](const PlaceWish& wish) { return wish.as_before; });
+        const auto newest = std::stable_partition(
+            wishes.begin(), wishes.end(), [](const PlaceWish& wish) { return wish.earlier != nullptr; });
         std::stable_partition(newest, wishes.end(), makes_room);
         std::map<std::string, std::vector<const PlaceWish*>> gangs;
         for (const auto& wish : wishes)
@@ -72,20 +73,6 @@ class Placements {
     }
 
  private:
-    // One that knows the version of the job that the wish is to run, and what the plan has done so far.
-    Placer& placer_for(const PlaceWish& wish) {
-        if (!wish.as_before) {
-            older_ = nullptr;  // its placer does not hear of what follows
-            return *work_.placer;
-        }
-        if (older_ == wish.previous->job) return *former_;
-        older_ = wish.previous->job;
-        former_ = std::make_unique<Placer>(work_.state, *older_, work_.seeded);
-        for (const auto& stop : plan_.stops()) former_->stopped(*work_.state.alloc(stop.alloc_id()));
-        for (const auto& alloc : plan_.placements()) former_->placed(alloc);
-        return *former_;
-    }
-
     // False: there was no room.
     bool place(const PlaceWish& wish, const GroupCounts& rest_of_gang = {}) {
         if (work_.prefetch->holds(wish)) return true;
@@ -95,7 +82,7 @@ class Placements {
             add_failure(work_, group.name(), {});
             return false;
         }
-        Placer& placer = placer_for(wish);
+        Placer& placer = *work_.placer;
         if (wish.stop) placer.stopped(*wish.stop->alloc);
         PlaceRequest request{&group, penalty_nodes(wish), "", "", wish.name};
         if (wish.previous && (group.ephemeral_disk().sticky() || group.ephemeral_disk().migrate()))
@@ -105,22 +92,17 @@ class Placements {
         if (auto node = work_.prefetch->preferred_node(wish); !node.empty())
             request.preferred_node = std::move(node);
         request.rest_of_gang = rest_of_gang;
-        if (steer_) steer_(placer, request);
         model::AllocationMetric metric;
-        auto option = placer.select(request, metric);
+        auto option = placers_.select(wish, std::move(request), metric, steer_);
         if (work_.prefetch->displaces(wish, option ? &*option : nullptr)) return true;
         if (!option) {
             if (wish.stop) placer.restored(*wish.stop->alloc);
             add_failure(work_, group.name(), std::move(metric));
             return false;
         }
-        if (wish.as_before)
-            for (const auto& victim : option->victims) placer.stopped(*victim);
         auto alloc = new_alloc(work_, group, wish.name, std::move(*option), std::move(metric));
-        if (wish.as_before)
-            plan_.add_as_before(alloc.id());
-        else
-            alloc.set_deployment_id(work_.deployment_id);
+        placers_.record(wish, alloc.id());
+        if (!wish.earlier) alloc.set_deployment_id(work_.deployment_id);
         if (wish.canary) alloc.mutable_deployment_status()->set_canary(true);
         if (wish.previous) {
             alloc.set_previous_allocation(wish.previous->alloc->id());
@@ -128,16 +110,13 @@ class Placements {
             if (wish.reschedule)
                 *alloc.mutable_reschedule_tracker() = next_tracker(*wish.previous->alloc, group, work_.now);
             // Except in a gang, whose members could otherwise renew each other's attempts for ever.
-            else if (recovers && wish.previous->job->version() == work_.job->version() &&
+            else if (recovers &&
+                     wish.previous->job->version() == (wish.earlier ? wish.earlier : work_.job)->version() &&
                      wish.previous->alloc->has_reschedule_tracker())
                 *alloc.mutable_reschedule_tracker() = wish.previous->alloc->reschedule_tracker();
         }
         if (wish.stop) plan_stop(work_, *wish.stop->alloc, wish.stop->description, wish.stop->client_status);
         placer.placed(alloc);
-        if (wish.as_before) {
-            if (wish.stop) work_.placer->stopped(*wish.stop->alloc);
-            work_.placer->placed(alloc);
-        }
         *plan_.add_placements() = std::move(alloc);
         return true;
     }
@@ -156,11 +135,11 @@ class Placements {
         std::string within;
         for (const auto& domain : gang_domains(work_, policy, wishes)) {
             within = domain.attribute.empty() ? "" : " within one " + domain.attribute;
-            work_.placer->confine(domain.nodes, within.empty() ? "" : "gang " + gang + within);
+            placers_.confine(domain.nodes, within.empty() ? "" : "gang " + gang + within);
             placed = try_gang(wishes, domain.may_preempt);
             if (placed == wishes.size()) break;
         }
-        work_.placer->confine({}, "");
+        placers_.confine({}, "");
         if (placed < wishes.size()) return explain_gang(gang, wishes, placed, within);
         plan_.set_all_at_once(true);  // nor may the applier take a part
         assign_gang_ranks(work_, gang);
@@ -178,8 +157,7 @@ class Placements {
             work_.failed.erase(wish->group->name());
             work_.queued.erase(wish->group->name());
         }
-        const int placements = plan_.placements_size(), stops = plan_.stops_size(),
-                  olds = plan_.as_before_size();
+        const int placements = plan_.placements_size(), stops = plan_.stops_size();
         GroupCounts rest;  // members that replace an allocation inherit its quota
         for (const auto* wish : wishes) rest[wish->group] += !makes_room(*wish);
         const auto place_member = [&](const PlaceWish& wish) {
@@ -191,12 +169,12 @@ class Placements {
                (may_preempt || plan_.placements().rbegin()->preempted_allocations().empty()))
             ++placed;
         if (placed == wishes.size()) return placed;
-        for (; plan_.placements_size() > placements; plan_.mutable_placements()->RemoveLast())
+        for (; plan_.placements_size() > placements; plan_.mutable_placements()->RemoveLast()) {
             work_.placer->withdrawn(*plan_.placements().rbegin());
+            placers_.withdraw(plan_.placements().rbegin()->id());
+        }
         for (; plan_.stops_size() > stops; plan_.mutable_stops()->RemoveLast())
             work_.placer->restored(*work_.state.alloc(plan_.stops().rbegin()->alloc_id()));
-        while (plan_.as_before_size() > olds) plan_.mutable_as_before()->RemoveLast();
-        older_ = nullptr;
         return placed;
     }
 
@@ -222,8 +200,7 @@ class Placements {
     Work& work_;
     cmd::Plan& plan_;
     const Steer& steer_;
-    JobPtr older_;
-    std::unique_ptr<Placer> former_;  // of that
+    VersionPlacers placers_{work_};
 };
 
 }  // namespace

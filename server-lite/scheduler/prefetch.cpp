@@ -84,7 +84,7 @@ std::vector<const model::Allocation*> PrefetchGate::updates_of(const cmd::Plan& 
     };
     std::vector<const model::Allocation*> updates;
     for (const auto& alloc : plan.placements()) {
-        if (stopped.contains(alloc.previous_allocation()))
+        if (stopped.contains(alloc.previous_allocation()) && !plan.earlier_versions().contains(alloc.id()))
             updates.push_back(&alloc);
         else if (!alloc.previous_allocation().empty() && !gang_of(alloc).empty())
             recovering_gangs.insert(gang_of(alloc));

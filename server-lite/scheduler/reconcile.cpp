@@ -6,6 +6,7 @@
 #include "server-lite/scheduler/alloc_names.h"
 #include "server-lite/scheduler/array.h"
 #include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/fallback.h"
 
 namespace drover::server {
 namespace {
@@ -174,7 +175,8 @@ class Reconciler {
                     continue;
                 const bool older = record->alloc->create_index() < rival->alloc->create_index();
                 const auto &original = older ? record : rival, &replacement = older ? rival : record;
-                const auto& loser = original_wins(*original, *replacement) ? replacement : original;
+                const auto& loser =
+                    original_wins(*original, *replacement, fallback_) ? replacement : original;
                 losers.emplace(loser->alloc->id(), loser);
             }
         }
@@ -286,14 +288,13 @@ class Reconciler {
         const int64_t have = static_cast<int64_t>(s.keep.size() + s.migrate.size() + s.away.size());
         const int64_t replaced = place_replacements(of, have, tried > 0, desired);
         const int64_t missing = std::max<int64_t>(0, count - have - replaced);
-        const bool waits = tried > 0 || (rollout_.held() && rollout_.part_of(group.name()));
-        int64_t fresh = waits ? 0 : missing;
+        int64_t fresh = std::max<int64_t>(0, count_to_fill(of, tried > 0) - have - replaced);
         if (group.has_max_concurrent() && fresh > group.max_concurrent()) {
             out_.deferred[group.name()] = fresh - group.max_concurrent();
             fresh = group.max_concurrent();
         }
         for (int64_t i = 0; i < fresh; ++i)
-            out_.place.push_back({names.next(), &group, nullptr, std::nullopt, false});
+            out_.place.push_back(fallback_.resolve({names.next(), &group, nullptr, std::nullopt, false}));
         desired.set_place(desired.place() + static_cast<uint64_t>(fresh));
 
         do_destructive(group, destructive, tried > 0 ? 0 : rollout_.room(group, s.keep), fresh + replaced,
@@ -313,20 +314,23 @@ class Reconciler {
         return settled && rollout_.done(group, s.keep);
     }
 
+    // Returns the count up to which allocations without a predecessor are placed now.
+    int64_t count_to_fill(const Group& of, bool trial) const {
+        const auto& name = of.group.name();
+        if (!trial && !(rollout_.held() && rollout_.part_of(name))) return of.count;
+        const auto good = fallback_.applies(of.group) ? fallback_.good_version(name) : nullptr;
+        return good ? std::min(of.count, model::find_group(*good, name)->count()) : 0;
+    }
+
     bool runs_this_version(const AllocRecord& record) const {
         return record.job->job_modify_index() == in_.job->job_modify_index() &&
                record.job->create_index() == in_.job->create_index();
     }
 
-    // In the place of one that is gone, or goes. While canaries try the new version, it runs what that one
-    // ran.
+    // Returns the allocation's replacement. `trial`: the new version's canaries have not been promoted.
     PlaceWish successor(const model::TaskGroup& group, const AllocPtr& record, bool trial) const {
         PlaceWish wish{record->alloc->name(), &group, record, std::nullopt};
-        if (trial && !runs_this_version(*record)) {
-            wish.group = model::find_group(*record->job, group.name());
-            wish.as_before = true;
-        }
-        return wish;
+        return trial && !runs_this_version(*record) ? fallback_.downgrade(wish) : fallback_.resolve(wish);
     }
 
     // Beside those that are to be replaced, `old` and what goes on elsewhere. None of them stops for a
@@ -334,6 +338,7 @@ class Reconciler {
     void place_canaries(const Group& of, int64_t wanted, std::vector<AllocPtr> old,
                         model::DesiredUpdates& desired) {
         desired.set_ignore(desired.ignore() + of.canaries.keep.size());
+        if (rollout_.held()) return;
         AllocSet there = of.canaries.keep;
         there.insert(of.canaries.away.begin(), of.canaries.away.end());
         for (const auto& [id, record] : of.canaries.again) {
@@ -346,7 +351,7 @@ class Reconciler {
             desired.set_place(desired.place() + 1);
         }
         const int64_t missing = wanted - static_cast<int64_t>(there.size());
-        if (missing <= 0 || rollout_.held()) return;
+        if (missing <= 0) return;
         for (const auto* set : {&of.sorted.again, &of.sorted.lost, &of.sorted.migrate})
             for (const auto& [id, record] : *set)
                 if (!runs_this_version(*record)) old.push_back(record);
@@ -373,8 +378,7 @@ class Reconciler {
             });
     }
 
-    // The count went down: migrating ones first, then what has failed and waits for its next try, then the highest
-    // indexes.
+    // Stops allocations beyond the count: migrating ones first, then in the order of sort_for_stopping().
     void stop_excess(int64_t count, Sorted& s, AllocNames& names, model::DesiredUpdates& desired) {
         int64_t excess = static_cast<int64_t>(s.keep.size() + s.migrate.size()) - count;
         if (excess <= 0) return;
@@ -383,11 +387,7 @@ class Reconciler {
             for (const auto& [id, record] : set)
                 if (!model::terminal(*record->alloc) || record->alloc->client_status() == model::kAllocClientFailed)
                     live.push_back(record);
-            std::stable_sort(live.begin(), live.end(), [](const AllocPtr& a, const AllocPtr& b) {
-                const bool a_over = model::client_terminal(*a->alloc), b_over = model::client_terminal(*b->alloc);
-                if (a_over != b_over) return a_over;
-                return model::alloc_index(a->alloc->name()) > model::alloc_index(b->alloc->name());
-            });
+            sort_for_stopping(live, fallback_);
             for (const auto& record : live) {
                 if (excess <= 0) return;
                 --excess;
@@ -412,8 +412,8 @@ class Reconciler {
                 destructive.push_back(record);
             else if (same || model::terminal(*record->alloc))
                 desired.set_ignore(desired.ignore() + 1);
-            else
-                in_place.push_back(record);
+            else  // a withheld version has no room for destructive updates, so they wait
+                (fallback_.applies(group) ? destructive : in_place).push_back(record);
         }
         if (in_place.empty()) return destructive;
         sort_by_index(in_place);  // where not all may stay, the first do
@@ -483,6 +483,7 @@ class Reconciler {
 
     const ReconcileInput& in_;
     Rollout rollout_;
+    const Fallback fallback_{in_.state, in_.job};
     bool batch_ = false;
     std::map<std::string_view, std::vector<std::string_view>> finished_;  // names of array elements, by group
     Reconciled out_;

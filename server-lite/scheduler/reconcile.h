@@ -19,6 +19,7 @@ inline constexpr std::string_view kLost = "alloc is lost since its node is down"
 inline constexpr std::string_view kRescheduled = "alloc was rescheduled because it failed";
 inline constexpr std::string_view kInPlace = "alloc updating in-place";
 inline constexpr std::string_view kReconnected = "alloc not needed due to disconnected client reconnect";
+inline constexpr std::string_view kRejected = "alloc is being replaced because its deployment failed";
 inline constexpr std::string_view kNodeTainted = "alloc not needed as node is tainted";
 inline constexpr std::string_view kGangRestarted = "alloc is being restarted with its gang";
 inline constexpr std::string_view kGangRequeued = "alloc was requeued because its gang is incomplete";
@@ -41,7 +42,7 @@ struct PlaceWish {
     bool reschedule = false;       // adds to the tracker
     bool in_stead = false;         // an update whose turn comes now only if another of the group finds no room
     bool canary = false;
-    bool as_before = false;  // runs what `previous` ran, and `group` is of that job
+    JobPtr earlier = nullptr;  // the version to run, which `group` belongs to; null for the current one
 };
 
 struct LaterWish {   // an allocation is to be looked at again: after its delay, or when its node is given up

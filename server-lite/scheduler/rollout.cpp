@@ -8,11 +8,6 @@
 namespace drover::server {
 namespace {
 
-// Only service and system jobs may have an update block.
-bool rolls(const model::TaskGroup& group) {
-    return group.has_update() && group.update().max_parallel() > 0;
-}
-
 // Whether `job` is the stable version that auto_revert restored when `latest` failed.
 bool is_auto_revert(const State& state, const model::Job& job, const model::Deployment& latest) {
     const auto& groups = latest.task_groups();
@@ -29,6 +24,16 @@ bool is_auto_revert(const State& state, const model::Job& job, const model::Depl
 
 bool is_of_version(const model::Deployment& deployment, const model::Job& job) {
     return deployment.job_create_index() == job.create_index() && deployment.job_version() == job.version();
+}
+
+bool is_held(const model::Deployment& deployment) {
+    const auto& status = deployment.status();
+    return status == model::kDeploymentFailed || status == model::kDeploymentPaused ||
+           status == model::kDeploymentPending || status == model::kDeploymentInitializing;
+}
+
+bool rolls(const model::TaskGroup& group) {
+    return group.has_update() && group.update().max_parallel() > 0;
 }
 
 Rollout::Rollout(const State& state, const model::Evaluation& eval, JobPtr job, const DeploymentPtr& latest,
@@ -65,10 +70,7 @@ bool Rollout::succeeded() const {
 }
 
 bool Rollout::held() const {
-    if (!deployment_) return false;
-    const auto& status = deployment_->status();
-    return failed() || status == model::kDeploymentPaused || status == model::kDeploymentPending ||
-           status == model::kDeploymentInitializing;
+    return deployment_ && is_held(*deployment_);
 }
 
 bool Rollout::awaits_turn() const {

@@ -22,6 +22,10 @@ struct DeploymentPlan {
 
 // Whether it rolls out this version of this job, not one of an earlier job with the same name.
 bool is_of_version(const model::Deployment& deployment, const model::Job& job);
+// Returns true if the deployment has failed, is paused, or waits for another region.
+bool is_held(const model::Deployment& deployment);
+// Returns true if deployments control the group's updates. Only service and system jobs have such groups.
+bool rolls(const model::TaskGroup& group);
 
 class Rollout {
  public:
@@ -33,6 +37,7 @@ class Rollout {
     // successful.
     const model::DeploymentState* part_of(const std::string& group) const;
     bool succeeded() const;
+    bool failed() const;
     bool held() const;         // paused, failed, or awaits its turn
     bool awaits_turn() const;  // among several regions
     // Whether it is for the deployment to say what becomes of an allocation that failed. One that was healthy
@@ -67,7 +72,6 @@ class Rollout {
     };
     Health health(const AllocSet& kept) const;
     bool active() const;
-    bool failed() const;
     void end(const model::Deployment& deployment, std::string_view status, std::string_view description);
 
     const model::Evaluation& eval_;

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/forecast.h"
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
@@ -156,6 +157,8 @@ namespace {
 // That an evaluation which changes nothing, or stops the job, belongs to.
 DeploymentPtr last_deployment(const Work& work) {
     auto latest = work.state.latest_deployment(work.eval.namespace_(), work.eval.job_id());
+    // Scaling succeeds even if its version inherits a failed deployment.
+    if (latest && is_held(*latest) && work.eval.triggered_by() == model::kTriggerScaling) return nullptr;
     const bool stopped = !work.job || work.job->stop();
     return latest && (stopped || is_of_version(*latest, *work.job)) ? latest : nullptr;
 }
@@ -218,6 +221,7 @@ void keep_only_deployment(Work& work) {
     auto& plan = work.out.plan;
     plan.clear_placements();
     plan.clear_as_before();
+    plan.clear_earlier_versions();
     plan.clear_updates();
     plan.clear_stops();
     plan.clear_reconnected();
@@ -285,7 +289,7 @@ void finish(Work& work) {
         // Still no room: it goes on waiting, knowing what it knows now.
         auto again = blocked_eval(eval, work.placer.get(), work.state.index, eval.id());
         *eval.mutable_class_eligibility() = again.class_eligibility();
-        eval.set_escaped_computed_class(again.escaped_computed_class());
+        eval.set_escaped_computed_class(again.escaped_computed_class() || work.earlier_version_blocked);
     } else {
         eval.set_status(std::string(model::kEvalStatusComplete));
         eval.clear_status_description();
@@ -295,6 +299,7 @@ void finish(Work& work) {
                             held == 1 ? "1 allocation keeps" : fmt::format("{} allocations keep", held)));
         if (waits) {
             work.out.blocked = blocked_eval(eval, work.placer.get(), work.state.index, work.seeded.uuid());
+            if (work.earlier_version_blocked) work.out.blocked->set_escaped_computed_class(true);
             *work.out.blocked->mutable_failed_tg_allocs() = eval.failed_tg_allocs();
             *work.out.blocked->mutable_queued_allocations() = eval.queued_allocations();
             eval.set_blocked_eval(work.out.blocked->id());
@@ -357,7 +362,8 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
     if (work.job && !eval.annotate_plan())
         if (auto reason = dependency_hold(work.state, *work.job); !reason.empty())
             return hold_for_dependencies(work, std::move(reason));
-    if (work.job && still_lacks_quota(*input.state, eval, *work.job)) {
+    if (work.job && still_lacks_quota(*input.state, eval, *work.job) &&
+        !Fallback(work.state, work.job).withholds(*work.job)) {
         work.out.eval = eval;
         work.out.eval.set_snapshot_index(input.state->index);
         *plan.add_final_evals() = work.out.eval;

@@ -85,6 +85,7 @@ struct Work {
     std::vector<std::string> notes = {};       // for PlanAnnotations
     std::set<std::string> awaited_evals = {};  // delayed evaluations that a gang still needs
     const PrefetchGate* prefetch = nullptr;    // always set by schedule()
+    bool earlier_version_blocked = false;      // its constraints are unknown to `placer`
 };
 // `steer` may change each request before the placer gets it.
 using Steer = std::function<void(Placer&, PlaceRequest&)>;

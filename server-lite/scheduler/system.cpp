@@ -3,9 +3,11 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/scheduler.h"
+#include "server-lite/scheduler/version_placers.h"
 
 namespace drover::server::detail {
 namespace {
@@ -23,7 +25,8 @@ PlaceWish replacement(const model::TaskGroup& group, const AllocPtr& record) {
 }
 
 // What becomes of one live allocation; its node needs no other.
-void settle(Work& work, const model::TaskGroup& group, const AllocPtr& record, Sorted& sorted) {
+void settle(Work& work, const Fallback& fallback, const model::TaskGroup& group, const AllocPtr& record,
+            Sorted& sorted) {
     auto& desired = work.desired[group.name()];
     const auto& alloc = *record->alloc;
     const auto node = work.state.node(alloc.node_id());
@@ -46,6 +49,8 @@ void settle(Work& work, const model::TaskGroup& group, const AllocPtr& record, S
         return;
     }
     const bool changed = record->job->job_modify_index() != work.job->job_modify_index();
+    // A withheld version neither stops nor changes allocations. The rollout has no room for this replacement.
+    if (changed && fallback.applies(group)) return sorted.replace.push_back(replacement(group, record));
     if (!in_pool(*work.job, *node) || !in_datacenters(*work.job, *node)) return stop(why::kNotNeeded);
     if (!changed) {
         desired.set_ignore(desired.ignore() + 1);
@@ -83,12 +88,12 @@ void defer_ineligible(Work& work, const model::TaskGroup& group, Sorted& sorted)
 
 enum class Placing { Done, NoRoom, Unfit };  // Unfit: the node can never take it
 
-Placing place_on(Work& work, const PlaceWish& wish, const std::string& node_id) {
+Placing place_on(Work& work, VersionPlacers& placers, const PlaceWish& wish, const std::string& node_id) {
     if (work.prefetch->holds(wish)) return Placing::Done;  // it keeps its turn in the rollout
     if (wish.stop) work.placer->stopped(*wish.stop->alloc);
     PlaceRequest request{wish.group, {}, "", node_id, wish.name};
     model::AllocationMetric metric;
-    auto option = work.placer->select(request, metric);
+    auto option = placers.select(wish, std::move(request), metric);
     if (!option) {
         if (wish.stop) work.placer->restored(*wish.stop->alloc);
         if (metric.nodes_filtered() > 0 && metric.nodes_exhausted() == 0) return Placing::Unfit;
@@ -96,6 +101,7 @@ Placing place_on(Work& work, const PlaceWish& wish, const std::string& node_id) 
         return Placing::NoRoom;
     }
     auto alloc = new_alloc(work, *wish.group, wish.name, std::move(*option), std::move(metric));
+    placers.record(wish, alloc.id());
     if (wish.canary) alloc.mutable_deployment_status()->set_canary(true);
     if (wish.previous) alloc.set_previous_allocation(wish.previous->alloc->id());
     if (wish.stop) plan_stop(work, *wish.stop->alloc, wish.stop->description);
@@ -105,14 +111,15 @@ Placing place_on(Work& work, const PlaceWish& wish, const std::string& node_id) 
 }
 
 // As many as the rollout allows; those without room do not hold the others up.
-void replace(Work& work, const model::TaskGroup& group, const std::vector<PlaceWish>& wishes, int64_t room) {
+void replace(Work& work, VersionPlacers& placers, const model::TaskGroup& group,
+             const std::vector<PlaceWish>& wishes, int64_t room) {
     auto& desired = work.desired[group.name()];
     for (const auto& wish : wishes) {
         if (room <= 0) {
             desired.set_ignore(desired.ignore() + 1);
             continue;
         }
-        const auto result = place_on(work, wish, wish.previous->alloc->node_id());
+        const auto result = place_on(work, placers, wish, wish.previous->alloc->node_id());
         if (result == Placing::Unfit) {  // another has the node's share of what is to be distinct
             add_stop(work, *wish.previous, why::kNotNeeded);
             desired.set_stop(desired.stop() + 1);
@@ -126,11 +133,12 @@ void replace(Work& work, const model::TaskGroup& group, const std::vector<PlaceW
 
 // A node has room for one, so a canary takes the place of the old allocation; `canary` is a percentage of the
 // nodes to be updated. Answers how many canaries there are to be; 0: none, or they were promoted.
-int64_t replace_in_steps(Work& work, const Rollout& rollout, const model::TaskGroup& group, Sorted& sorted) {
+int64_t replace_in_steps(Work& work, VersionPlacers& placers, const Rollout& rollout,
+                         const model::TaskGroup& group, Sorted& sorted) {
     int64_t wanted = rollout.canaries(group, !sorted.replace.empty());
     if (wanted == 0) {
         // After the deployment, nothing would trigger a next step for nodes that it has skipped.
-        replace(work, group, sorted.replace,
+        replace(work, placers, group, sorted.replace,
                 rollout.succeeded() ? INT64_MAX : rollout.room(group, sorted.keep));
         return 0;
     }
@@ -140,13 +148,50 @@ int64_t replace_in_steps(Work& work, const Rollout& rollout, const model::TaskGr
         return one.second->alloc->deployment_status().canary() && rollout.tries(*one.second->alloc);
     });
     for (auto& wish : sorted.replace) wish.canary = true;
-    replace(work, group, sorted.replace, rollout.held() ? 0 : wanted - there);
+    replace(work, placers, group, sorted.replace, rollout.held() ? 0 : wanted - there);
     return wanted;
 }
 
+// A canary has displaced its node's old allocation, so rejecting it must bring the good version back. The
+// same holds for nodes that got the new version by joining before the promotion.
+void replace_rejected(Work& work, VersionPlacers& placers, const Rollout& rollout, const Fallback& fallback,
+                      const model::TaskGroup& group, Sorted& sorted) {
+    const auto good = fallback.good_version(group.name());
+    if (!good) return;
+    std::vector<PlaceWish> wishes;
+    const auto reject = [&](const AllocPtr& record) {
+        const bool unpromoted =
+            record->alloc->deployment_status().canary() ||
+            (rollout.canaries(group, true) > 0 && record->job->version() == work.job->version());
+        if (!unpromoted || record->job->version() <= good->version() ||
+            !node_ready(*work.state.node(record->brief.node_id)))
+            return false;
+        wishes.push_back(fallback.downgrade(replacement(group, record)));
+        wishes.back().stop->description = why::kRejected;
+        return true;
+    };
+    auto& desired = work.desired[group.name()];
+    desired.set_ignore(desired.ignore() -
+                       std::erase_if(sorted.keep, [&](const auto& one) { return reject(one.second); }));
+    std::erase_if(sorted.replace, [&](const PlaceWish& wish) { return reject(wish.previous); });
+    replace(work, placers, group, wishes, INT64_MAX);
+}
+
+// Returns the nodes that should run the group, if it fits.
+std::vector<NodePtr> target_nodes(Work& work, VersionPlacers& placers, const Rollout& rollout,
+                                  const Fallback& fallback, const model::TaskGroup& group) {
+    if (!fallback.applies(group)) return work.placer->nodes();
+    if (rollout.failed()) return placers.nodes(fallback.good_version(group.name()));
+    // A pause does not bring the job back to nodes that the update has removed it from.
+    auto nodes = work.placer->nodes();
+    GroupFeasibility feasibility(*work.job, group, &work.state);
+    std::erase_if(nodes, [&](const NodePtr& node) { return !feasibility.reason(*node).empty(); });
+    return nodes;
+}
+
 // True when nothing is left to do for the group. Adds what is to be updated where it is.
-bool do_group(Work& work, Rollout& rollout, const model::TaskGroup& group, const AllocSet& allocs,
-              std::vector<AllocPtr>& in_place) {
+bool do_group(Work& work, VersionPlacers& placers, Rollout& rollout, const Fallback& fallback,
+              const model::TaskGroup& group, const AllocSet& allocs, std::vector<AllocPtr>& in_place) {
     auto& desired = work.desired[group.name()];
     const bool sysbatch = work.job->type() == model::kJobTypeSysBatch;
     std::map<std::string, AllocPtr> ended;  // per node, the newest terminal one
@@ -155,7 +200,7 @@ bool do_group(Work& work, Rollout& rollout, const model::TaskGroup& group, const
     for (const auto& [id, record] : allocs) {
         const auto& alloc = *record->alloc;
         if (!model::terminal(alloc)) {
-            settle(work, group, record, sorted);
+            settle(work, fallback, group, record, sorted);
             if (!alloc.desired_transition().migrate()) {
                 served.insert(alloc.node_id());
                 continue;
@@ -168,10 +213,12 @@ bool do_group(Work& work, Rollout& rollout, const model::TaskGroup& group, const
     check_in_place(work, group, sorted);
     defer_ineligible(work, group, sorted);
     add_follow_ups(work, std::move(sorted.later));
-    const int64_t canaries = replace_in_steps(work, rollout, group, sorted);
+    if (rollout.failed() && fallback.applies(group))
+        replace_rejected(work, placers, rollout, fallback, group, sorted);
+    const int64_t canaries = replace_in_steps(work, placers, rollout, group, sorted);
     int64_t placed = 0;
     bool unfit = false;
-    for (const auto& node : work.placer->nodes()) {
+    for (const auto& node : target_nodes(work, placers, rollout, fallback, group)) {
         if (served.contains(node->id()) || rollout.awaits_turn()) continue;
         const auto previous = ended[node->id()];
         // A finished sysbatch task is not run again for the same version of the job.
@@ -183,7 +230,7 @@ bool do_group(Work& work, Rollout& rollout, const model::TaskGroup& group, const
         }
         PlaceWish wish{fmt::format("{}.{}[0]", work.job->id(), group.name()), &group, previous, std::nullopt,
                        false};
-        const auto result = place_on(work, wish, node->id());
+        const auto result = place_on(work, placers, fallback.resolve(std::move(wish)), node->id());
         placed += result == Placing::Done;
         if (result == Placing::Unfit)
             unfit = true;
@@ -201,7 +248,7 @@ bool do_group(Work& work, Rollout& rollout, const model::TaskGroup& group, const
     rollout.want(group, changed, desired.destructive_update() + desired.in_place_update(), allocs, canaries);
     in_place.insert(in_place.end(), sorted.in_place.begin(), sorted.in_place.end());
     // Nodes without room hold nothing up, as long as there is one with room.
-    const bool none_fits = work.failed.contains(group.name()) && sorted.keep.empty();
+    const bool none_fits = (work.failed.contains(group.name()) || rollout.held()) && sorted.keep.empty();
     return changed == 0 && !none_fits && rollout.done(group, sorted.keep);
 }
 
@@ -226,14 +273,17 @@ void schedule_system(Work& work) {
     }
     Rollout rollout(work.state, eval, work.job,
                     work.state.latest_deployment(eval.namespace_(), eval.job_id()), work.seeded);
+    const Fallback fallback(work.state, work.job);
+    VersionPlacers placers(work);
     std::vector<AllocPtr> in_place;
     bool complete = true;
     if (work.job)
         for (const auto& group : work.job->task_groups())
             if (wanted(group.name()))
-                complete &= do_group(work, rollout, group, groups[group.name()], in_place);
+                complete &= do_group(work, placers, rollout, fallback, group, groups[group.name()], in_place);
     add_deployment(work, rollout.finish(complete));
-    for (auto& placed : *work.out.plan.mutable_placements()) placed.set_deployment_id(work.deployment_id);
+    for (auto& placed : *work.out.plan.mutable_placements())
+        if (!placers.runs_earlier_version(placed.id())) placed.set_deployment_id(work.deployment_id);
     for (const auto& record : in_place) add_in_place(work, *record);
 }
 

@@ -8,6 +8,7 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
+#include "server-lite/scheduler/fallback.h"
 
 namespace drover::server {
 namespace {
@@ -100,6 +101,10 @@ void scale(Replica& replica, TokenResolver& resolver, const std::shared_ptr<cons
         event.set_count(request->count());
         if (upsert->has_eval()) event.set_eval_id(upsert->eval().id());
         *scaling.mutable_job() = std::move(*upsert);
+        if (auto failed = inherited_failure(*state, job, group->name())) {
+            failed->set_id(replica.runtime.uuid());
+            *scaling.mutable_failed_deployment() = std::move(*failed);
+        }
     }
     propose_and_reply(replica, std::move(command), std::move(done),
                       [request, warnings](const State& after, uint64_t index) {
