@@ -98,6 +98,7 @@ drover_protos(TARGET drover_proto
     proto/model/autopilot.proto
     proto/model/device_use.proto
     proto/model/host_volume.proto
+    proto/model/inventory.proto
     proto/model/login.proto
     proto/model/namespace_file.proto
     proto/model/quota.proto

@@ -12,6 +12,10 @@
 #include "server-lite/state/placements.h"
 #include "server-lite/state/rows.h"
 
+namespace drover::cmd {
+class RestoreInfo;
+}
+
 namespace drover::server {
 
 using JobId = std::pair<std::string, std::string>;  // namespace, id
@@ -91,6 +95,8 @@ struct State {
     std::string cluster_id;                       // a UUID
 
     std::shared_ptr<const cmd::FeatureLevel> features;  // null at the base level; see feature_level.h
+
+    std::shared_ptr<const cmd::RestoreInfo> last_restore;  // may be null; see restore.h
 
     // When the state was imported from Nomad, in Unix ns; 0 once it is released. See rpc/hold.h.
     int64_t on_hold_since = 0;
