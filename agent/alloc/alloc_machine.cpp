@@ -6,6 +6,7 @@
 #include "agent/task/events.h"
 #include "base/backoff.h"
 #include "base/clock.h"
+#include "model/clock_skew.h"
 
 namespace drover::agent {
 namespace {
@@ -22,6 +23,22 @@ AllocActions AllocMachine::step(const AllocInput& input, std::vector<TaskView> t
     actions_.clear();
     std::visit([this](const auto& event) { on(event); }, input);
     return std::move(actions_);
+}
+
+// Nothing needs to be stored: from an older record, the next agent computes the same step.
+void AllocMachine::follow_clock(const std::string& boot_id, int64_t boot_time_ns, int64_t now_ns) {
+    const bool same_boot = record_.boot_time_ns() != 0 && record_.clock_boot_id() == boot_id;
+    const int64_t step_ns = boot_time_ns - record_.boot_time_ns();
+    if (same_boot && !model::is_skewed(step_ns)) return;
+    record_.set_clock_boot_id(boot_id);
+    record_.set_boot_time_ns(boot_time_ns);
+    if (!same_boot) return;
+    const auto moved = [&](int64_t at_ns) { return at_ns == 0 ? 0 : at_ns + step_ns; };
+    record_.set_first_started_at_ns(moved(record_.first_started_at_ns()));
+    record_.set_stop_wanted_at_ns(moved(record_.stop_wanted_at_ns()));
+    retry_at_ns_ = moved(retry_at_ns_);
+    timer_at_ns_ = 0;
+    watched_since_ns_ = now_ns;
 }
 
 Wanted AllocMachine::wanted() const {

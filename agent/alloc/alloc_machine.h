@@ -152,6 +152,9 @@ class AllocMachine {
 
     // `tasks` is the current state of all the allocation's tasks.
     AllocActions step(const AllocInput& input, std::vector<TaskView> tasks, int64_t now_ns);
+    // Moves the deadlines along with a step of the wall clock, which shows as a change of the boot time.
+    // Call it before step().
+    void follow_clock(const std::string& boot_id, int64_t boot_time_ns, int64_t now_ns);
 
     const client::AllocRecord& record() const { return record_; }
     Phase phase() const { return phase_; }

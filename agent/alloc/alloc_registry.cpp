@@ -76,6 +76,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         entry.stopping = model::server_terminal(*alloc);
         entry.terminal = one.alloc->terminal_at_ns() != 0;
         entry.terminal_at_ns = one.alloc->terminal_at_ns();
+        entry.terminal_mono_ns = mono_now() - std::max<int64_t>(0, unix_now() - entry.terminal_at_ns);
         if (entry.terminal && one.alloc->acknowledged()) ended_.emplace(entry.terminal_at_ns, id);
         entry.mounts_for_others = model::runs_csi_node_plugin(alloc->job(), alloc->task_group());
         entry.gang = gang_key(*alloc);
@@ -286,6 +287,7 @@ void AllocRegistry::changed(const std::string& id, std::unique_ptr<model::Alloca
         ended_.erase({entry.terminal_at_ns, id});
         entry.terminal = terminal;
         entry.collect = entry.collect && terminal;  // else an operator restarted it
+        if (entry.terminal_at_ns == 0) entry.terminal_mono_ns = mono_now();
         entry.terminal_at_ns = entry.runner->terminal_at_ns();
     }
     report_(std::move(update));
@@ -390,7 +392,8 @@ void AllocRegistry::collect_above(size_t keep) {
     if (closing_ || on_hold_) return;
     for (auto next = ended_.begin(); next != ended_.end() && entries_.size() - destroying_ > keep;) {
         auto& entry = entries_.at((next++)->second);
-        if (!entry.runner->keeps_disk() || unix_now() - entry.terminal_at_ns > kKeepDiskNsMax) destroy(entry);
+        if (!entry.runner->keeps_disk() || mono_now() - entry.terminal_mono_ns > kKeepDiskNsMax)
+            destroy(entry);
     }
 }
 

@@ -70,6 +70,7 @@ class AllocRegistry {
         bool stopping = false;  // the servers want it to end
         bool terminal = false;
         int64_t terminal_at_ns = 0;
+        int64_t terminal_mono_ns = 0;  // the same moment, unaffected by later clock steps
         bool collect = false;  // asked for before the servers knew of its end
         bool destroying = false;
         bool mounts_for_others = false;  // it runs a storage plugin

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "base/sys/proc.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -94,7 +95,9 @@ std::vector<TaskView> AllocRunner::views() const {
 
 void AllocRunner::input(const AllocInput& event) {
     if (detached_) return;
-    const auto actions = machine_.step(event, views(), unix_now());
+    const int64_t now = unix_now();
+    machine_.follow_clock(deps_.boot_id, now - sys::clock_ns(CLOCK_BOOTTIME), now);
+    const auto actions = machine_.step(event, views(), now);
     over_ = terminal();
     for (const auto& action : actions) std::visit([this](const auto& a) { perform(a); }, action);
     if (earlier_services_ && machine_.phase() >= AllocMachine::Phase::Live &&

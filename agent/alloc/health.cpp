@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/clock.h"
+#include "model/clock_skew.h"
 
 namespace drover::agent {
 namespace {
@@ -19,6 +20,10 @@ bool lasting(const TaskView& task) {
 HealthVerdict assess_health(const HealthRules& rules, const std::vector<TaskView>& tasks,
                             const ChecksView& checks, int64_t watched_since_ns, int64_t now_ns) {
     int64_t latest_start = watched_since_ns;
+    // A start in the future precedes a clock step, at which the watch began again.
+    const auto note_start = [&](int64_t at_ns) {
+        if (!model::is_in_future(at_ns, now_ns)) latest_start = std::max(latest_start, at_ns);
+    };
     std::string missing;
     // A paused task is as it should be. So are those that wait for it, and its checks cannot pass.
     const bool pause = std::ranges::any_of(tasks, &TaskView::paused);
@@ -31,10 +36,10 @@ HealthVerdict assess_health(const HealthRules& rules, const std::vector<TaskView
         if (task.paused || (pause && !task.begun)) continue;
         if (lasting(task) && !task.running) missing = task.name;
         if (!lasting(task) && !task.dead) missing = task.name;
-        if (task.running) latest_start = std::max(latest_start, task.started_at_ns);
+        if (task.running) note_start(task.started_at_ns);
     }
     const int64_t deadline = watched_since_ns + rules.deadline_ns;
-    if (checks_wanted > 0) latest_start = std::max(latest_start, checks.since_ns);
+    if (checks_wanted > 0) note_start(checks.since_ns);
     const int64_t healthy_at = latest_start + rules.min_healthy_ns;
     const bool well = missing.empty() && checks.healthy >= checks_wanted;
     if (well && now_ns >= healthy_at) return {true, 0, ""};

@@ -127,6 +127,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         request.set_secret_id(secret_id);
         request.set_status(std::string(model::kNodeStatusReady));
         if (callbacks.report) callbacks.report(*request.mutable_report());
+        request.mutable_report()->set_time(unix_now());
         call<cluster::NodeHeartbeatResponse>(
             "Node.UpdateStatus", std::move(request), [](Impl& self, auto result) {
                 if (!result && result.error().code() == Code::NotFound) {

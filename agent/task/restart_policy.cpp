@@ -23,7 +23,7 @@ RestartDecision decide_restart(const RestartRules& rules, RestartWindow& window,
         return {RestartVerdict::Fail, 0, "Policy allows no restarts"};
     }
     ++window.count;
-    if (window.start_ns == 0 || now_ns > window.start_ns + rules.interval_ns) {
+    if (window.start_ns == 0 || now_ns < window.start_ns || now_ns > window.start_ns + rules.interval_ns) {
         window.start_ns = now_ns;
         window.count = 1;
     }

@@ -281,7 +281,9 @@ void TaskMachine::on(const task_event::ServerContact&) {
 }
 
 void TaskMachine::wait_out_delay() {
-    actions_.emplace_back(task_action::ArmTimer{std::max<int64_t>(0, record_.resume_at_ns() - tick_.now_ns)});
+    // The delay began within the restart window, so an earlier time means that the clock has gone back.
+    const int64_t from_ns = std::max(tick_.now_ns, record_.window_start_ns());
+    actions_.emplace_back(task_action::ArmTimer{std::max<int64_t>(0, record_.resume_at_ns() - from_ns)});
 }
 
 // ---- ending

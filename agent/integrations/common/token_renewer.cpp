@@ -129,11 +129,13 @@ void TokenRenewer::failed(const Error& why) {
 void TokenRenewer::wait_until(int64_t unix_ns, void (TokenRenewer::*then)()) {
     const int64_t left = unix_ns - unix_now();
     timer_.expires_after(std::chrono::nanoseconds(std::clamp<int64_t>(left, 0, kTimerMaxNs)));
-    timer_.async_wait([weak = weak_from_this(), serial = ++serial_, unix_ns,
+    timer_.async_wait([weak = weak_from_this(), serial = ++serial_, unix_ns, left,
                        then](const boost::system::error_code& aborted) {
         const auto self = weak.lock();
         if (!self || aborted || self->serial_ != serial) return;
-        if (unix_ns > unix_now() + kMillisecond) return self->wait_until(unix_ns, then);
+        // A clock that has gone back must not delay the renewal, since the issuer's has not.
+        if (left > kTimerMaxNs)
+            return self->wait_until(unix_now() + std::min(unix_ns - unix_now(), left - kTimerMaxNs), then);
         (self.get()->*then)();
     });
 }
