@@ -7,6 +7,7 @@
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/fsm/key_order.h"
+#include "server-lite/fsm/ledger.h"
 #include "server-lite/state/dependencies.h"
 
 namespace drover::server {
@@ -216,6 +217,7 @@ std::string_view event_type(const cmd::Command& command) {
                                                        : "CSIVolumeClaim";
         case Command::kEnrollmentChange:
         case Command::kPrefetchUpdate:
+        case Command::kUsageRewind:
         case Command::kHoldRelease:
         case Command::kNodeReturn:
         case Command::kVariableReseal:
@@ -283,6 +285,9 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return node_eligibility(w, command.node_eligibility());
         case Command::kNodeRemove:
             return node_remove(w, command.node_remove());
+        case Command::kUsageRewind:
+            rewind_usage(w);
+            return {};
         case Command::kHoldRelease:
             return hold_release(w, command.hold_release());
         case Command::kNodeReturn:

@@ -10,7 +10,7 @@
 namespace drover::server {
 namespace {
 
-constexpr uint32_t kAccountingLevel = 2;
+constexpr uint32_t kAccountingLevel = 2, kUsageRewindLevel = 3;
 constexpr double kAssumedCoreMhz = 1000;      // for a node that reports no core count
 constexpr double kChargedUnitsMax = 100'000;  // per allocation, so that sums cannot overflow
 
@@ -53,7 +53,10 @@ std::shared_ptr<cmd::UsageAccount> settled_copy(const State& state, const std::s
     if (const auto stored = state.usage_accounts.get(job_key(ns, job))) *account = *stored;
     account->set_namespace_(ns);
     account->set_job_id(job);
-    settle_account(*account, now);
+    if (state::feature_level(state) >= kUsageRewindLevel)
+        settle_reversibly(*account, now);
+    else
+        settle_account(*account, now);
     return account;
 }
 
@@ -136,6 +139,24 @@ void start_accounting(StateWriter& writer) {
         writer.put<Allocs>(charged);
     });
     ledger.commit(writer);
+}
+
+bool has_future_usage(const State& state, int64_t now_ns) {
+    const auto totals = state.usage_accounts.in(UsageAccounts::ByActivity, UsageAccounts::kTotals);
+    return state::feature_level(state) >= kUsageRewindLevel &&
+           std::ranges::any_of(totals,
+                               [&](const auto& total) { return is_far_ahead(*total, now_ns / kSecond); });
+}
+
+void rewind_usage(StateWriter& writer) {
+    const int64_t now = writer.time() / kSecond;
+    const auto accounts = writer.state().usage_accounts;
+    accounts.each([&](std::string_view, const RowPtr<UsageAccounts>& stored) {
+        if (stored->settled_at() <= now) return;
+        const auto account = std::make_shared<cmd::UsageAccount>(*stored);
+        rewind_account(*account, now);
+        writer.put<UsageAccounts>(account);
+    });
 }
 
 void prune_accounts(StateWriter& writer) {

@@ -32,6 +32,12 @@ class Ledger {
 // Starts charging the allocations that were placed before the cluster had accounting.
 void start_accounting(StateWriter& writer);
 
+// Returns true if an account is far ahead of `now_ns`, and the feature level allows rewind_usage().
+bool has_future_usage(const State& state, int64_t now_ns);
+// Moves the accounts that a wrong clock has left in the future back to the entry's time. Other entries never
+// do so, because their time may be the wrong one.
+void rewind_usage(StateWriter& writer);
+
 // Removes the job accounts of deleted namespaces. Their totals stay.
 void prune_accounts(StateWriter& writer);
 

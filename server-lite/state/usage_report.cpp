@@ -58,6 +58,7 @@ Result<ReportRange> report_range(const cluster::UsageReportRequest& request, int
 using PeriodUsage = std::map<int64_t, std::pair<int64_t, int64_t>>;
 
 PeriodUsage usage_in_range(cmd::UsageAccount account, const ReportRange& range) {
+    rewind_account(account, range.now);
     settle_account(account, range.now);
     const auto& series = (account.*range.period->series)();
     PeriodUsage out;
@@ -115,7 +116,9 @@ Status report_usage(const State& state, const cluster::UsageReportRequest& reque
     out.set_end(range.start_ns(range.last + 1));
     for (const auto& total : state.usage_accounts.in(UsageAccounts::ByActivity, UsageAccounts::kTotals)) {
         if (!includes(total->namespace_())) continue;
-        range.now = std::max(now_ns / kSecond, total->settled_at());  // this server's clock may be behind
+        range.now = now_ns / kSecond;
+        // This server's clock may be a little behind.
+        if (!is_far_ahead(*total, range.now)) range.now = std::max(range.now, total->settled_at());
         if (request.by_job() && request.job_id().empty())
             add_job_report_rows(state, *total, range, out);
         else if (const auto account =

@@ -31,4 +31,15 @@ inline constexpr std::array kUsagePeriods = {&kUsageHours, &kUsageDays, &kUsageM
 // clock has gone back, so no time is charged twice.
 void settle_account(cmd::UsageAccount& account, int64_t now);
 
+// Like settle_account(), but if the last settlement is long ago, records what rewind_account() needs.
+void settle_reversibly(cmd::UsageAccount& account, int64_t now);
+
+// Returns true if the account was settled by a clock that was far ahead of `now`. After a smaller error, the
+// account just waits for the time to catch up.
+bool is_far_ahead(const cmd::UsageAccount& account, int64_t now);
+
+// Moves an account back to `now`, if it is ahead. Refunds the time that never passed, and restores the
+// periods that it expired. Usage from while the clock was wrong goes into the current period.
+void rewind_account(cmd::UsageAccount& account, int64_t now);
+
 }  // namespace drover::server
