@@ -29,7 +29,7 @@ constexpr unsigned kSchedulerThreadsMax = 2 * model::kWorkersMax + RemoteWorkers
 
 }  // namespace
 
-Core::Core(ServerOptions o, LeaderLink::Connect connect_workers)
+Core::Core(ServerOptions o)
     : options(with_defaults(std::move(o))),
       timers_(runtime.timers()),
       pool_(runtime.pool(std::max(2u, runtime.cores()))),
@@ -39,7 +39,7 @@ Core::Core(ServerOptions o, LeaderLink::Connect connect_workers)
               [this, upgrades = duty_of(leader_ref(), &Leader::upgrades)](const cmd::Command& command) {
                   return check_feature_level(*store.snapshot(), upgrades, command);
               }),
-      workers(replica, metrics, *scheduler_threads_, std::move(connect_workers)),
+      workers(replica, metrics, *scheduler_threads_),
       resolver_(runtime, options.config->acl().enabled()),
       providers_(std::make_unique<IdentityProviders>(runtime)),
       traces_(options.config->telemetry().otlp_endpoint().empty()

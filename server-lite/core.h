@@ -26,8 +26,7 @@ class TraceSender;
 
 class Core final : private raft::Leadership {
  public:
-    // A simulation passes `connect_workers` to replace gRPC between followers' workers and the leader.
-    explicit Core(ServerOptions options, LeaderLink::Connect connect_workers = nullptr);
+    explicit Core(ServerOptions options);
     ~Core() override;
 
     enum class KeySharing { Off, On };  // whether root keys are exchanged with other servers

@@ -17,8 +17,9 @@ namespace drover::model {
 class MapValue;
 }
 namespace drover::ports {
+class ClusterPort;
 class ClusterTls;
-}
+}  // namespace drover::ports
 
 namespace drover::server {
 
@@ -44,6 +45,8 @@ struct ServerOptions {
 
     // The rest is for tests and simulations.
     Runtime* runtime = nullptr;  // must outlive the server; null: system_runtime()
+    // Replaces gRPC in Replica::connect().
+    std::function<std::shared_ptr<ports::ClusterPort>(const std::string& address)> connect;
     int64_t eval_nack_timeout_ns = 60 * kSecond;
     uint32_t eval_delivery_limit = 3;
     int plan_placements_max = 10'000;    // about 15 MB per plan, well under the 64 MiB limit of a log entry

@@ -7,6 +7,7 @@
 #include "server-lite/leader/leader.h"
 #include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/rpc/rpc_router.h"
+#include "server-lite/runtime/skewed_runtime.h"
 
 namespace drover::server::sim {
 namespace {
@@ -60,13 +61,14 @@ class Servers::Transport final : public raft::Network {
 };
 
 struct Servers::Instance {
-    explicit Instance(Servers& all) : transport(all) {}
+    explicit Instance(Servers& all) : runtime(all.world_), transport(all) {}
     bool leads() const { return core && core->leader(); }
     bool reachable() const { return core && !killed && !transport.partitioned; }
 
+    SkewedRuntime runtime;
     Transport transport;
     Disk disk = Disk::Healthy;
-    bool killed = false;
+    bool killed = false, refusing = false;
     std::unique_ptr<raft::StateMachine> machine;
     std::unique_ptr<Core> core;  // null while the server is down
     RpcRouter* router = nullptr;
@@ -81,10 +83,10 @@ void Servers::Transport::send(const std::string& address, raft::Message message)
             });
 }
 
-// Carries the RPCs of one follower's workers to another server.
-class Servers::WorkerChannel final : public ports::ClusterPort {
+// Carries the RPCs of one server to another.
+class Servers::PeerChannel final : public ports::ClusterPort {
  public:
-    WorkerChannel(Servers& all, size_t from, const std::string& address) : all_(all), from_(from) {
+    PeerChannel(Servers& all, size_t from, const std::string& address) : all_(all), from_(from) {
         while (to_ < all.size() && simulated_address(to_) != address) ++to_;
         DROVER_ASSERT(to_ < all.size());
     }
@@ -99,12 +101,14 @@ class Servers::WorkerChannel final : public ports::ClusterPort {
         world.after(30 * kSecond, [finish] { finish(Error(Code::DeadlineExceeded, "no response")); });
 
         const Instance *from = all_.servers_[from_].get(), *to = all_.servers_[to_].get();
+        if (to->refusing) return finish(Error(Code::Unavailable, "refused"));
         const auto connected = [from, to] { return from->reachable() && to->reachable(); };
         const Done respond = [&world, connected, finish, latency = all_.latency()](auto result) {
             const auto kept = std::make_shared<decltype(result)>(std::move(result));
             if (connected()) world.after(latency, [finish, kept] { finish(std::move(*kept)); });
         };
-        const int64_t delay = all_.on_worker_rpc ? all_.on_worker_rpc(from_, *request) : 0;
+        const bool observed = all_.on_worker_rpc && method.service()->name() == "Scheduling";
+        const int64_t delay = observed ? all_.on_worker_rpc(from_, *request) : 0;
         world.after(all_.latency() + delay, [connected, to, &method, request, respond] {
             if (connected()) to->router->call(method, request, RpcRouter::kHopsMax, respond, nullptr);
         });
@@ -125,7 +129,6 @@ Servers::~Servers() {
 
 Result<std::unique_ptr<Servers>> Servers::start(SimulatedRuntime& world, ServerOptions options, size_t count,
                                                 OnApply on_apply) {
-    options.runtime = &world;
     std::unique_ptr<Servers> all(new Servers(world, std::move(options)));
     all->on_apply_ = std::move(on_apply);
     for (size_t i = 0; i < count; ++i) all->servers_.push_back(std::make_unique<Instance>(*all));
@@ -138,7 +141,7 @@ Result<std::unique_ptr<Servers>> Servers::start(SimulatedRuntime& world, ServerO
         for (const auto& one : all->servers_) one->core->log->bootstrap(peers, [](const auto&) {});
     for (int i = 0; i < 600 && !all->state(); ++i) world.run_for(kSecond);
     if (!all->state()) return Error(Code::Unavailable, "the simulated servers have elected no leader");
-    // The leader learns its peers' feature levels from gossip and health probes, which are not simulated.
+    // The leader learns its peers' feature levels partly from gossip, which is not simulated.
     const auto upgraded = [&] {
         const auto current = all->state();
         return current && current->features != nullptr;
@@ -166,9 +169,11 @@ Status Servers::revive(size_t which) {
         .tick_ns = kSimulatedRaftTick};
     if (size() > 1) log_options.before_write = [this, &one] { return simulate_write(one); };
     one.killed = false;
-    auto core = std::make_unique<Core>(std::move(options), [this, which](const std::string& address) {
-        return std::make_shared<WorkerChannel>(*this, which, address);
-    });
+    options.runtime = &one.runtime;
+    options.connect = [this, which](const std::string& address) {
+        return std::make_shared<PeerChannel>(*this, which, address);
+    };
+    auto core = std::make_unique<Core>(std::move(options));
     core->replica.set_bound_address(simulated_address(which));
     one.machine = std::make_unique<ObservedStateMachine>(core->fsm, which, on_apply_);
     DROVER_TRY(auto log, raft::RaftLog::open(log_options, world_, &one.transport, *one.machine));
@@ -196,6 +201,14 @@ void Servers::set_partitioned(size_t which, bool partitioned) {
 
 void Servers::set_disk(size_t which, Disk disk) {
     servers_[which]->disk = disk;
+}
+
+void Servers::set_clock(size_t which, int64_t ahead_ns) {
+    servers_[which]->runtime.set_offset(ahead_ns);
+}
+
+void Servers::set_refusing(size_t which, bool refusing) {
+    servers_[which]->refusing = refusing;
 }
 
 void Servers::set_workers(size_t which, int count, const std::vector<std::string>& types) {
@@ -256,7 +269,7 @@ void Servers::call(const google::protobuf::MethodDescriptor& method, std::shared
     world_.after(latency(), [this, &method, request = std::move(request), back, cancel = std::move(cancel)] {
         const size_t first = world_.random() % size();
         for (size_t i = 0; i < size(); ++i)
-            if (const auto& one = *servers_[(first + i) % size()]; one.leads())
+            if (const auto& one = *servers_[(first + i) % size()]; one.leads() && !one.refusing)
                 return one.router->call(method, request, RpcRouter::kHopsMax, back,
                                         cancel);  // kHopsMax prevents forwarding
         back(no_leader_error());

@@ -34,6 +34,9 @@ class Servers final : public ports::ClusterPort {
     // loses its blocked writes.
     enum class Disk { Healthy, Hanging, Full };
     void set_disk(size_t which, Disk disk);
+    void set_clock(size_t which, int64_t ahead_ns);
+    // Makes all RPCs to the server fail, as an invalid certificate does. Its Raft streams keep working.
+    void set_refusing(size_t which, bool refusing);
 
     // Replaces a server's scheduler workers, unless it is down.
     void set_workers(size_t which, int count,
@@ -61,7 +64,7 @@ class Servers final : public ports::ClusterPort {
 
  private:
     class Transport;
-    class WorkerChannel;
+    class PeerChannel;
     struct Instance;
     Servers(SimulatedRuntime& world, ServerOptions options);
     int64_t latency();

@@ -82,7 +82,7 @@ Status check_times(const Claims& claims, const Expected& expected, int64_t now) 
     if (expires && *expires + expected.leeway_ns <= now)
         return refused("the token has expired at {}; it is {}", format_rfc3339(*expires),
                        format_rfc3339(now));
-    if (from - expected.leeway_ns > now)
+    if (expected.check_not_before && from - expected.leeway_ns > now)
         return refused("the token is not valid before {}; it is {}: do the clocks differ?",
                        format_rfc3339(from), format_rfc3339(now));
     return {};

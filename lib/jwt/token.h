@@ -32,6 +32,7 @@ struct Expected {
     int64_t leeway_ns = 60 * kSecond;  // tolerated clock skew
     // Lifetime of a token without `exp`, counted from `nbf` or `iat`. 0 means unlimited.
     int64_t default_lifetime_ns = 150 * kSecond;
+    bool check_not_before = true;  // whether `nbf` and `iat` must have passed
 };
 
 // Returns the claims if one of the keys signed the token and it is valid at `now`, otherwise Unauthenticated.

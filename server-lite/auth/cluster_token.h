@@ -19,6 +19,8 @@ inline Result<jwt::Claims> verify_cluster_token(const State& state, const std::s
     expected.audiences = {kClusterAudience};
     expected.leeway_ns = leeway_ns;
     expected.default_lifetime_ns = 0;
+    // The cluster postdates no token, so a future start only means that the signer's clock was ahead.
+    expected.check_not_before = false;
     return jwt::verify(keys, token, expected, now);
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/broker/client_updates.h"
 
+#include "model/clock_skew.h"
 #include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/replica/new_evals.h"
@@ -32,6 +33,7 @@ std::string_view trigger_of(const State& state, const AllocRecord& record, const
     if (!fails || !record.alloc->followup_eval_id().empty()) return {};
     auto failed = *record.alloc;
     failed.set_client_status(update.client_status());
+    failed.set_modify_time(now);
     *failed.mutable_task_states() = update.task_states();
     return group && reschedule_time(failed, *group, now) ? model::kTriggerRetryFailedAlloc : "";
 }
@@ -73,8 +75,13 @@ void ClientUpdates::write() {
         const auto& [update, node_id] = one;
         const auto record = state->alloc(update->id());
         if (!record || record->brief.node_id != node_id) return;
-        *entry.add_allocs() = *update;
+        auto& stored = *entry.add_allocs() = *update;
         const auto& known = record->brief;
+        // The deployment's next deadline counts from this time, so it must not depend on the node's clock.
+        const auto& health = update->deployment_status();
+        if (health.healthy() && !known.healthy.value_or(false) && health.timestamp() > 0 &&
+            model::is_skewed(health.timestamp() - now))
+            stored.mutable_deployment_status()->set_timestamp(now);
         const auto trigger = trigger_of(*state, *record, *update, now);
         if (!trigger.empty() && evaluated.emplace(known.ns, known.job_id).second)
             *entry.add_evals() = new_eval(replica_.runtime, *state->job(known.ns, known.job_id), trigger);

@@ -2,6 +2,7 @@
 #include "server-lite/broker/eval_broker.h"
 
 #include "base/clock.h"
+#include "model/clock_skew.h"
 
 namespace drover::server {
 namespace {
@@ -70,8 +71,9 @@ void EvalBroker::enqueue(EvalPtr eval, Now now) {
         if (unacked_.contains(eval->id())) requeue_[eval->id()] = std::move(eval);
         return;
     }
-    if (eval->wait_until() > now.unix)
-        delayed_.emplace(now.mono + (eval->wait_until() - now.unix), std::move(eval));
+    const int64_t from = model::is_in_future(eval->create_time(), now.unix) ? eval->create_time() : now.unix;
+    if (eval->wait_until() > from)
+        delayed_.emplace(now.mono + (eval->wait_until() - from), std::move(eval));
     else if (eval->wait() > 0)
         delayed_.emplace(now.mono + eval->wait(), std::move(eval));
     else

@@ -77,11 +77,13 @@ void CaManager::reconcile_after(int64_t delay_ns) {
 }
 
 void CaManager::reconcile() {
-    reconcile_after(kCaCheckIntervalNs);  // before reading the state, since this can cancel a pending run
+    const bool settled = term_.clock_is_settled();
+    // Do this before reading the state, since it can cancel a pending run.
+    reconcile_after(settled ? kCaCheckIntervalNs : kCaRetryNs);
     const auto state = replica_.store.snapshot();
     const int64_t now = replica_.runtime.unix_now();
     state->join_tokens.each([&](std::string_view, const RowPtr<JoinTokens>& token) {
-        if (now - token->expiration_time() < kExpiredJoinTokenKeptNs) return;
+        if (!settled || now - token->expiration_time() < kExpiredJoinTokenKeptNs) return;
         cmd::Command command;
         command.mutable_enrollment_change()->set_remove_token(token->id());
         term_.propose_quietly(std::move(command), "delete an expired join token");
@@ -98,7 +100,8 @@ void CaManager::reconcile() {
         reconcile_after(kCaRetryNs);
     };
     // No certificate may outlive its CA.
-    if (ca->authorities(0).expiration_time() - now < tls::kCertificateTtlMaxNs + kCaCheckIntervalNs)
+    if (settled &&
+        ca->authorities(0).expiration_time() - now < tls::kCertificateTtlMaxNs + kCaCheckIntervalNs)
         return rotate(ca, {}, retry);
     if (ca->root_key_id() == root_key->key_id()) return;
     const auto reencrypt = [this, ca](const std::string& root_key_id) -> Result<cmd::StoredCA> {

@@ -2,6 +2,7 @@
 #include "server-lite/leader/deployment_watcher.h"
 
 #include "base/clock.h"
+#include "model/clock_skew.h"
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
@@ -67,10 +68,17 @@ JobPtr stable_version(const State& state, const model::Deployment& deployment) {
 
 // Until when the group must have made progress. What its last step became while the server was away or slept,
 // the clients are only about to tell, and the next step has the time that each has.
-int64_t deadline(const agentconfig::Server& config, int64_t awake, const model::DeploymentState& group) {
-    const int64_t due = group.require_progress_by();
-    if (due - group.progress_deadline() >= awake) return due;
-    return awake + std::max(config.failover_heartbeat_ttl(), group.progress_deadline());
+int64_t deadline(const Term& term, int64_t awake, const model::Deployment& deployment,
+                 const model::DeploymentState& group) {
+    const int64_t due = group.require_progress_by(), length = group.progress_deadline();
+    const int64_t now = term.replica().runtime.unix_now(), since = term.steady_since();
+    const int64_t failover = term.replica().config.failover_heartbeat_ttl();
+    // Progress does not move a deadline that a wrong clock has set too late, so count from the last change.
+    if (model::is_in_future(due - length, now))
+        return std::max(since, deployment.modify_time() <= now ? deployment.modify_time() : 0) + length;
+    if (due - length < awake)
+        return std::max(awake + std::max(failover, length), since + std::min(failover, length));
+    return std::max(due, since + std::min(failover, length));
 }
 
 }  // namespace
@@ -149,7 +157,7 @@ void DeploymentWatcher::arm(const State& state, const model::Deployment& deploym
     int64_t due = INT64_MAX;
     for (const auto& [name, group] : deployment.task_groups())
         if (group.require_progress_by() > 0 && !group_done(state, deployment, name, group))
-            due = std::min(due, deadline(replica_.config, awake_.since(), group));
+            due = std::min(due, deadline(term_, awake_.since(), deployment, group));
     if (seen.timer != 0) term_.cancel(seen.timer);
     seen.timer = 0;
     if (due == INT64_MAX || deployment.status() == model::kDeploymentPaused) return;
@@ -167,7 +175,7 @@ void DeploymentWatcher::overdue(const std::string& id) {
         return;
     for (const auto& [name, group] : deployment->task_groups())
         if (group.require_progress_by() > 0 &&
-            deadline(replica_.config, awake_.since(), group) <= replica_.runtime.unix_now() &&
+            deadline(term_, awake_.since(), *deployment, group) <= replica_.runtime.unix_now() &&
             !group_done(*state, *deployment, name, group)) {
             found->second.failing = true;
             return fail(*state, *deployment, "Failed due to progress deadline", name);

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "model/clock_skew.h"
 #include "model/csi.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
@@ -38,10 +39,15 @@ int64_t may_leave(const State& state, const model::Allocation& of, const std::st
 // When what is left leaves all the same; 0: never. Through a part of its time the server may have been away
 // or slept, and nothing could move: then the clients have the time to report that they always have, if the
 // drain has as much.
-int64_t deadline(const agentconfig::Server& config, int64_t awake, const model::DrainStrategy& strategy) {
-    const int64_t due = strategy.force_deadline();
-    if (strategy.deadline() <= 0 || due - strategy.deadline() >= awake) return due;
-    return std::max(due, awake + std::min(strategy.deadline(), config.failover_heartbeat_ttl()));
+int64_t deadline(const Term& term, SuspendDetector& awake, const model::DrainStrategy& strategy) {
+    const int64_t now = term.replica().runtime.unix_now(), since = term.steady_since();
+    const int64_t length = strategy.deadline();
+    int64_t due = strategy.force_deadline();
+    if (length <= 0) return std::min(due, now);
+    // With a wrong or stepped clock, the drain's age is unknown, so it gets its whole time again.
+    if (model::is_in_future(due - length, now)) return since + length;
+    if (const auto age = awake.step_age()) due = std::max(due, now - *age + length);
+    return std::max(due, since + std::min(length, term.replica().config.failover_heartbeat_ttl()));
 }
 }  // namespace
 
@@ -76,7 +82,7 @@ void Drainer::look(const std::string& node_id) {
     bool left = false;
     for (const auto& record : state->node_allocs(node_id))
         left |= !model::client_terminal(*record->alloc) && !is_system(*record);
-    const int64_t end = deadline(replica_.config, awake_.since(), strategy);
+    const int64_t end = deadline(term_, awake_, strategy);
     const bool late = end > 0 && end <= replica_.runtime.unix_now();
     if (left && !late) {
         const int64_t soon = replica_.runtime.unix_now() + kSecond;

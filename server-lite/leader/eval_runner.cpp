@@ -47,9 +47,11 @@ void EvalRunner::process(const EvalBroker::Delivery& delivery, const Planner& pl
         if (!broker.extend(id, delivery.token, evaluations_.now())) return;
         cluster::Assignment assignment;
         assignment.set_eval_id(id);
-        assignment.set_time(replica_.runtime.unix_now());
+        const int64_t now = replica_.runtime.unix_now();
+        // The broker has waited out the delay, even if the wall clock says otherwise.
+        assignment.set_time(std::max(now, delivery.eval->wait_until()));
         *assignment.mutable_queue() =
-            evaluations_.batch.context_for(*delivery.eval, *replica_.store.snapshot(), assignment.time());
+            evaluations_.batch.context_for(*delivery.eval, *replica_.store.snapshot(), now);
         // The worker must see every earlier plan of this job, or it would place duplicates.
         assignment.set_min_index(replica_.store.snapshot()->index);
         assignment.set_contended(refused);

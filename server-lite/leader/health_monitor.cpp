@@ -2,14 +2,20 @@
 #include "server-lite/leader/health_monitor.h"
 
 #include "base/clock.h"
+#include "base/log.h"
+#include "model/clock_skew.h"
+#include "ports/cluster_port.h"
 #include "proto/agent/config.pb.h"
-#include "rpc/server_channel.h"
+#include "rpc/cluster_tls.h"
 #include "server-lite/membership/autopilot.h"
 #include "server-lite/membership/known_servers.h"
+#include "tls/identity.h"
 
 namespace drover::server {
 namespace {
 constexpr int64_t kProbeIntervalNs = kSecond;
+// The rounds of probes for which a fault must last. It outlasts the reconnect delay after a server's restart.
+constexpr int kFaultyRoundsMax = 5;
 // The minimum `last_contact_threshold` with etcd. There, a server's last contact is the last renewal of its
 // etcd lease, and a lease lasts this long.
 constexpr int64_t kEtcdContactNs = 3 * kSecond;
@@ -22,6 +28,12 @@ struct HealthMonitor::Probes {
     std::map<std::string, cluster::ProgressResponse> responses;
     // By server ID: the leader's last index when it sent the probe.
     std::map<std::string, uint64_t> leader_index;
+    // The outcome of each server's last completed probe. A slow probe does not prove a broken link.
+    struct Outcome {
+        bool broken = false;
+        std::optional<int64_t> clock = {};  // the server's wall clock minus this server's monotonic clock
+    };
+    std::map<std::string, Outcome> outcomes;
 
     void cancel_probe(const std::string& id) {
         std::shared_ptr<ports::CancelToken> late;
@@ -31,6 +43,7 @@ struct HealthMonitor::Probes {
                 late = found->second;
                 in_flight.erase(found);
                 responses.erase(id);
+                if (outcomes.contains(id)) outcomes[id].clock.reset();
             }
         }
         if (late) late->cancel();
@@ -41,7 +54,6 @@ HealthMonitor::HealthMonitor(Term& term, const Membership& membership)
     : Duty(term), membership_(membership), probes_(std::make_shared<Probes>()) {}
 
 void HealthMonitor::begin(const State& /*state*/) {
-    began_ = replica_.runtime.mono_now();
     term_.post([this] { probe_all(); });
 }
 
@@ -56,6 +68,8 @@ void HealthMonitor::end() {
 }
 
 void HealthMonitor::probe_all() {
+    check_certificate();
+    step_down_if_faulty();
     const auto health = report();
     const auto mono = replica_.runtime.mono_now();
     {
@@ -83,24 +97,87 @@ void HealthMonitor::probe(const std::string& id, const std::string& address) {
         probes_->in_flight[id] = cancel;
     }
     auto& channel = channels_[address];
-    if (!channel)
-        channel = std::make_shared<ports::ServerChannel>(address, replica_.options.tls, replica_.region);
+    if (!channel) channel = replica_.connect(address);
+    const int64_t sent = replica_.runtime.mono_now();
     const auto index = replica_.log().standing().last_index;
     channel->call(
         ports::cluster_method<cluster::StatusRequest, cluster::ProgressResponse>("Operator.Progress"),
-        std::make_shared<cluster::StatusRequest>(), 1,
-        [probes = probes_, id, cancel, index](Result<std::unique_ptr<google::protobuf::Message>> result) {
+        std::make_shared<cluster::StatusRequest>(),
+        [probes = probes_, id, cancel, index,
+         sent](Result<std::unique_ptr<google::protobuf::Message>> result) {
             const std::lock_guard lock(probes->mutex);
             const auto found = probes->in_flight.find(id);
             if (found == probes->in_flight.end() || found->second != cancel) return;
             probes->in_flight.erase(found);
             probes->leader_index[id] = index;
-            if (result)
-                probes->responses[id] = static_cast<const cluster::ProgressResponse&>(**result);
-            else
+            auto& outcome = probes->outcomes[id];
+            if (!result) {
+                outcome = {.broken = result.error().code() == Code::Unavailable};
                 probes->responses.erase(id);
+                return;
+            }
+            const auto& response = probes->responses[id] =
+                static_cast<const cluster::ProgressResponse&>(**result);
+            outcome = {.broken = response.report().leader_unreachable()};
+            if (response.report().time() > 0) outcome.clock = response.report().time() - sent;
         },
         cancel);
+}
+
+std::vector<FollowerView> HealthMonitor::followers() const {
+    if (replica_.log().peers().size() < 2) return {};
+    cluster::OperatorHealth health;
+    fill(health);
+    const int64_t own_clock = replica_.runtime.unix_now() - replica_.runtime.mono_now();
+    std::vector<FollowerView> out;
+    const std::lock_guard lock(probes_->mutex);
+    for (const auto& server : health.servers()) {
+        if (server.leader() || !server.voter()) continue;
+        auto& view = out.emplace_back();
+        view.id = server.id();
+        const auto found = probes_->outcomes.find(server.id());
+        if (found == probes_->outcomes.end()) continue;
+        const auto& outcome = found->second;
+        if (outcome.clock) view.clock_offset_ns = *outcome.clock - own_clock;
+        view.broken = outcome.broken && (outcome.clock || server.serf_status() == "alive");
+    }
+    return out;
+}
+
+void HealthMonitor::check_certificate() {
+    const auto identity = replica_.options.tls->identity();
+    if (identity && !replica_.options.tls->accepts_plaintext())
+        certificate_valid_ = identity->check(identity->pems()->certificate).has_value();
+}
+
+void HealthMonitor::step_down_if_faulty() {
+    const auto fault = find_leader_fault(followers(), certificate_valid_);
+    if (fault || !certificate_valid_) {
+        const std::lock_guard lock(mutex_);
+        last_faulty_ = replica_.runtime.mono_now();
+    }
+    faulty_rounds_ = fault ? faulty_rounds_ + 1 : 0;
+    if (faulty_rounds_ < kFaultyRoundsMax) return;
+    faulty_rounds_ = 0;
+    log::warn("server", "this server is stepping down as leader", {{"reason", fault->reason}});
+    replica_.log().transfer(fault->successor, [](const Result<uint64_t>& led) {
+        if (!led) log::warn("server", "cannot transfer leadership", {{"error", led.error().message()}});
+    });
+}
+
+std::optional<int64_t> HealthMonitor::last_faulty() const {
+    const std::lock_guard lock(mutex_);
+    return last_faulty_;
+}
+
+bool HealthMonitor::clock_in_doubt() const {
+    const auto views = followers();
+    size_t agreeing = 1;
+    for (const auto& view : views)
+        agreeing += view.clock_offset_ns && !model::is_skewed(*view.clock_offset_ns);
+    if (2 * agreeing > views.size() + 1) return false;
+    return replica_.runtime.mono_now() - began_ < kFaultyRoundsMax * kProbeIntervalNs ||
+           find_leader_fault(views, certificate_valid_).has_value();
 }
 
 void HealthMonitor::fill(cluster::OperatorHealth& out) const {
@@ -179,7 +256,11 @@ std::map<std::string, uint32_t> HealthMonitor::feature_levels() const {
 std::map<std::string, model::ServerReport> HealthMonitor::server_reports() const {
     std::map<std::string, model::ServerReport> reports;
     const std::lock_guard lock(probes_->mutex);
-    for (const auto& [id, response] : probes_->responses) reports[id] = response.report();
+    for (const auto& [id, response] : probes_->responses) {
+        reports[id] = response.report();
+        if (const auto clock = probes_->outcomes.at(id).clock)
+            reports[id].set_time(*clock + replica_.runtime.mono_now());
+    }
     return reports;
 }
 

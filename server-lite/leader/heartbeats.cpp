@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/leader/health_monitor.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/disconnect.h"
 
@@ -79,6 +80,9 @@ void Heartbeats::start(const std::string& node_id, int64_t ttl_ns, bool from_hea
     timer.generation = ++generations_;
     timer.started = replica_.runtime.mono_now();
     timer.from_heartbeat = from_heartbeat;
+    timer.restarts = 0;
+    timer.due = timer.started + ttl_ns - replica_.config.heartbeat_grace();
+    if (from_heartbeat) last_heartbeat_ = timer.started;
     timer.awake = awake_.since();
     timer.id =
         term_.after(ttl_ns, [this, node_id, generation = timer.generation] { expired(node_id, generation); });
@@ -114,18 +118,40 @@ size_t Heartbeats::active() const {
     return timers_.size();
 }
 
+int64_t Heartbeats::extension(Timer& timer) const {
+    constexpr int kRestartsMax = 12;  // so that a clock that keeps stepping cannot hide a dead node
+    const int64_t now = replica_.runtime.mono_now(), failover = replica_.config.failover_heartbeat_ttl();
+    if (const int64_t awake = awake_.since();
+        std::exchange(timer.awake, awake) != awake && ++timer.restarts <= kRestartsMax) {
+        timer.started = now;
+        timer.from_heartbeat = false;
+        return failover;
+    }
+    if (const auto faulty = health_.last_faulty();
+        faulty && *faulty >= timer.started && *faulty + failover > now)
+        return *faulty + failover - now;
+    // Another node's heartbeat shows that this leader was reachable.
+    if (!timer.from_heartbeat || timers_.size() < 2 || last_heartbeat_ >= timer.due) return 0;
+    const int64_t all_overdue = last_heartbeat_ + 2 * base_ttl() + replica_.config.heartbeat_grace();
+    if (now < all_overdue) return std::min(kSecond, all_overdue - now);
+    timer.due = 0;  // extend only once, since all nodes may really have failed
+    return failover;
+}
+
 void Heartbeats::expired(const std::string& node_id, uint64_t generation) {
-    bool suspended;
     {
         std::lock_guard lock(mutex_);
         auto found = timers_.find(node_id);
         // Ignore this expiry if the timer was removed, or restarted by a heartbeat, just after it fired.
         if (found == timers_.end() || found->second.generation != generation) return;
         if (generation < first_generation_) return;
-        suspended = found->second.awake != awake_.since();
-        if (!suspended) timers_.erase(found);
+        if (const int64_t more = extension(found->second); more > 0) {
+            found->second.id =
+                term_.after(more, [this, node_id, generation] { expired(node_id, generation); });
+            return;
+        }
+        timers_.erase(found);
     }
-    if (suspended) return start(node_id, replica_.config.failover_heartbeat_ttl());
     mark_down(node_id);
 }
 
@@ -133,9 +159,11 @@ void Heartbeats::mark_down(const std::string& node_id) {
     const auto state = replica_.store.snapshot();
     const auto node = state->node(node_id);
     if (!node || node->status() == model::kNodeStatusDown) return;
+    if (node->restore().awaited()) return start(node_id, replica_.config.failover_heartbeat_ttl());
     // While a job on the node still allows time for it to reconnect, mark the node disconnected instead of
     // down, and check again later.
-    const bool waited_for = awaits_reconnect(*state, *node, replica_.runtime.unix_now());
+    const bool waited_for = awaits_reconnect(*state, *node, replica_.runtime.unix_now()) ||
+                            (node->status() == model::kNodeStatusDisconnected && !term_.clock_is_settled());
     if (waited_for) start(node_id, replica_.config.min_heartbeat_ttl());
     if (waited_for && node->status() == model::kNodeStatusDisconnected) return;
     log::warn("server.heartbeat", "node TTL expired", {{"node_id", node_id}});

@@ -2,6 +2,7 @@
 // Keeps one heartbeat timer per node. When a timer expires, marks the node down and creates evaluations for
 // its jobs in the same log entry. Timers are not persisted. After an election, or after the leader's machine
 // resumes from suspend, every node has `failover_heartbeat_ttl` to send a heartbeat.
+// It has that time again if the leader may be the cause of its silence.
 #pragma once
 #include <mutex>
 #include <optional>
@@ -14,9 +15,12 @@
 
 namespace drover::server {
 
+class HealthMonitor;
+
 class Heartbeats final : public Duty {
  public:
-    Heartbeats(Term& term, SuspendDetector& awake) : Duty(term), awake_(awake) {}
+    Heartbeats(Term& term, SuspendDetector& awake, const HealthMonitor& health)
+        : Duty(term), awake_(awake), health_(health) {}
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
 
@@ -48,10 +52,14 @@ class Heartbeats final : public Duty {
         int64_t awake = 0;
         int64_t started = 0;
         bool from_heartbeat = false;  // started by a heartbeat
+        int64_t due = 0;              // when that heartbeat's successor was due
+        int restarts = 0;             // after suspensions and clock steps
     };
     // Returns the heartbeat TTL without random jitter, which can up to double it. The caller must hold
     // `mutex_`.
     int64_t base_ttl() const;
+    // Returns how much longer a node whose timer has expired may stay silent. The caller must hold `mutex_`.
+    int64_t extension(Timer& timer) const;
     void expired(const std::string& node_id, uint64_t generation);
     void mark_down(const std::string& node_id);
     void clear(const std::string& node_id);
@@ -60,9 +68,11 @@ class Heartbeats final : public Duty {
     void evaluate_lost_allocs(const std::string& node_id);
 
     SuspendDetector& awake_;
+    const HealthMonitor& health_;
     mutable std::mutex mutex_;
     std::unordered_map<std::string, Timer> timers_;
     Reports reports_;
+    int64_t last_heartbeat_ = 0;  // from any node, in monotonic time
     uint64_t generations_ = 0;
     // Timers from before begin() never expire. They only record the last contact while the cluster is on
     // hold.

@@ -2,8 +2,10 @@
 #include "server-lite/leader/janitor.h"
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/fsm/ledger.h"
 #include "server-lite/scheduler/handover.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/rollout.h"
@@ -175,7 +177,7 @@ cmd::Reap collectible(const State& state, const GcCutoffs& cutoffs) {
 void Janitor::schedule(int64_t interval, std::function<GcCutoffs(int64_t)> cutoffs) {
     term_.after(interval, [this, interval, cutoffs] {
         auto reap = collectible(*replica_.store.snapshot(), cutoffs(replica_.runtime.unix_now()));
-        if (reap.ByteSizeLong() > 0) {
+        if (reap.ByteSizeLong() > 0 && term_.clock_is_settled()) {
             cmd::Command command;
             *command.mutable_reap() = std::move(reap);
             term_.propose_quietly(std::move(command), "collect garbage");
@@ -197,12 +199,30 @@ void Janitor::collect_expired_tokens() {
                     token->expiration_time() < cutoff && removed.size() < kTokensAtOnce)
                     removed.Add(std::string(accessor));
             });
-        if (!removed.empty()) term_.propose_quietly(std::move(command), "remove expired tokens");
+        if (!removed.empty() && term_.clock_is_settled())
+            term_.propose_quietly(std::move(command), "remove expired tokens");
         collect_expired_tokens();
     });
 }
 
+void Janitor::correct_usage() {
+    term_.after(kMinute, [this] {
+        const int64_t now = replica_.runtime.unix_now();
+        // Nothing confirms the clock of a single server, which may have booted with a time long past.
+        const bool confirmed =
+            replica_.log().peers().size() > 1 || now - term_.steady_since() >= Term::kClockSettleNs;
+        if (has_future_usage(*replica_.store.snapshot(), now) && confirmed && term_.clock_is_settled()) {
+            log::warn("server", "correcting usage that was recorded for the future");
+            cmd::Command command;
+            command.set_usage_rewind(true);
+            term_.propose_quietly(std::move(command), "correct usage");
+        }
+        correct_usage();
+    });
+}
+
 void Janitor::begin(const State& /*state*/) {
+    correct_usage();
     collect_expired_tokens();
     const auto& config = replica_.config;  // outlives the timers
     schedule(kInterval, [&config](int64_t now) {

@@ -21,6 +21,7 @@ class Janitor final : public Duty {
 
  private:
     void collect_expired_tokens();  // that have expired
+    void correct_usage();
     void schedule(int64_t interval, std::function<GcCutoffs(int64_t now)> cutoffs);
 };
 

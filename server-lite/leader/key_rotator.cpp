@@ -146,14 +146,16 @@ void KeyRotator::reconcile() {
     const auto state = replica_.store.snapshot();
     const int64_t now = replica_.runtime.unix_now();
     const int64_t lifetime = replica_.config.root_key_rotation_threshold();
+    const bool settled = term_.clock_is_settled();
     RowPtr<RootKeys> next;
     std::string expired, unused, old_key;
     state->root_keys.each([&](std::string_view id, const RowPtr<RootKeys>& key) {
         const int64_t age = now - std::max(key->create_time(), key->publish_time());
         if (key->state() == "prepublished" && (!next || key->publish_time() < next->publish_time()))
             next = key;
-        if (key->state() == "active" && age > lifetime) expired = id;
-        if (key->state() == "inactive" && age > lifetime + replica_.config.root_key_gc_threshold() &&
+        if (key->state() == "active" && settled && std::abs(age) > lifetime) expired = id;
+        if (key->state() == "inactive" && settled &&
+            age > lifetime + replica_.config.root_key_gc_threshold() &&
             state->variables.in(Variables::ByRootKey, id).empty())
             unused = id;
         if (key->state() == "rekeying" && old_key.empty()) old_key = id;

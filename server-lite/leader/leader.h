@@ -45,7 +45,9 @@ class Leader final : public Term {
     };
 
     Leader(Replica& replica, uint64_t number, const Dependencies& deps)
-        : Term(replica, number), deps_(deps) {}
+        : Term(replica, number, deps.awake), deps_(deps) {}
+
+    bool clock_in_doubt() const override { return health.clock_in_doubt(); }
 
     // begin(), changed() and end() run on the thread that applies log entries.
     void begin() {
@@ -85,18 +87,18 @@ class Leader final : public Term {
     Evaluations evaluations{*this};
     EvalRunner runner{*this, deps_.metrics, evaluations, plans};
     RemoteWorkers workers{*this, evaluations.broker, runner, deps_.scheduler_pool};
-    Heartbeats heartbeats{*this, deps_.awake};
+    HealthMonitor health{*this, deps_.membership};
+    Heartbeats heartbeats{*this, deps_.awake, health};
     VariableLocks locks{*this, deps_.awake};
     KeyRotator keys{*this, deps_.keyring, deps_.key_exchange};
     Signer signer{*this, deps_.keyring, keys};
     CaManager ca{*this, deps_.keyring, keys};
     DeploymentWatcher deployments{*this, deps_.awake};
-    PrefetchWatcher prefetches{*this, deps_.awake};
+    PrefetchWatcher prefetches{*this};
     Drainer drainer{*this, deps_.awake};
     RollingRestart restarts{*this};
     Janitor janitor{*this};
     PeriodicDispatcher periodic{*this};
-    HealthMonitor health{*this, deps_.membership};
     RegionReplicator replicator{*this, deps_.cluster};
     MultiregionWatcher multiregion{*this, deps_.cluster};
     AllocTracer tracer{*this, deps_.metrics, deps_.traces};

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "model/clock_skew.h"
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "server-lite/replica/new_evals.h"
@@ -12,6 +13,13 @@ namespace {
 
 // Caps timer delays, because the wall clock can jump.
 constexpr int64_t kLaunchTimerMaxNs = kMinute;
+
+// Returns the time from which to compute the next launch. If the last launch lies in the future, the schedule
+// resumes from `steady_since`, but does not repeat that launch.
+int64_t schedule_origin(const model::Job& job, int64_t last, int64_t steady_since, int64_t now) {
+    if (!model::is_in_future(last, now)) return last;
+    return model::next_launch(job.periodic(), steady_since).value_or(last) == last ? last : steady_since;
+}
 
 }  // namespace
 
@@ -59,13 +67,18 @@ void PeriodicDispatcher::reconcile(const JobId& id) {
         begins.set_job_id(id.second);
         begins.set_at(now);
     } else {
-        const auto due = model::next_launch(job->periodic(), last->at());
+        const int64_t origin = schedule_origin(*job, last->at(), term_.steady_since(), now);
+        const auto due = model::next_launch(job->periodic(), origin);
         if (!due)
             return log::error(
                 "server", "a periodic job cannot be launched",
                 {{"job", id.second}, {"namespace", id.first}, {"error", due.error().message()}});
-        if (*due == 0) return;
+        if (*due == 0) return wait(id, kLaunchTimerMaxNs);
         if (*due > now) return wait(id, *due - now);
+        if (term_.clock_in_doubt()) return wait(id, kSecond);
+        if (origin != last->at())
+            log::warn("server", "correcting a periodic job's last launch, which lies in the future",
+                      {{"job", id.second}, {"namespace", id.first}, {"launch", format_rfc3339(last->at())}});
         const auto following = model::next_launch(job->periodic(), *due);
         const bool missed_several = following && *following != 0 && *following <= now;
         auto& launch = *command.mutable_job_launch();

@@ -2,6 +2,7 @@
 #include "server-lite/leader/prefetch_watcher.h"
 
 #include "base/clock.h"
+#include "model/clock_skew.h"
 #include "model/status.h"
 #include "server-lite/replica/new_evals.h"
 
@@ -18,7 +19,6 @@ void add_prefetch_eval(Runtime& runtime, const State& state, const model::Prefet
 }
 
 void PrefetchWatcher::begin(const State& state) {
-    elected_at_ = replica_.runtime.unix_now();
     arm(state);
 }
 
@@ -31,7 +31,7 @@ void PrefetchWatcher::sweep() {
     armed_ = false;
     const auto state = replica_.store.snapshot();
     const int64_t now = replica_.runtime.unix_now();
-    const int64_t leading_since = std::max(elected_at_, awake_.since());
+    const int64_t leading_since = term_.steady_since();
     state->prefetches.each([&](std::string_view alloc_id, const RowPtr<Prefetches>& request) {
         const auto node = state->node(request->replacement().node_id());
         const bool inherited = request->replacement().create_time() < leading_since;
@@ -39,7 +39,9 @@ void PrefetchWatcher::sweep() {
         cmd::Command command;
         auto& update = *command.mutable_prefetch_update();
         auto& result = *update.mutable_result();
-        if (request->status() == model::Prefetch::FAILED ? due : !node || !node_ready(*node)) {
+        // A deadline from a clock that was ahead would hold the update back, so the request is made again.
+        const bool misdated = model::is_in_future(request->replacement().create_time(), now);
+        if (misdated || (request->status() == model::Prefetch::FAILED ? due : !node || !node_ready(*node))) {
             update.set_remove(true);
             add_prefetch_eval(replica_.runtime, *state, *request, update);
         } else if (request->status() == model::Prefetch::PENDING && due) {

@@ -5,13 +5,12 @@
 #include <atomic>
 
 #include "server-lite/leader/duty.h"
-#include "server-lite/runtime/suspend_detector.h"
 
 namespace drover::server {
 
 class PrefetchWatcher final : public Duty {
  public:
-    PrefetchWatcher(Term& term, SuspendDetector& awake) : Duty(term), awake_(awake) {}
+    using Duty::Duty;
     void begin(const State& state) override;
     void changed(const Effects& effects) override { arm(*effects.state); }
 
@@ -19,8 +18,6 @@ class PrefetchWatcher final : public Duty {
     void arm(const State& state);
     void sweep();
 
-    SuspendDetector& awake_;
-    int64_t elected_at_ = 0;
     std::atomic<bool> armed_ = false;
 };
 

@@ -14,6 +14,15 @@ bool Term::has_ended() const {
     return standing.role != raft::Role::Leader || standing.term != number_;
 }
 
+int64_t Term::steady_since() const {
+    const int64_t awake = awake_.since();
+    return awake == awake_at_election_ ? elected_at_ : awake;
+}
+
+bool Term::clock_is_settled() const {
+    return awake_.step_age().value_or(kClockSettleNs) >= kClockSettleNs && !clock_in_doubt();
+}
+
 void Term::post(std::function<void()> work) {
     replica_.pool.post([self = shared_from_this(), work = std::move(work)] {
         if (!self->ended_) work();

@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "server-lite/replica/replica.h"
+#include "server-lite/runtime/suspend_detector.h"
 
 namespace drover::server {
 
@@ -32,9 +33,19 @@ class Term : public std::enable_shared_from_this<Term> {
     // `again` on the worker pool; `again` should rebuild the command from the current state.
     void propose_with_retry(cmd::Command command, std::string_view what, std::function<void()> again);
 
+    // Returns the Unix time since which this server has led without a suspension or a clock step. Times that
+    // were stored before may come from a different clock.
+    int64_t steady_since() const;
+    // Returns true while the followers contradict this server's clock, or have had no time to do so.
+    virtual bool clock_in_doubt() const = 0;
+    // Returns true if the clock is not in doubt, and was not stepped within kClockSettleNs. Only then may
+    // anything be deleted or replaced because of its age.
+    bool clock_is_settled() const;
+    static constexpr int64_t kClockSettleNs = kHour;
+
  protected:
-    Term(Replica& replica, uint64_t number)
-        : replica_(replica), number_(number), restored_(replica.store.snapshot()->restored) {}
+    Term(Replica& replica, uint64_t number, SuspendDetector& awake)
+        : replica_(replica), awake_(awake), number_(number), restored_(replica.store.snapshot()->restored) {}
     ~Term() = default;
     void mark_ended() { ended_ = true; }
 
@@ -42,6 +53,8 @@ class Term : public std::enable_shared_from_this<Term> {
     bool has_ended() const;
 
     Replica& replica_;
+    SuspendDetector& awake_;
+    const int64_t awake_at_election_ = awake_.since(), elected_at_ = replica_.runtime.unix_now();
     const uint64_t number_;
     // The value of State::restored (the index of the last snapshot restore) when the term began. The FSM
     // rejects this term's proposals if another snapshot has been restored since.

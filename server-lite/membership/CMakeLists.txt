@@ -10,5 +10,6 @@ drover_server_module(LIBS drover_proto_gossip
     gossip_io/keys.cpp
     gossip_io/stream.cpp
     known_servers.cpp
+    leader_fault.cpp
     members.cpp
 )

@@ -8,6 +8,24 @@
 #include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
+namespace {
+
+class GrpcPeer final : public ports::ClusterPort {
+ public:
+    GrpcPeer(const Replica& replica, const std::string& address)
+        : channel_(address, replica.options.tls, replica.region) {}
+
+    void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
+              Done done, std::shared_ptr<ports::CancelToken> cancel) override {
+        // A hop count keeps a former leader from holding the call for retries.
+        channel_.call(method, request, /*hops=*/1, std::move(done), cancel);
+    }
+
+ private:
+    ports::ServerChannel channel_;
+};
+
+}  // namespace
 
 // Commands of at least this size are freed on the worker pool, to spare the apply thread.
 constexpr size_t kLargeCommandBytes = 16 << 10;
@@ -79,6 +97,11 @@ std::string Replica::leader_address() const {
     const auto standing = log_->standing();
     if (!standing.leader) return "";
     return standing.leader->id == standing.id ? rpc_address() : standing.leader->address;
+}
+
+std::shared_ptr<ports::ClusterPort> Replica::connect(const std::string& address) const {
+    if (options.connect) return options.connect(address);
+    return std::make_shared<GrpcPeer>(*this, address);
 }
 
 Status Replica::health() const {

@@ -39,6 +39,8 @@ class Replica {
     std::string rpc_address() const;                    // the address advertised to clients and peers
     std::string leader_address() const;                 // empty if unknown
     std::vector<std::string> server_addresses() const;  // includes this server
+    // Returns a channel to another server of the region. Its calls need a CancelToken.
+    std::shared_ptr<ports::ClusterPort> connect(const std::string& address) const;
 
     const ServerOptions& options;
     const agentconfig::Server& config;

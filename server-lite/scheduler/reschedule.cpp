@@ -2,6 +2,7 @@
 // When failed allocations are replaced: the reschedule policy and the tracker that remembers earlier
 // attempts.
 #include "base/clock.h"
+#include "model/clock_skew.h"
 #include "model/status.h"
 #include "server-lite/scheduler/reconcile.h"
 
@@ -13,7 +14,10 @@ constexpr int kEventsKept = 5;  // of unlimited policies, and the new one
 int64_t failed_at(const model::Allocation& alloc) {
     int64_t last = 0;
     for (const auto& [name, task] : alloc.task_states()) last = std::max(last, task.finished_at());
-    return last != 0 ? last : alloc.modify_time();
+    // The node's clock is wrong if a task ended before it was placed, or after the servers learned of it.
+    const bool plausible = last >= alloc.create_time() - model::kClockToleranceNs &&
+                           (alloc.modify_time() == 0 || !model::is_in_future(last, alloc.modify_time()));
+    return last != 0 && plausible ? last : alloc.modify_time();
 }
 
 // Events written before their delays were kept count as first ones.
@@ -71,7 +75,8 @@ std::optional<int64_t> reschedule_time(const model::Allocation& alloc, const mod
     if (alloc.client_status() != model::kAllocClientFailed &&
         alloc.client_status() != model::kAllocClientLost)
         return std::nullopt;
-    return replace_time(alloc, group, failed_at(alloc) != 0 ? failed_at(alloc) : now);
+    const int64_t failed = failed_at(alloc);
+    return replace_time(alloc, group, failed == 0 || model::is_in_future(failed, now) ? now : failed);
 }
 
 std::optional<int64_t> replace_time(const model::Allocation& alloc, const model::TaskGroup& group,

@@ -125,6 +125,7 @@ void add_follow_ups(Work& work, std::vector<LaterWish> later) {
             current->set_status_description(waits_for_node ? "created for delayed disconnect timeout"
                                                            : "created for delayed rescheduling");
             current->set_previous_eval(work.eval.id());
+            current->set_create_time(work.now);
             current->set_wait_until(wish.at);
         }
         if (!wish.alloc) continue;

@@ -1,35 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/workers/leader_link.h"
 
-#include "rpc/server_channel.h"
 #include "server-lite/leader/remote_workers.h"
 
 namespace drover::server {
-namespace {
-
-class GrpcLeader final : public ports::ClusterPort {
- public:
-    GrpcLeader(const Replica& replica, const std::string& address)
-        : channel_(address, replica.options.tls, replica.region) {}
-
-    void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
-              Done done, std::shared_ptr<ports::CancelToken> cancel) override {
-        // A hop count keeps a former leader from holding the call for retries.
-        channel_.call(method, request, /*hops=*/1, std::move(done), cancel);
-    }
-
- private:
-    ports::ServerChannel channel_;
-};
-
-}  // namespace
 
 void LeaderLink::set_leader(const std::string& address) {
     std::unique_lock lock(mutex_);
     if (std::exchange(address_, address) == address) return;
-    leader_ = nullptr;
-    if (!address.empty())
-        leader_ = connect_ ? connect_(address) : std::make_shared<GrpcLeader>(replica_, address);
+    leader_ = address.empty() ? nullptr : replica_.connect(address);
     const auto calls = calls_;
     lock.unlock();
     for (const auto& open : calls) open->cancel();

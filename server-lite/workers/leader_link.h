@@ -13,10 +13,8 @@ namespace drover::server {
 class LeaderLink {
  public:
     using Cancel = std::shared_ptr<ports::CancelToken>;
-    using Connect = std::function<std::shared_ptr<ports::ClusterPort>(const std::string& address)>;
 
-    // If `connect` is null, the link uses gRPC.
-    LeaderLink(const Replica& replica, Connect connect) : replica_(replica), connect_(std::move(connect)) {}
+    explicit LeaderLink(const Replica& replica) : replica_(replica) {}
 
     void set_leader(const std::string& address);  // empty: no other server leads
     void stop();                                  // cancels all calls and waits for them
@@ -33,7 +31,6 @@ class LeaderLink {
     void renew();
 
     const Replica& replica_;
-    const Connect connect_;
     std::mutex mutex_;  // guards the members below
     std::string address_;
     std::shared_ptr<ports::ClusterPort> leader_;

@@ -12,8 +12,8 @@ class EvalRunner;
 class WorkerPool {
  public:
     // Each worker occupies one of `threads`.
-    WorkerPool(const Replica& replica, ServerMetrics& metrics, WorkPool& threads, LeaderLink::Connect connect)
-        : replica_(replica), metrics_(metrics), threads_(threads), link_(replica, std::move(connect)) {}
+    WorkerPool(const Replica& replica, ServerMetrics& metrics, WorkPool& threads)
+        : replica_(replica), metrics_(metrics), threads_(threads), link_(replica) {}
 
     void start();  // uses the agent's configuration
     void stop();   // does not wait for the threads

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/clock_skew.h"
 #include "model/status.h"
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/job_diagnosis.h"
@@ -124,6 +125,14 @@ class CertificateProblems {
     std::set<std::pair<std::string, int64_t>> authorities_;
 };
 
+// Compares an agent's clock, if it reports one, with the leader's at the same moment.
+void add_clock_problem(const ProblemSubject& subject, int64_t time, int64_t leader_time) {
+    if (time <= 0 || !model::is_skewed(time - leader_time)) return;
+    subject.add("clock-skew", kSeverityWarning,
+                fmt::format("The clock is {} the leader's. Check time synchronization on both machines.",
+                            model::describe_skew(time - leader_time)));
+}
+
 void add_device_problems(const model::Node& node, const ProblemSubject& subject) {
     for (const auto& group : node.node_resources().devices())
         for (const auto& device : group.instances())
@@ -168,9 +177,11 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
             return;
         }
         add_device_problems(*node, subject);
-        if (const auto found = reports.find(node->id()); found != reports.end())
-            for (const auto& certificate : found->second->report.certificates())
-                certificates.add(subject, certificate);
+        const auto found = reports.find(node->id());
+        if (found == reports.end()) return;
+        add_clock_problem(subject, found->second->report.time(), found->second->time);
+        for (const auto& certificate : found->second->report.certificates())
+            certificates.add(subject, certificate);
     });
     return out;
 }
@@ -199,6 +210,7 @@ ProblemVector find_server_problems(const cluster::OperatorHealth& health,
                             found == reports.end() ? "does not respond" : "fails autopilot's health check",
                             health.failure_tolerance()));
         if (found == reports.end()) continue;
+        add_clock_problem(subject, found->second.time(), now);
         for (const auto& certificate : found->second.certificates()) certificates.add(subject, certificate);
         if (const auto since = found->second.backup_overdue_since(); since != 0)
             subject.add("backup-overdue", kSeverityWarning,

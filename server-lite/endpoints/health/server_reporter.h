@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reports the problems that only this server knows about: its certificates and its backups. Thread-safe.
+// Reports what only this server knows: its certificates, backups, clock and link to the leader. Thread-safe.
 #pragma once
 #include "rpc/certificate_watch.h"
 #include "rpc/cluster_tls.h"
 #include "server-lite/backup/schedule.h"
+#include "server-lite/endpoints/health/leader_probe.h"
 #include "server-lite/replica/replica.h"
 #include "server-lite/telemetry/server_metrics.h"
 
@@ -21,6 +22,8 @@ class ServerReporter {
         *out.mutable_certificates() = certificates_.expiring(replica_.runtime.unix_now());
         if (const auto last = metrics_.last_backup(); backup_overdue(replica_, last))
             out.set_backup_overdue_since(last);
+        out.set_time(replica_.runtime.unix_now());
+        out.set_leader_unreachable(leader_probe_.poll());
         return out;
     }
 
@@ -28,6 +31,7 @@ class ServerReporter {
     const Replica& replica_;
     const ServerMetrics& metrics_;
     ports::CertificateWatch certificates_;
+    LeaderProbe leader_probe_{replica_};
 };
 
 }  // namespace drover::server
