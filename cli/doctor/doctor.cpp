@@ -74,7 +74,11 @@ void check_host(std::vector<std::string> paths, Report& report) {
                                   : "Correct the configuration. The other checks need it.");
     const auto agent = host.configured ? check_agent(host, report) : AgentState::Stopped;
     check_ports(host, agent, report);
-    if (host.configured) check_servers(host, agent, check_certificates(host, report), report);
+    if (host.configured) {
+        const auto tls = check_certificates(host, report);
+        check_servers(host, agent, tls, report);
+        check_clock(host, agent, tls, report);
+    }
     if (host.config.client().enabled()) check_client(host, report);
 }
 

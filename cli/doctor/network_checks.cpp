@@ -13,7 +13,9 @@
 #include "cli/doctor/checks.h"
 #include "daemon/join/plan.h"
 #include "http/client.h"
+#include "model/clock_skew.h"
 #include "proto/cluster/cluster.pb.h"
+#include "proto/cluster/operator.pb.h"
 #include "tls/expiry.h"
 
 namespace drover::cli::doctor {
@@ -64,23 +66,38 @@ struct ServerResult {
     std::string fix;  // empty if the server works
 };
 
+// Calls one of the servers at `addresses`.
+template <class Response>
+Result<Response> ask_servers(const std::vector<std::string>& addresses, std::string_view method,
+                             const std::shared_ptr<ports::ClusterTls>& tls, const std::string& region) {
+    DROVER_TRY(const auto remote, agent::RemoteCluster::create(addresses, tls, region));
+    const auto promise = std::make_shared<std::promise<Result<Response>>>();
+    auto future = promise->get_future();
+    cluster::StatusRequest request;
+    request.set_region(region);
+    ports::call<Response>(*remote, method, std::move(request),
+                          [promise](Result<Response> response) { promise->set_value(std::move(response)); });
+    if (future.wait_for(std::chrono::nanoseconds(kResponseTimeoutNs)) != std::future_status::ready)
+        return Error(Code::DeadlineExceeded, "no response within " + format_duration(kResponseTimeoutNs));
+    return future.get();
+}
+
+// Returns how far this host's clock is at least ahead of a server's, if that server reports its time.
+std::optional<int64_t> measure_skew(const std::string& address, const std::shared_ptr<ports::ClusterTls>& tls,
+                                    const std::string& region) {
+    const int64_t sent = unix_now();
+    const auto progress = ask_servers<cluster::ProgressResponse>({address}, "Operator.Progress", tls, region);
+    if (!progress || progress->report().time() <= 0) return std::nullopt;
+    const int64_t theirs = progress->report().time();
+    return std::max(sent, std::min(theirs, unix_now())) - theirs;
+}
+
 ServerResult probe_rpc(const std::string& address, const std::shared_ptr<ports::ClusterTls>& tls,
                        const std::string& region) {
     const std::string fix =
         "Check the address, that the server runs, that firewalls allow this TCP port, and that both agents "
         "have the same region, CA and tls.rpc setting.";
-    const auto remote = agent::RemoteCluster::create({address}, tls, region);
-    if (!remote) return {remote.error().message(), fix};
-    const auto promise = std::make_shared<std::promise<Result<cluster::LeaderResponse>>>();
-    auto future = promise->get_future();
-    cluster::StatusRequest request;
-    request.set_region(region);
-    ports::call<cluster::LeaderResponse>(
-        **remote, "Cluster.Leader", std::move(request),
-        [promise](Result<cluster::LeaderResponse> response) { promise->set_value(std::move(response)); });
-    if (future.wait_for(std::chrono::nanoseconds(kResponseTimeoutNs)) != std::future_status::ready)
-        return {"no response within " + format_duration(kResponseTimeoutNs), fix};
-    const auto leader = future.get();
+    const auto leader = ask_servers<cluster::LeaderResponse>({address}, "Cluster.Leader", tls, region);
     if (!leader) return {leader.error().message(), fix};
     if (leader->address().empty())
         return {"reachable, but it knows no leader",
@@ -227,6 +244,36 @@ void check_servers(const Host& host, AgentState agent, const std::shared_ptr<por
             report.problem(tolerable ? Severity::Warning : Severity::Error, "servers", address + ": " + text,
                            fix);
     }
+}
+
+void check_clock(const Host& host, AgentState agent, const std::shared_ptr<ports::ClusterTls>& tls,
+                 Report& report) {
+    const auto& config = host.config;
+    const bool server = config.server().enabled();
+    const auto known =
+        server ? std::vector<std::string>{config.advertise().rpc()} : daemon::join_plan(config).addresses;
+    std::map<std::string, std::future<std::optional<int64_t>>> skews;
+    if (tls && !known.empty() && !(server && agent == AgentState::Stopped)) {
+        const auto peers = ask_servers<cluster::PeersResponse>(known, "Cluster.Peers", tls, config.region())
+                               .value_or(cluster::PeersResponse());
+        for (const auto& address : peers.addresses())
+            if (skews.size() < kServersMax && !(server && address == known.front()))
+                skews[address] = std::async(std::launch::async, measure_skew, address, tls, config.region());
+    }
+    bool compared = false;
+    std::vector<std::string> differences;
+    for (auto& [address, pending] : skews) {
+        const auto skew = pending.get();
+        compared |= skew.has_value();
+        if (skew && model::is_skewed(*skew))
+            differences.push_back(fmt::format("{} the server at {}", model::describe_skew(*skew), address));
+    }
+    if (!compared) return report.note("clock", "not compared, since no other server reported its time");
+    if (differences.empty())
+        return report.ok("clock", fmt::format("within {} of the servers' clocks",
+                                              format_duration(model::kClockToleranceNs)));
+    report.problem(Severity::Warning, "clock", join(differences, "\n"),
+                   "Turn on time synchronization on the machine that is wrong (`timedatectl set-ntp true`).");
 }
 
 }  // namespace drover::cli::doctor
