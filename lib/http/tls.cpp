@@ -114,6 +114,10 @@ struct TlsSession::Verification {
         auto* ssl =
             static_cast<SSL*>(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()));
         auto* session = static_cast<TlsSession*>(SSL_get_app_data(ssl));
+        const auto& identity = session->context_->options_.identity;
+        if (!good && identity && !SSL_is_server(ssl) &&
+            tls::waive_early_expiry(store, identity->expiry_clock()))
+            return 1;
         if (!good && session->verify_error_.empty())
             session->verify_error_ =
                 visible(tls::describe(X509_STORE_CTX_get_error(store), X509_STORE_CTX_get_current_cert(store),

@@ -165,6 +165,14 @@ CertificateInfo certificate_info(x509_st* certificate) {
     return out;
 }
 
+bool waive_early_expiry(x509_store_ctx_st* store, int64_t now_ns) {
+    if (X509_STORE_CTX_get_error(store) != X509_V_ERR_CERT_HAS_EXPIRED ||
+        time_of(X509_get0_notAfter(X509_STORE_CTX_get_current_cert(store))) <= now_ns)
+        return false;
+    X509_STORE_CTX_set_error(store, X509_V_OK);
+    return true;
+}
+
 std::string describe(int error, x509_st* certificate, int depth) {
     const std::string whose =
         depth > 0 && certificate

@@ -11,6 +11,7 @@
 
 struct evp_pkey_st;
 struct x509_st;
+struct x509_store_ctx_st;
 
 namespace drover::tls {
 
@@ -37,6 +38,9 @@ struct CertificateInfo {
     int64_t issued = 0;                // unix ns; 0 if the certificate does not say
 };
 CertificateInfo certificate_info(x509_st* certificate);
+
+// For a verify callback: clears the error and returns true if it is an expiry that is later than `now_ns`.
+bool waive_early_expiry(x509_store_ctx_st* store, int64_t now_ns);
 
 // Describes a verification error (X509_V_ERR_...). A `depth` above 0 means that it concerns an issuer.
 std::string describe(int error, x509_st* certificate, int depth);

@@ -4,6 +4,7 @@
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 
+#include "base/clock.h"
 #include "base/escape.h"
 #include "base/files.h"
 #include "tls/certificate.h"
@@ -24,7 +25,9 @@ Result<std::string> read_pem(std::string_view what, const std::string& path) {
 struct Identity::Loaded {
     Pems pems;
     X509_STORE* trusted = X509_STORE_new();
-    std::string authority;  // the CA's subject, for error messages
+    std::string authority;      // the CA's subject, for error messages
+    int64_t client_issued = 0;  // 0 unless this is a client of the cluster CA
+    const int64_t loaded_at = mono_now();
 
     Loaded() = default;
     Loaded(const Loaded&) = delete;
@@ -37,6 +40,10 @@ struct Identity::Loaded {
                                                        const Files& files = {"(in memory)", "(in memory)",
                                                                              "(in memory)"});
     Result<std::vector<std::string>> check(std::string_view chain) const;
+    int64_t expiry_clock() const {
+        if (client_issued <= 0) return unix_now();
+        return client_issued + std::min(unix_now() - client_issued, mono_now() - loaded_at);
+    }
 };
 
 Result<std::shared_ptr<const Identity::Loaded>> Identity::Loaded::from(const Files& files) {
@@ -63,6 +70,9 @@ Result<std::shared_ptr<const Identity::Loaded>> Identity::Loaded::parse(Pems giv
         return make_error(Code::InvalidArgument, "key_file {}: it is not the key of the certificate in {}",
                           files.key, files.certificate);
     }
+    if (const auto info = certificate_info(own.front().get());
+        issued_by_cluster_ca(info) && info.common_name.starts_with("client."))
+        read->client_issued = info.issued;
     // An agent must start with an outdated certificate of the cluster CA in order to renew it. Peers reject
     // it.
     if (!issued_by_cluster_ca(certificate_info(own.front().get())))
@@ -77,6 +87,11 @@ Result<std::vector<std::string>> Identity::Loaded::check(std::string_view chain)
     for (size_t i = 1; i < shown.size(); ++i) sk_X509_push(others, shown[i].get());
     X509_STORE_CTX* context = X509_STORE_CTX_new();
     X509_STORE_CTX_init(context, trusted, shown.front().get(), others);
+    int64_t now = expiry_clock();
+    X509_STORE_CTX_set_app_data(context, &now);
+    X509_STORE_CTX_set_verify_cb(context, [](int good, X509_STORE_CTX* store) -> int {
+        return good || waive_early_expiry(store, *static_cast<int64_t*>(X509_STORE_CTX_get_app_data(store)));
+    });
     std::string wrong;
     if (X509_verify_cert(context) != 1)
         wrong = describe(X509_STORE_CTX_get_error(context), X509_STORE_CTX_get_current_cert(context),
@@ -130,6 +145,10 @@ std::shared_ptr<const Identity::Pems> Identity::pems() const {
 
 Result<std::vector<std::string>> Identity::check(std::string_view chain) const {
     return current()->check(chain);
+}
+
+int64_t Identity::expiry_clock() const {
+    return current()->expiry_clock();
 }
 
 }  // namespace drover::tls

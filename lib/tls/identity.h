@@ -37,6 +37,10 @@ class Identity {
     // Verifies a peer's PEM chain, leaf first, and returns the leaf's names. The TLS handshake has already
     // proved that the peer holds the key.
     Result<std::vector<std::string>> check(std::string_view chain) const;
+    // Returns the Unix time by which certificates expire. For a client of the cluster CA it is at most the
+    // issue time of its own certificate plus the time since that was loaded, so a clock that is ahead does
+    // not cut it off.
+    int64_t expiry_clock() const;
 
  private:
     struct Loaded;

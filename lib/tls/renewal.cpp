@@ -25,13 +25,13 @@ std::vector<CertificateInfo> own_chain(const Identity& identity) {
 int64_t usable_ns(const Identity& identity) {
     if (!identity.check(identity.pems()->certificate)) return 0;
     const auto own = own_chain(identity).front();
-    return std::max<int64_t>(own.expires - std::max(own.issued, unix_now()), 0);
+    return std::max<int64_t>(own.expires - std::max(own.issued, identity.expiry_clock()), 0);
 }
 
 Status check_replacement(const Identity& current, const Identity& next) {
     DROVER_CHECK(next.check(next.pems()->certificate));
     const auto offered = own_chain(next).front();
-    const int64_t now = unix_now(), left = offered.expires - now;
+    const int64_t now = current.expiry_clock(), left = offered.expires - now;
     if (offered.issued == 0 || left >= now - offered.issued || left >= usable_ns(current)) return {};
     return make_error(Code::Unavailable,
                       "the certificate was issued on {}, but it is {} here: compare the clocks of this "

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides, by this machine's clock, whether a certificate from the cluster CA may replace the one in use.
+// Decides whether a certificate from the cluster CA may replace the one in use.
 #pragma once
 #include <cstdint>
 

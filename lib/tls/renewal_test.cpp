@@ -17,11 +17,12 @@ class Renewal : public ::testing::Test {
     std::shared_ptr<Identity> issue(const Authority& ca, int64_t ahead_ns = 0, int64_t ttl_ns = kLifetime,
                                     ValidFrom from = ValidFrom::Authority) const {
         const auto request = *create_signing_request();
-        auto chain = *ca.sign(request.pem, {"server.global.nomad"}, unix_now() + ahead_ns, ttl_ns, from);
+        auto chain = *ca.sign(request.pem, {name_}, unix_now() + ahead_ns, ttl_ns, from);
         if (&ca == &new_ca_) chain += *old_ca_.cross_sign(new_ca_);
         return *Identity::create({ca.pems().pem, chain, request.key_pem});
     }
 
+    std::string name_ = "server.global.nomad";
     const Authority old_ca_ = *create_cluster_ca(), new_ca_ = *create_cluster_ca();
 };
 
@@ -46,6 +47,20 @@ TEST_F(Renewal, AClockThatIsBehindDoesNotSpoilAGoodCertificate) {
     EXPECT_TRUE(check_replacement(*current, *issue(old_ca_, -2 * kHour)));
     EXPECT_TRUE(check_replacement(*current, *issue(old_ca_, 0, kHour)));
     EXPECT_TRUE(check_replacement(*issue(old_ca_, -7 * kHour), *issue(old_ca_, -6 * kHour)));
+}
+
+TEST_F(Renewal, OnlyAClientTakesTheTimeFromItsCertificate) {
+    constexpr int64_t kClusterTime = -720 * kHour;
+    const auto server = issue(old_ca_, kClusterTime), expired = issue(old_ca_, kClusterTime - 9 * kHour);
+    const auto foreign = issue(*create_cluster_ca(), kClusterTime);
+    name_ = "client.global.nomad";
+    const auto client = issue(old_ca_, kClusterTime);
+    EXPECT_TRUE(client->check(server->pems()->certificate));
+    EXPECT_FALSE(client->check(expired->pems()->certificate));
+    EXPECT_FALSE(client->check(foreign->pems()->certificate));
+    EXPECT_FALSE(server->check(client->pems()->certificate));
+    EXPECT_TRUE(check_replacement(*client, *issue(old_ca_, kClusterTime + kHour)));
+    EXPECT_FALSE(check_replacement(*client, *issue(old_ca_, kClusterTime - 9 * kHour)));
 }
 
 TEST_F(Renewal, WithoutALeaderOnlyAnUnusableCertificateGoesBackToAnOlderCa) {

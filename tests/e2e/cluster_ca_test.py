@@ -56,6 +56,7 @@ class ClusterCa(unittest.TestCase):
         self.assertIn(f"drover cluster join {server.ip}:{server.http} drover1.client.", created)
         issued = enroll(server, machine, token := created.split()[-1])
         self.assertEqual(issued["GossipKey"], "")
+        self.assertNotIn(FIRST_GOSSIP_KEY, str([issued, enroll(server, machine)]))
         self.assertNotRegex(openssl("x509", "-noout", "-text", stdin=issued["Certificate"]), r"server\.global|CA:TRUE")
 
         wait_for("the local copy of the CA", Path(server.data_dir, "server/cluster-ca.bin").exists)
@@ -85,7 +86,7 @@ class ClusterCa(unittest.TestCase):
         self.assertEqual(issued["GossipKey"], NEXT_GOSSIP_KEY)
         self.assertEqual(issued["Servers"], [{"HTTP": f"{server.ip}:{server.http}", "RPC": f"{server.ip}:{server.rpc}",
                                               "Serf": f"{server.ip}:{server.serf}"}])
-        self.assertEqual(enroll(server, machine)["GossipKey"], "")
+        self.assertEqual(enroll(server, machine)["GossipKeyring"]["Keys"], [NEXT_GOSSIP_KEY, FIRST_GOSSIP_KEY])
 
     def test_all_generations_verify_each_other(self) -> None:
         server, machine = self.start(new_ca()), new_machine()

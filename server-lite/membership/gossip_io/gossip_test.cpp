@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "proto/cluster/enrollment.pb.h"
 #include "tests/support/eventually.h"
 
 namespace drover::server::gossip {
@@ -60,6 +61,26 @@ std::string dir() {
     std::string path = "/tmp/drover-gossip-test.XXXXXX";
     EXPECT_NE(::mkdtemp(path.data()), nullptr);
     return path;
+}
+
+TEST(Gossip, AServerThatMissedARotationCannotUndoIt) {
+    auto first = options("a"), second = options("b");
+    first.encrypt = second.encrypt = kKey;
+    first.dir = dir();
+    auto a = start(first), b = start(second);
+    ASSERT_TRUE(a->keyring("install", kOtherKey));
+    ASSERT_TRUE(a->keyring("use", kOtherKey));
+    ASSERT_TRUE(a->keyring("remove", kKey));
+    a.reset();
+    a = start(first);
+    ASSERT_TRUE(a->adopt_keyring(b->local_keyring()));
+    EXPECT_EQ(a->primary_key(), kOtherKey);
+    EXPECT_FALSE(b->join({address(*a)}));
+    ASSERT_TRUE(b->adopt_keyring(a->local_keyring()));
+    EXPECT_EQ(b->local_keyring().keys_size(), 1);
+    EXPECT_TRUE(b->join({address(*a)}));
+    a.reset();
+    EXPECT_TRUE(remove_tree(first.dir));
 }
 
 TEST(Gossip, ServersFindOneAnotherLeaveAndFail) {
