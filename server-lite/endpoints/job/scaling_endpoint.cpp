@@ -102,7 +102,7 @@ void scale(Replica& replica, TokenResolver& resolver, const std::shared_ptr<cons
         if (upsert->has_eval()) event.set_eval_id(upsert->eval().id());
         *scaling.mutable_job() = std::move(*upsert);
         if (auto failed = inherited_failure(*state, job, group->name())) {
-            failed->set_id(replica.runtime.uuid());
+            failed->set_id(replica.runtime.new_uuid());
             *scaling.mutable_failed_deployment() = std::move(*failed);
         }
     }
