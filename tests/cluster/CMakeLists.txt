@@ -6,7 +6,11 @@ drover_python_test(NAME cluster_machine_setup LABEL e2e SCRIPT machine_setup_tes
 drover_python_test(NAME cluster_isolated_server LABEL e2e SCRIPT isolated_server_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_keepalive LABEL e2e SCRIPT keepalive_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_scheduler_workers LABEL e2e SCRIPT scheduler_workers_test.py TIMEOUT 600)
-drover_python_test(NAME cluster_repair LABEL e2e SCRIPT repair_test.py TIMEOUT 900)
+drover_python_test(NAME cluster_repair LABEL e2e SCRIPT repair_test.py TIMEOUT 900
+  ARGS Repair DamagedStorage SingleServer AllServersLost)
+drover_python_test(NAME cluster_repair_long LABEL long SCRIPT repair_test.py ARGS RareOutages TIMEOUT 900)
+drover_python_test(NAME cluster_renewal LABEL e2e SCRIPT renewal_test.py ARGS Renewal TIMEOUT 600)
+drover_python_test(NAME cluster_renewal_long LABEL long SCRIPT renewal_test.py ARGS Outages TIMEOUT 900)
 drover_python_test(NAME cluster_histories LABEL e2e SCRIPT history_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_disks LABEL e2e SCRIPT disks_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_waits LABEL e2e SCRIPT waits_test.py TIMEOUT 600)

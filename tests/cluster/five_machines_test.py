@@ -4,12 +4,11 @@ import functools
 import os
 import socket
 import ssl
-import subprocess
-import time
 import unittest
 from typing import Any, Callable
 
 from machines import Machine, MachinesTest, Printed, wait_for
+from rotations import wait_until_expired
 
 JOB = """job "sleep" {
   type = "system"
@@ -42,13 +41,6 @@ def served_serial(machine: Machine, ca: str, port: int = 4646) -> str:
     with socket.create_connection((machine.address, port), timeout=60) as plain:
         with context.wrap_socket(plain, server_hostname=f"{role}.global.nomad") as secure:
             return str((secure.getpeercert() or {})["serialNumber"])
-
-
-def wait_until_expired(machine: Machine) -> None:
-    end = subprocess.check_output(["openssl", "x509", "-noout", "-enddate", "-in", f"{machine.data}/tls/agent.pem"],
-                                  text=True)
-    expiry = ssl.cert_time_to_seconds(end.strip().removeprefix("notAfter="))
-    eventually(f"the certificate of {machine.name} expires", lambda: time.time() > expiry + 1)
 
 
 class FiveMachines(MachinesTest):

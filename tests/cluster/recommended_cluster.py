@@ -43,12 +43,12 @@ class RecommendedCluster(SecureCluster[MachineAgent, MachineAgent]):
                 stack.callback(agent.destroy)
                 agent.print_problems(5)
 
-    def start(self, server_config: str = "") -> "RecommendedCluster":
+    def start(self, server_config: str = "", init_flags: str = "") -> "RecommendedCluster":
         """Forms the cluster, and runs the job that assert_intact() checks. `server_config` goes into each `server`
         block."""
         for server in self.servers:
             server.add_config(f"server {{\n{server_config}\n}}")
-        self.form()
+        self.form(init_flags)
         self.start_task()
         return self
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the procedures of docs/operating/recovery.md on the recommended cluster, while tasks run."""
+"""Runs the procedures of docs/operating/recovery.md on the recommended cluster, whose jobs changed after its backup."""
 import json
 import os
 import re
@@ -8,13 +8,17 @@ import shutil
 import unittest
 from pathlib import Path
 
-from drover import task, wait_for
+from drover import job, task, wait_for
+from etcd_server import Etcd
 from machine_agent import MachineAgent
+from network import from_hosts
 from recommended_cluster import RecommendedCluster, SharedClusterTest
+from rotations import SHORT_LIFETIME, retire_ca, rotate_gossip_key
 from secure_cluster import JOB, VARIABLE
 from servers import health, wait_voters
 
 STALE_READ = f"/v1/var/{VARIABLE}?stale"
+SAVED_TASK, UPDATED_TASK = "^/bin/sleep 3610", "^/bin/sleep 3611"
 
 
 def state_dir(server: MachineAgent) -> Path:
@@ -47,6 +51,35 @@ def wait_logged(server: MachineAgent, text: str) -> None:
 
 class RepairTest(unittest.TestCase):
     cluster: RecommendedCluster
+
+    def snapshot(self, *args: str) -> str:
+        return str(self.cluster.servers[0].cli("operator", "snapshot", *args, "-passphrase-file=passphrase",
+                                               "backup.snap").stdout)
+
+    def tasks(self, pattern: str) -> list[int]:
+        return [pid for client in self.cluster.clients for pid in client.find_processes(pattern)]
+
+    def back_up_and_change_jobs(self) -> None:
+        """Saves a snapshot on the first server's machine, and then updates one job and stops another."""
+        leader = self.cluster.leader()
+        for name in ("updated", "stopped"):
+            leader.run_job(job(name, [task(args=["3610"])]))
+            leader.wait_running(name, 1)
+        (self.cluster.servers[0].machine.root / "passphrase").write_text("correct horse battery staple")
+        self.snapshot("save")
+        leader.run_job(job("updated", [task(args=["3611"])]))
+        leader.delete("/v1/job/stopped")
+        self.updated = wait_for("the changes", lambda: not self.tasks(SAVED_TASK) and self.tasks(UPDATED_TASK))
+
+    def assert_changes_kept(self) -> None:
+        self.assertTrue(wait_for("the stopped job", lambda: self.cluster.leader().get("/v1/job/stopped"))["Stop"])
+        self.assertEqual((self.tasks(SAVED_TASK), self.tasks(UPDATED_TASK)), ([], self.updated))
+
+    def remove_machines(self, lost: list[MachineAgent]) -> None:
+        leader = self.cluster.leader()
+        for row in leader.cli("cluster", "machine", "list").stdout.splitlines():
+            if any(server.name in row.split() for server in lost):
+                leader.cli("cluster", "machine", "remove", row.split()[0])
 
     def voter_ids(self) -> dict[str, str]:
         """Returns the address of each Raft voter, by server ID."""
@@ -92,13 +125,22 @@ class RepairTest(unittest.TestCase):
 
 
 class Repair(RepairTest, SharedClusterTest):
+    def setUp(self) -> None:
+        super().setUp()
+        self.back_up_and_change_jobs()
+
+    def tearDown(self) -> None:
+        self.assert_changes_kept()
+
     def test_failed_servers_are_removed(self) -> None:
-        for command in ("force-leave", "remove-peer"):
+        for command in ("machine remove", "force-leave", "remove-peer"):
             failed = self.cluster.followers()[0]
             failed.kill9()
             leader = self.cluster.leader()
             wait_for("gossip notices", lambda: "failed" in leader.cli("server", "members").stdout)
-            if command == "force-leave":
+            if command == "machine remove":
+                self.remove_machines([failed])
+            elif command == "force-leave":
                 leader.cli("server", "force-leave", f"{failed.name}.global")
             else:
                 leader.cli("operator", "raft", "remove-peer", "-peer-id", self.id_of(failed))
@@ -193,6 +235,7 @@ class Repair(RepairTest, SharedClusterTest):
             client.wait_processes("^/bin/sleep 3601", 1)
         self.cluster.assert_intact()
 
+        self.remove_machines(lost)
         self.cluster.join_servers(lost)
         wait_voters(list(self.cluster.servers), 3)
         left.cli("operator", "raft", "transfer-leadership", "-peer-address", lost[0].rpc_address)
@@ -210,7 +253,7 @@ class Repair(RepairTest, SharedClusterTest):
             server.host.renumber(number)
             for agent in self.cluster.agents:  # updates `advertise`, `retry_join` and `servers`
                 agent.cluster_config.write_text(re.sub(rf"{old}\b", server.ip, agent.cluster_config.read_text()))
-        for server in self.cluster.servers:  # in order, because a failed `retry_join` is repeated only after 30 s
+        for server in reversed(self.cluster.servers):  # the first server, which has no `retry_join`, starts last
             server.launch()
             wait_for("the API", lambda: server.machine.get("/v1/status/peers"))
         self.cluster.leader()
@@ -226,15 +269,21 @@ class DamagedStorage(RepairTest):
 
     def test_server_without_its_log_is_refused_and_replaced(self) -> None:
         self.cluster.start("raft_snapshot_threshold = 5")
-        server = self.cluster.followers()[0]
+        self.back_up_and_change_jobs()
+        server = self.cluster.servers[0]  # its configuration has no `retry_join`, and soon an outdated gossip key
+        rotate_gossip_key(server)
         wait_for("a snapshot", (state_dir(server) / "snapshot").exists)
+        wait_for("the other servers' addresses",
+                 lambda: len(Path(server.data_dir, "tls/servers").read_text().split()) > 1)
         server.stop()
         os.truncate(state_dir(server) / "raft.db", 0)
         self.assert_refuses_to_start(server, "raft.db is missing or empty")
         self.replace(server)
+        self.assert_changes_kept()
 
     def test_last_server_continues_from_a_damaged_wal_only_when_told(self) -> None:
         self.cluster.start()
+        self.back_up_and_change_jobs()
         survivor = self.cluster.followers()[0]
         self.write(1)
         survivor.stop()  # A clean stop checkpoints the WAL, so corrupting the WAL later affects only the writes below.
@@ -250,6 +299,88 @@ class DamagedStorage(RepairTest):
         self.write_peers_file(survivor)
         survivor.launch()
         self.cluster.assert_intact()
+        self.assert_changes_kept()
+
+
+class SingleServer(RepairTest):
+    def test_copy_starts_once_told_that_it_is_alone(self) -> None:
+        self.cluster = self.enterContext(RecommendedCluster(1, 1)).start()
+        self.back_up_and_change_jobs()
+        server, = self.cluster.servers
+        server.stop()
+        copy_state(server)
+        restore_state(server)
+        self.assert_refuses_to_start(server, "set server.bootstrap_expect = 1")
+        config = server.cluster_config.read_text()
+        server.cluster_config.write_text(config.replace("bootstrap_expect = 0", "bootstrap_expect = 1"))
+        server.start()
+        server.stop()
+        server.cluster_config.write_text(config)
+        server.start()
+        self.cluster.assert_intact()
+        self.assert_changes_kept()
+        self.assertNotRegex(server.log(), "(?i)consul")
+
+
+class TotalLossTest(RepairTest):
+    def restore(self, token: str) -> None:
+        """Follows the page from `cluster init` on."""
+        cluster = self.cluster
+        first = cluster.prepare_restore()
+        self.snapshot("restore")
+        cluster.use_token(token)
+        printed = cluster.init()
+        for server in cluster.servers[1:]:
+            server.set_up(printed.join_server)
+        for client in cluster.clients:
+            client.set_up(printed.join_client)
+        cluster.wait_healthy()
+        wait_for("the jobs of the backup", lambda: len(self.tasks(SAVED_TASK)) == 2 and not self.tasks(UPDATED_TASK))
+        wait_for("all nodes are back",
+                 lambda: "No nodes are missing" in first.cli("operator", "snapshot", "status").stdout, every=0.5)
+        self.assertEqual(len(first.get("/v1/cluster/machines")), len(cluster.agents))
+        first.wait_running(JOB, len(cluster.clients))
+        cluster.assert_intact()
+
+
+class AllServersLost(TotalLossTest):
+    def test_clients_follow_to_new_addresses_and_a_retired_ca(self) -> None:
+        self.cluster = self.enterContext(RecommendedCluster(2, 1)).start('heartbeat_grace = "1h"', SHORT_LIFETIME)
+        self.back_up_and_change_jobs()
+        retire_ca(self.cluster)
+        token = self.cluster.erase_servers()
+        for number, server in enumerate(self.cluster.servers, 101):
+            server.host.renumber(number)
+        agent = self.cluster.clients[0].process.pid
+        self.restore(token)
+        self.assertEqual(self.cluster.clients[0].process.pid, agent)
+
+
+class RareOutages(TotalLossTest):
+    def test_all_servers_are_lost_but_etcd_is_intact(self) -> None:
+        self.cluster = self.enterContext(RecommendedCluster(1, 1))
+        self.cluster.start(from_hosts(self.enterContext(Etcd()).log_block()))
+        self.back_up_and_change_jobs()
+        token = self.cluster.erase_servers()
+        server, = self.cluster.servers
+        self.assertRegex(server.machine.error("drover cluster init"), "etcd already holds a cluster.*prefix")
+        config = Path(server.config)
+        config.write_text(config.read_text().replace("log {", 'log {\nprefix = "/restored"'))
+        self.restore(token)
+
+    def test_server_missed_more_rotations_than_the_ca_remembers(self) -> None:
+        self.cluster = self.enterContext(RecommendedCluster(3, 1)).start('heartbeat_grace = "1h"', SHORT_LIFETIME)
+        self.back_up_and_change_jobs()
+        absent = self.cluster.followers()[0]
+        absent.stop()
+        for rotations in (7, 1):
+            retire_ca(self.cluster, rotations)
+        self.cluster.leader().kill9()
+        survivor, = self.cluster.running_servers()
+        Path(absent.data_dir, "tls/ca.pem").write_text(survivor.trust_bundle())
+        absent.launch()
+        self.cluster.assert_intact()
+        self.assert_changes_kept()
 
 
 if __name__ == "__main__":
