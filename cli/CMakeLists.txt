@@ -105,6 +105,7 @@ drover_room(NAME cli PCH FULL
 # Sets up a machine or a user's CLI for a cluster.
 drover_room(NAME cli_setup ROOM cli PCH FULL
   SRCS
+    cluster/federate_command.cpp
     cluster/setup_commands.cpp
     cluster/setup_config.cpp
     cluster/setup_init.cpp

@@ -27,6 +27,7 @@ std::vector<Command> csi_commands();
 std::vector<Command> debug_commands();
 std::vector<Command> deployment_commands();
 std::vector<Command> enrollment_commands();
+std::vector<Command> federate_commands();
 std::vector<Command> eval_commands();
 std::vector<Command> fmt_commands();
 std::vector<Command> gossip_commands();
@@ -98,6 +99,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     debug_commands,
     deployment_commands,
     enrollment_commands,
+    federate_commands,
     eval_commands,
     fmt_commands,
     gossip_commands,

@@ -28,6 +28,7 @@ drover_room(NAME server-lite PCH SERVER SUBS server_endpoints
   SRCS
     core.cpp
     joinable_server.cpp
+    removal_enforcer.cpp
     server.cpp
     unused_cluster.cpp
 )

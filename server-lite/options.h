@@ -29,10 +29,10 @@ class Runtime;
 struct ServerOptions {
     std::shared_ptr<const agentconfig::AgentConfig> config;  // with defaults, name and addresses filled in
     std::string data_dir;  // the server uses <data_dir>/server (mode 0700); empty: in memory only (-dev)
-    std::shared_ptr<const ports::ClusterTls> tls;     // null: plaintext
+    std::shared_ptr<ports::ClusterTls> tls;           // null: plaintext
     std::shared_ptr<KeystoreCipher> keystore_cipher;  // null: root keys are stored unencrypted
     bool open_http = false;         // the HTTP API needs no authentication; shown by `server members`
-    std::function<void()> give_up;  // called if joining fails after retry_max attempts; must not block
+    std::function<void()> give_up;  // stops the agent if it cannot join or was removed; must not block
 
     // Validates a task's driver config against a schema that a node reported. `places` maps config paths to
     // job file positions for error messages. If null, driver configs are not validated.

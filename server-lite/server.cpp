@@ -14,10 +14,12 @@
 #include "server-lite/membership/gossip_io/gossip.h"
 #include "server-lite/membership/known_servers.h"
 #include "server-lite/membership/members.h"
+#include "server-lite/removal_enforcer.h"
 #include "server-lite/rpc/grpc_listener.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/rpc/tcp_listener.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/removals.h"
 #include "server-lite/unused_cluster.h"
 
 namespace drover::server {
@@ -27,6 +29,7 @@ struct Server::Impl {
 
     Core core;
     raft::GrpcNetwork network{core.options.tls, core.replica.region};
+    RemovalEnforcer removals{core.replica, core.membership, network};
     std::optional<PeerManager> peers;
     std::optional<BackupSchedule> backups;
     RpcRouter* router = nullptr;
@@ -76,6 +79,7 @@ Result<std::unique_ptr<Server>> Server::start(ServerOptions options) {
     auto& core = impl.core;
     const auto& config = *core.options.config;
     DROVER_TRY(auto log, open_log(core.options, core.runtime, core.fsm, &impl.network));
+    DROVER_CHECK(check_machine(*core.store.snapshot(), core.options.tls->machine_name(), false));
     // The log tells others where this server is; whoever calls before it has started waits.
     std::unique_ptr<TcpListener> port;
     const auto& host = config.addresses().rpc();
@@ -95,6 +99,7 @@ Result<std::unique_ptr<Server>> Server::start(ServerOptions options) {
                                        &impl.network.service(), core.runtime, limits_of(config)));
         DROVER_CHECK(core.membership.start_gossip());
         impl.peers->start();
+        impl.removals.start(*impl.listener);
     }
     impl.backups.emplace(core.replica, *core.keyring, core.metrics).start();
     log::info("server", "server is ready",
@@ -108,6 +113,7 @@ void Server::stop() {
     if (!impl_) return;
     std::lock_guard lock(impl_->stop_mutex);
     if (std::exchange(impl_->stopped, true)) return;
+    impl_->removals.stop();
     if (impl_->peers) impl_->peers->stop();
     impl_->core.stop_rpc();
     impl_->listener.reset();
@@ -141,6 +147,7 @@ ClusterView Server::cluster_view() const {
     const auto current = impl_->core.replica.store.snapshot();
     ClusterView view;
     view.healthy = health().has_value();
+    view.federation_index = current->table(TableId::Federation);
     view.feature_level = state::feature_level(*current);
     if (const auto ca = current->cluster_ca.get("")) {
         view.ca_index = ca->modify_index();

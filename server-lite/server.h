@@ -26,6 +26,7 @@ struct ClusterView {
     bool healthy = false;
     uint32_t feature_level = 0;
     uint64_t ca_index = 0;
+    uint64_t federation_index = 0;
     std::string ca_fingerprint;
     std::vector<std::string> live_servers;  // HTTP addresses in this region, including its own
 

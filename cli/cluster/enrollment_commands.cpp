@@ -107,16 +107,19 @@ int cluster_token_revoke(Invocation& in) {
 }
 
 int cluster_machine_list(Invocation& in) {
-    return print_cluster_list<cluster::Machine>(in, kMachinesPath, "machine",
-                                                {"ID", "Name", "Role", "Node Pool", "Token", "Joined"},
-                                                [&](const auto& machine) {
-                                                    return Row{limit_id(machine.id(), id_length(in)),
-                                                               machine.name(),
-                                                               machine.role(),
-                                                               machine.node_pool(),
-                                                               machine.token_id(),
-                                                               format_time(machine.join_time())};
-                                                });
+    return print_cluster_list<cluster::Machine>(
+        in, kMachinesPath, "machine",
+        {"ID", "Name", "Role", "Node Pool", "Status", "Address", "Token", "Joined"},
+        [&](const auto& machine) {
+            return Row{limit_id(machine.id(), id_length(in)),
+                       machine.name(),
+                       machine.role(),
+                       machine.node_pool(),
+                       machine.status(),
+                       machine.address(),
+                       machine.token_id(),
+                       format_time(machine.join_time())};
+        });
 }
 
 int cluster_machine_remove(Invocation& in) {
@@ -158,6 +161,9 @@ int cluster_ca_rotate(Invocation& in) {
     if (const auto reply = client->put("/v1/cluster/ca/rotate", model::json::encode(request)); !reply)
         return fail(in, "Error rotating the cluster CA: {}", reply.error().message());
     in.io.line("Rotated the cluster CA. Agents switch to it when they renew their certificates.");
+    in.io.line(
+        "Take a new backup now: if new servers restore an older one, every client has to repeat `drover "
+        "cluster join`.");
     return kExitOk;
 }
 
@@ -189,14 +195,15 @@ std::vector<Command> enrollment_commands() {
          .args = one_argument("<id>"),
          .run = cluster_token_revoke},
         {.name = "cluster machine list",
-         .synopsis = "Lists the machines that may renew their certificates",
+         .synopsis = "Lists the enrolled machines and their status",
          .usage = "[options]",
          .flags = {kVerbose, kJson, kTemplate},
          .run = cluster_machine_list},
         {.name = "cluster machine remove",
-         .synopsis = "Removes a machine and purges its node",
+         .synopsis = "Removes a server or client from the cluster",
          .usage = "[options] <id>",
-         .description = "The machine can no longer register or renew its certificate. Drain a client first.",
+         .description = "Revokes the machine's certificates and purges its node, so drain that first. A "
+                        "server also leaves Raft and gossip, and receives no further key.",
          .args = one_argument("<id>"),
          .run = cluster_machine_remove},
         {.name = "cluster ca status",

@@ -18,6 +18,7 @@
 #include "proto/agent/config.pb.h"
 #include "tls/cluster_issuer.h"
 #include "tls/identity.h"
+#include "tls/machine_name.h"
 #include "tls/protocol.h"
 
 const char* grpc_get_ssl_cipher_suites();  // defined by gRPC, but not in its public headers
@@ -31,9 +32,10 @@ using Names = std::vector<std::string>;
 // name in an accepted certificate. `kRefused` holds the error for a rejected one.
 constexpr const char* kName = "drover-name";
 constexpr const char* kRefused = "drover-refused";
-// The expiry of a certificate from the cluster CA, in Unix nanoseconds. It is checked for each RPC, because
-// expiry is what locks out a removed machine. Agents open new connections when they renew.
+// The expiry of a certificate from the cluster CA, in Unix nanoseconds. It is checked for each RPC. Agents
+// open new connections when they renew.
 constexpr const char* kExpires = "drover-expires";
+constexpr const char* kMachine = "drover-machine";
 constexpr size_t kWarnedMax = 1000;
 constexpr int kHandshakeMs = 2000;
 // gRPC's prefix for an error from Verifier.
@@ -59,8 +61,12 @@ std::string shown(Names names) {
 // rejected. gRPC has already checked that the server holds the certificate's private key.
 class Verifier final : public grpc::experimental::ExternalCertificateVerifier {
  public:
-    Verifier(std::shared_ptr<const tls::Identity> identity, std::string name)
-        : identity_(std::move(identity)), name_(std::move(name)) {}
+    Verifier(std::shared_ptr<const tls::Identity> identity, std::string name, std::string own_region,
+             ClusterTls::Check check)
+        : identity_(std::move(identity)),
+          name_(std::move(name)),
+          own_region_(std::move(own_region)),
+          check_(std::move(check)) {}
 
     bool Verify(grpc::experimental::TlsCustomVerificationCheckRequest* request,
                 std::function<void(grpc::Status)>, grpc::Status* status) override {
@@ -72,14 +78,25 @@ class Verifier final : public grpc::experimental::ExternalCertificateVerifier {
             wrong = names.error().message();
         else if (!name_.empty() && !has(*names, name_))
             wrong = fmt::format("the certificate is for {}; expected {}", shown(*names), name_);
+        else if (const auto accepted = check_(peer_certificate({own.data(), own.size()}, *names)); !accepted)
+            wrong = accepted.error().message();
         if (!wrong.empty()) *status = {grpc::StatusCode::UNAUTHENTICATED, wrong};
         return true;
     }
     void Cancel(grpc::experimental::TlsCustomVerificationCheckRequest*) override {}
 
  private:
+    PeerCertificate peer_certificate(std::string_view pem, const Names& names) const {
+        const auto leaf = tls::read_certificates(pem);
+        return {tls::find_machine_name(names),
+                leaf && has(names, role("server", own_region_)) &&
+                    tls::issued_by_cluster_ca(tls::certificate_info(leaf->front().get()))};
+    }
+
     const std::shared_ptr<const tls::Identity> identity_;
     const std::string name_;  // the name that the server's certificate must have; empty accepts any name
+    const std::string own_region_;
+    const ClusterTls::Check check_;
 };
 
 // Server credentials with a reloadable certificate, which only gRPC's C API offers. The TLS handshake only
@@ -150,6 +167,9 @@ class Credentials final : public grpc::ServerCredentials {
             }
             record_expiry(context, chain);
             const auto names = static_cast<State*>(pointer)->identity->check(chain);
+            if (names)
+                grpc_auth_context_add_cstring_property(context, kMachine,
+                                                       tls::find_machine_name(*names).c_str());
             if (names)
                 for (const auto& name : *names)
                     grpc_auth_context_add_property(context, kName, name.data(), name.size());
@@ -228,6 +248,25 @@ Names ClusterTls::agent_names(const std::string& region) const {
     return {role("server", where), role("client", where)};
 }
 
+std::string ClusterTls::machine_name() const {
+    if (!identity_) return "";
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(machine_name_generation_, generation_) != generation_)
+        machine_name_ = tls::machine_name_in(identity_->pems()->certificate);
+    return machine_name_;
+}
+
+void ClusterTls::set_check(Check condition) {
+    const std::unique_lock lock(check_->mutex);
+    check_->condition = std::move(condition);
+}
+
+Status ClusterTls::SharedCheck::run(const PeerCertificate& peer) {
+    if (peer.machine_name.empty() && !peer.local_server) return {};
+    const std::shared_lock lock(mutex);
+    return condition ? condition(peer) : Status();
+}
+
 std::shared_ptr<grpc::Channel> ClusterTls::connect(const std::string& address, const std::string& region,
                                                    const grpc::ChannelArguments& arguments) const {
     if (!enabled_) return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
@@ -241,8 +280,9 @@ std::shared_ptr<grpc::Channel> ClusterTls::connect(const std::string& address, c
     options.watch_identity_key_cert_pairs();
     options.set_verify_server_certs(false);  // Verifier does this instead
     options.set_check_call_host(false);
-    options.set_certificate_verifier(
-        ExternalCertificateVerifier::Create<Verifier>(identity_, checks_names_ ? name : ""));
+    options.set_certificate_verifier(ExternalCertificateVerifier::Create<Verifier>(
+        identity_, checks_names_ ? name : "", region_,
+        [shared = check_](const PeerCertificate& peer) { return shared->run(peer); }));
     auto named = arguments;
     named.SetSslTargetNameOverride(name);
     // gRPC also uses the minimum backoff as its minimum connect timeout, so allow time for a TLS handshake.
@@ -272,6 +312,24 @@ grpc::Status ClusterTls::admit(const grpc::ServerContextBase& call, AllowedPeers
     return {grpc::StatusCode::UNAUTHENTICATED, authenticated.error().message()};
 }
 
+PeerCertificate ClusterTls::certificate_of(const grpc::ServerContextBase& call) const {
+    PeerCertificate peer;
+    if (!identity_) return peer;
+    const auto context = call.auth_context();
+    for (const auto& name : context->FindPropertyValues(kMachine))
+        peer.machine_name.assign(name.data(), name.size());
+    if (context->FindPropertyValues(kExpires).empty()) return peer;
+    const auto server = role("server", region_);
+    for (const auto& name : context->FindPropertyValues(kName))
+        if (name == server) peer.local_server = true;
+    return peer;
+}
+
+std::string ClusterTls::address_of(const grpc::ServerContextBase& call) {
+    const auto peer = call.peer();
+    return host_of(peer) + ":" + peer.substr(peer.rfind(':') + 1);
+}
+
 Status ClusterTls::authenticate(const grpc::ServerContextBase& call, AllowedPeers allowed) const {
     const auto context = call.auth_context();
     const auto refuse = [](std::string why) { return Error(Code::Unauthenticated, std::move(why)); };
@@ -283,6 +341,7 @@ Status ClusterTls::authenticate(const grpc::ServerContextBase& call, AllowedPeer
     for (const auto& name : context->FindPropertyValues(kName)) names.emplace_back(name.data(), name.size());
     if (names.empty() && accepts_plaintext()) return {};
     if (names.empty()) return refuse("the call came without TLS, which this server requires (tls.rpc)");
+    DROVER_CHECK(check(certificate_of(call)));
     const auto server = role("server", region_), client = role("client", region_);
     if (!checks_names_ || has(names, server)) return {};
     if (allowed == AllowedPeers::Servers)

@@ -4,10 +4,12 @@
 // incoming and outgoing connections. Without `tls { rpc = true }`, they use plaintext. Thread-safe.
 #pragma once
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <shared_mutex>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,6 +33,12 @@ class Identity;
 
 namespace drover::ports {
 
+// What a verified certificate says about its machine.
+struct PeerCertificate {
+    std::string machine_name;   // see tls/machine_name.h; empty if it has none
+    bool local_server = false;  // the cluster CA issued it to a server of this region
+};
+
 class ClusterTls {
  public:
     ClusterTls() = default;  // creates an instance with TLS disabled
@@ -47,6 +55,15 @@ class ClusterTls {
     // Returns the certificate names that servers and clients of `region` must have. An empty `region` means
     // this agent's region. Returns an empty list if name verification is disabled.
     std::vector<std::string> agent_names(const std::string& region) const;
+
+    std::string machine_name() const;  // of this agent's certificate; empty if it has none
+
+    // Sets a further condition for peers, in both directions. Once this returns, the previous one is not
+    // running.
+    using Check = std::function<Status(const PeerCertificate&)>;
+    void set_check(Check condition);
+    // Applies that condition. Calls that last must repeat it, since its result can change.
+    Status check(const PeerCertificate& peer) const { return check_->run(peer); }
 
     // --- outgoing connections
 
@@ -66,12 +83,21 @@ class ClusterTls {
     enum class AllowedPeers { Any, Federation, Servers };
     // Authenticates the peer; call it first for each RPC. Logs rejections.
     grpc::Status admit(const grpc::ServerContextBase& call, AllowedPeers allowed) const;
+    PeerCertificate certificate_of(const grpc::ServerContextBase& call) const;
+    static std::string address_of(const grpc::ServerContextBase& call);  // HOST:PORT, without brackets
 
     // Logs a warning, at most once a minute for each address and reason.
     void warn(std::string_view component, std::string_view message, const std::string& address,
               const std::string& why) const;
 
  private:
+    // Shared with channels, which can outlive this object.
+    struct SharedCheck {
+        Status run(const PeerCertificate& peer);
+        std::shared_mutex mutex;
+        Check condition;
+    };
+
     Status authenticate(const grpc::ServerContextBase& call, AllowedPeers allowed) const;
 
     std::shared_ptr<tls::Identity> identity_;  // null if neither RPC nor HTTP uses TLS
@@ -79,7 +105,10 @@ class ClusterTls {
     bool enabled_ = false;  // the `tls.rpc` setting
     bool upgrade_ = false;  // tls.rpc_upgrade_mode: also accept plaintext
     bool checks_names_ = true;
-    mutable std::mutex mutex_;  // guards the two members below
+    const std::shared_ptr<SharedCheck> check_ = std::make_shared<SharedCheck>();
+    mutable std::mutex mutex_;  // guards the members below
+    mutable std::optional<uint64_t> machine_name_generation_;
+    mutable std::string machine_name_;
     uint64_t generation_ = 0;
     mutable std::map<std::string, int64_t> warned_;
 };

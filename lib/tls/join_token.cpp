@@ -25,7 +25,8 @@ Result<JoinToken> parse_join_token(std::string_view text) {
                           "not a join token: expected one that begins with \"{}.\", as printed by `drover "
                           "cluster token create`",
                           kJoinTokenPrefix);
-    if (parts.size() != 4 || (parts[1] != kServerRole && parts[1] != kClientRole) ||
+    if (parts.size() != 4 ||
+        (parts[1] != kServerRole && parts[1] != kClientRole && parts[1] != kRegionRole) ||
         parts[2].size() != kFingerprintDigits ||
         parts[2].find_first_not_of("0123456789abcdef") != std::string::npos || !is_uuid(parts[3]))
         return Error(Code::InvalidArgument, "the join token is incomplete or damaged: copy it again");

@@ -39,6 +39,7 @@ drover_server_module(
     operator/admission_endpoint.cpp
     operator/cluster_endpoint.cpp
     operator/event_endpoint.cpp
+    operator/federation_endpoint.cpp
     operator/keyring_endpoint.cpp
     operator/migration_endpoint.cpp
     operator/namespace_admission.cpp

@@ -18,9 +18,11 @@ void register_csi_endpoints(Endpoints&);
 void register_csi_node_endpoints(Endpoints&, const DutyRef<CsiCalls>&);
 void register_deployment_endpoints(Endpoints&);
 void register_dispatch_endpoints(Endpoints&);
-void register_enrollment_endpoints(Endpoints&, const Keyring&, const Membership&, const DutyRef<CaManager>&);
+void register_enrollment_endpoints(Endpoints&, const Keyring&, const Membership&, const DutyRef<CaManager>&,
+                                   const DutyRef<MachineManager>&);
 void register_eval_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_event_endpoints(Endpoints&);
+void register_federation_endpoints(Endpoints&, const Membership&);
 void register_health_endpoints(Endpoints&, ServerReporter&, const DutyRef<Leader>&);
 void register_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
 void register_job_endpoints(Endpoints&, const DutyRef<Evaluations>&);
@@ -62,9 +64,11 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_csi_node_endpoints(e, duty(&Leader::csi_calls));
     register_deployment_endpoints(e);
     register_dispatch_endpoints(e);
-    register_enrollment_endpoints(e, deps.keyring, deps.membership, duty(&Leader::ca));
+    register_enrollment_endpoints(e, deps.keyring, deps.membership, duty(&Leader::ca),
+                                  duty(&Leader::machines));
     register_eval_endpoints(e, duty(&Leader::evaluations));
     register_event_endpoints(e);
+    register_federation_endpoints(e, deps.membership);
     auto& reporter = e.own<ServerReporter>(e.replica(), deps.metrics);
     register_health_endpoints(e, reporter, deps.leader);
     register_identity_endpoints(e, duty(&Leader::signer));

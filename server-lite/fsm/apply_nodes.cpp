@@ -136,7 +136,7 @@ Status node_remove(StateWriter& w, const cmd::NodeRemove& command) {
     for (const auto& id : command.node_ids()) {
         collect_node_volumes(w, id);
         w.remove_node(id);
-        w.remove<Machines>(id);
+        remove_enrollment(w, id, command.server_id());
         lose_stopped(w, id);
     }
     put_evals(w, command.evals());

@@ -85,6 +85,7 @@ Status access_change(StateWriter& w, const cmd::AccessChange& change);
 
 // apply_enrollment.cpp
 Status enrollment_change(StateWriter& w, const cmd::EnrollmentChange& change);
+void remove_enrollment(StateWriter& w, const std::string& machine_id, const std::string& server_id);
 
 // apply_login.cpp
 Status login_change(StateWriter& w, const cmd::LoginChange& change);

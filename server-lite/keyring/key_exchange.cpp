@@ -9,26 +9,30 @@
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/replica/replica.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/removals.h"
 
 namespace drover::server {
 namespace {
 
 constexpr int64_t kKeyRpcTimeoutNs = 5 * kSecond;
 
+}  // namespace
+
 Status check_no_server_stopped(const State& current, const std::vector<raft::Peer>& running) {
     std::vector<std::string> stopped;
     for (const auto& known : state::known_servers(current))
-        if (std::ranges::find(running, known.id(), &raft::Peer::id) == running.end())
+        if (std::ranges::find(running, known.id(), &raft::Peer::id) == running.end() &&
+            !is_removed_server(current, known.id()))
             stopped.push_back(
                 fmt::format("{} (ID {})", known.name().empty() ? known.address() : known.name(), known.id()));
     if (stopped.empty()) return {};
-    return make_error(Code::FailedPrecondition,
-                      "a new root key must reach every server, and these are stopped: {}. Start them, or run "
-                      "`drover operator raft remove-peer -peer-id ID` for those that are gone",
-                      join(stopped, ", "));
+    return make_error(
+        Code::FailedPrecondition,
+        "a new root key must reach every server, and these are stopped: {}. Start them, or run "
+        "`drover {}` for those that are gone",
+        join(stopped, ", "),
+        current.cluster_ca.empty() ? "operator raft remove-peer -peer-id ID" : "cluster machine remove");
 }
-
-}  // namespace
 
 // Tracks the distribution of one key to the peers.
 struct KeyExchange::Push {
@@ -58,7 +62,10 @@ struct KeyExchange::Push {
 };
 
 void KeyExchange::distribute(const std::string& key_id, Quorum quorum, std::function<void(Status)> done) {
-    const auto peers = replica_.log().peers();
+    auto peers = replica_.log().peers();
+    // A removed server is registered in etcd until it has stopped.
+    std::erase_if(peers,
+                  [&](const auto& peer) { return is_removed_server(*replica_.store.snapshot(), peer.id); });
     if (quorum == Quorum::All)
         if (auto all = check_no_server_stopped(*replica_.store.snapshot(), peers); !all)
             return done(std::move(all));

@@ -15,12 +15,17 @@
 
 #include "base/result.h"
 #include "ports/cluster_port.h"
+#include "server-lite/log/consensus.h"
 #include "server-lite/state/change.h"
 
 namespace drover::server {
 
 class Replica;
 class Keyring;
+struct State;
+
+// Fails if a stopped server blocks the rotation of the root key, which only happens with etcd.
+Status check_no_server_stopped(const State& current, const std::vector<raft::Peer>& running);
 
 // Thread-safe.
 class KeyExchange {

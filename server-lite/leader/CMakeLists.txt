@@ -11,10 +11,12 @@ drover_server_module(
     effects.cpp
     eval_runner.cpp
     evaluations.cpp
+    federation_watcher.cpp
     health_monitor.cpp
     heartbeats.cpp
     janitor.cpp
     key_rotator.cpp
+    machine_manager.cpp
     multiregion_watcher.cpp
     peer_manager.cpp
     periodic_dispatcher.cpp

@@ -182,7 +182,7 @@ bool HealthMonitor::clock_in_doubt() const {
 
 void HealthMonitor::fill(cluster::OperatorHealth& out) const {
     const auto standing = replica_.log().standing();
-    const auto members = membership_.members();
+    const auto members = membership_.servers();
     out.set_leader(standing.id);
     // Use the leader's index at probe time. Responses are up to a second old, so against the current index
     // the followers of a busy cluster would always seem to lag.

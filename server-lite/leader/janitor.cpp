@@ -192,7 +192,7 @@ void Janitor::collect_expired_tokens() {
         cmd::Command command;
         auto& removed = *command.mutable_access_change()->mutable_removed_tokens();
         // Only the authoritative region collects global tokens. Other regions lose them through replication.
-        const bool all = replica_.authoritative_region == replica_.region;
+        const bool all = replica_.is_authoritative();
         replica_.store.snapshot()->access_tokens.each(
             [&](std::string_view accessor, const RowPtr<AccessTokens>& token) {
                 if ((all || !token->global()) && token->expiration_time() != 0 &&

@@ -14,10 +14,12 @@
 #include "server-lite/leader/deployment_watcher.h"
 #include "server-lite/leader/drainer.h"
 #include "server-lite/leader/evaluations.h"
+#include "server-lite/leader/federation_watcher.h"
 #include "server-lite/leader/health_monitor.h"
 #include "server-lite/leader/heartbeats.h"
 #include "server-lite/leader/janitor.h"
 #include "server-lite/leader/key_rotator.h"
+#include "server-lite/leader/machine_manager.h"
 #include "server-lite/leader/multiregion_watcher.h"
 #include "server-lite/leader/periodic_dispatcher.h"
 #include "server-lite/leader/plan_applier.h"
@@ -105,13 +107,15 @@ class Leader final : public Term {
     CsiCalls csi_calls{*this};
     CsiAttacher csi_attacher{*this, csi_calls};
     UpgradeWatcher upgrades{*this, deps_.membership, health};
+    MachineManager machines{*this, deps_.membership, health, upgrades};
+    FederationWatcher federation{*this, deps_.membership, deps_.cluster};
 
  private:
-    const std::array<Duty*, 22> duties_{&bootstrapper, &plans,     &evaluations, &workers,      &heartbeats,
-                                        &locks,        &keys,      &signer,      &deployments,  &drainer,
-                                        &restarts,     &janitor,   &periodic,    &health,       &replicator,
-                                        &multiregion,  &tracer,    &csi_calls,   &csi_attacher, &upgrades,
-                                        &ca,           &prefetches};
+    const std::array<Duty*, 24> duties_{&bootstrapper, &plans,      &evaluations, &workers,      &heartbeats,
+                                        &locks,        &keys,       &signer,      &deployments,  &drainer,
+                                        &restarts,     &janitor,    &periodic,    &health,       &replicator,
+                                        &multiregion,  &tracer,     &csi_calls,   &csi_attacher, &upgrades,
+                                        &ca,           &prefetches, &machines,    &federation};
 };
 
 // Given a function that returns the current Leader, builds a function that returns that Leader's member

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <future>
 
-#include "base/host_port.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
@@ -13,6 +12,7 @@
 #include "server-lite/membership/autopilot.h"
 #include "server-lite/membership/known_servers.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/removals.h"
 
 namespace drover::server {
 namespace {
@@ -74,8 +74,7 @@ PeerManager::Servers PeerManager::servers_in(const model::ServerMembers& members
     for (const auto& member : members.members()) {
         const auto tag = [&](const char* name) { return member_tag(member, name); };
         if (member.status() == "left" || tag("region") != replica_.region || tag("id").empty()) continue;
-        const auto port = static_cast<int64_t>(parse_uint(tag("port")).value_or(0));
-        out[tag("id")] = {{tag("id"), join_host_port(tag("rpc_addr"), port), true},
+        out[tag("id")] = {{tag("id"), member_rpc_address(member), true},
                           member.name(),
                           tag("nonvoter").empty() ? tag("expect") : "0",
                           member.status() == "failed",
@@ -85,7 +84,7 @@ PeerManager::Servers PeerManager::servers_in(const model::ServerMembers& members
 }
 
 void PeerManager::reconcile() {
-    const auto known = servers_in(membership_.members());
+    const auto known = servers_in(membership_.servers());
     for (const auto& [id, server] : known) seen_.insert(id);
     if (is_leader())
         update_peers(known);
@@ -164,7 +163,9 @@ void PeerManager::update_peers(const Servers& known) {
     // any that it rejects.
     for (const auto& peer : peers) {
         const auto there = known.find(peer.id);
-        const bool gone = there == known.end() ? seen_.contains(peer.id) : there->second.failed && enough;
+        const bool gone = there == known.end() ? seen_.contains(peer.id) ||
+                                                     is_removed_server(*replica_.store.snapshot(), peer.id)
+                                               : there->second.failed && enough;
         if (peer.id == own || !gone) continue;
         replica_.log().remove_peer(peer.id, [peer](const Result<uint64_t>& removed) {
             if (removed)

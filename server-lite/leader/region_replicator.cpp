@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/replication.pb.h"
+#include "server-lite/ca/federation.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
 
@@ -123,16 +124,20 @@ std::optional<std::vector<cmd::Command>> replication_commands(const State& state
     return out;
 }
 
-void RegionReplicator::begin(const State& /*state*/) {
-    if (replica_.authoritative_region == replica_.region) return;
-    if (replica_.options.config->acl().enabled() &&
+void RegionReplicator::begin(const State& state) {
+    if (replica_.is_authoritative()) return;
+    if (state.federation.empty() && replica_.options.config->acl().enabled() &&
         replica_.options.config->acl().replication_token().empty())
         log::warn(
             "server",
             "acl.replication_token is missing: ACL policies and tokens are not replicated to this region",
-            {{"authoritative_region", replica_.authoritative_region}});
-    else
+            {{"authoritative_region", replica_.authoritative_region()}});
+    else if (!started_.exchange(true))
         term_.post([this] { fetch(0); });
+}
+
+void RegionReplicator::changed(const Effects& effects) {
+    if (!effects.state->federation.empty()) begin(*effects.state);
 }
 
 void RegionReplicator::end() {
@@ -146,6 +151,9 @@ void RegionReplicator::end() {
 }
 
 void RegionReplicator::fetch(uint64_t since) {
+    if (replica_.is_authoritative()) return started_.store(false);  // the federation has ended
+    const auto source = replica_.authoritative_region();
+    const bool federated = stored_federation(*replica_.store.snapshot()).authoritative_region() == source;
     auto* cluster = cluster_.load();
     if (!cluster) {  // the RPC router has not started yet
         term_.after(kFetchIntervalNs, [this, since] { fetch(since); });
@@ -158,14 +166,14 @@ void RegionReplicator::fetch(uint64_t since) {
         in_flight_ = cancel;
     }
     cluster::ListRequest request;
-    request.mutable_query()->set_region(replica_.authoritative_region);
+    request.mutable_query()->set_region(source);
     request.mutable_query()->set_auth_token(replica_.options.config->acl().replication_token());
     request.mutable_query()->set_min_index(since);
     // Some objects can be stored only after the feature level rises, which does not wake the query.
     if (state::feature_level(*replica_.store.snapshot()) < model::kFeatureLevel)
         request.mutable_query()->set_max_wait_ns(kFetchWaitDuringUpgradeNs);
     ports::call<cluster::ReplicationResponse>(
-        *cluster, "Replication.Read", std::move(request),
+        *cluster, federated ? "Replication.ReadFederated" : "Replication.Read", std::move(request),
         [this, self = term_.shared_from_this(), since](Result<cluster::ReplicationResponse> response) {
             auto shared = std::make_shared<const Result<cluster::ReplicationResponse>>(std::move(response));
             term_.post(
@@ -215,7 +223,7 @@ void RegionReplicator::fail(const Error& error) {
         delay = backoff_.next();
     }
     log::warn("server", "cannot replicate from the authoritative region, trying again",
-              {{"region", replica_.authoritative_region}, {"error", error.message()}});
+              {{"region", replica_.authoritative_region()}, {"error", error.message()}});
     term_.after(delay, [this] { fetch(0); });
 }
 

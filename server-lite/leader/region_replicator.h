@@ -26,6 +26,7 @@ class RegionReplicator final : public Duty {
     RegionReplicator(Term& term, const std::atomic<ports::ClusterPort*>& cluster)
         : Duty(term), cluster_(cluster) {}
     void begin(const State& state) override;
+    void changed(const Effects& effects) override;
     void end() override;
 
  private:
@@ -35,6 +36,7 @@ class RegionReplicator final : public Duty {
     void fail(const Error& error);
 
     const std::atomic<ports::ClusterPort*>& cluster_;  // null until the RPC router starts
+    std::atomic<bool> started_ = false;
     std::mutex mutex_;
     bool ended_ = false;
     std::shared_ptr<ports::CancelToken> in_flight_;

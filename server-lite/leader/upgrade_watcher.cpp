@@ -10,6 +10,7 @@
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/membership/known_servers.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/removals.h"
 
 namespace drover::server {
 namespace {
@@ -57,12 +58,13 @@ std::vector<cmd::KnownServer> UpgradeWatcher::servers(const State& state) const 
     const std::lock_guard lock(mutex_);
     for (const auto& server : state::known_servers(state))
         if (!removing_.contains(server.id())) sources.stored.push_back(server);
-    const auto members = membership_.members();
-    for (const auto& member : members.members())
-        if (member_tag(member, "region") == replica_.region) sources.members.push_back(member);
+    const auto local = membership_.servers();
+    sources.members.assign(local.members().begin(), local.members().end());
     sources.peers = replica_.log().peers();
     sources.probed = health_.feature_levels();
-    return merge_known_servers(sources);
+    auto known = merge_known_servers(sources);
+    std::erase_if(known, [&](const auto& server) { return is_removed_server(state, server.id()); });
+    return known;
 }
 
 void UpgradeWatcher::update() {

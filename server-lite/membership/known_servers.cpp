@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <set>
 
+#include "base/host_port.h"
 #include "base/strings.h"
 #include "model/feature_level.h"
 
@@ -29,6 +30,30 @@ std::string member_tag(const model::AgentMember& member, const std::string& name
 uint32_t announced_level(const model::AgentMember& member) {
     const auto level = parse_uint(member_tag(member, "feature_level")).value_or(0);
     return std::max(static_cast<uint32_t>(level), model::kBaseFeatureLevel);
+}
+
+std::string member_rpc_address(const model::AgentMember& member) {
+    return join_host_port(member_tag(member, "rpc_addr"), parse_int(member_tag(member, "port")).value_or(0));
+}
+
+std::vector<model::AgentMember> one_member_per_server(const std::vector<model::AgentMember>& members,
+                                                      const std::vector<raft::Peer>& peers) {
+    const auto id_of = [](const model::AgentMember& member) { return member_tag(member, "id"); };
+    const auto rank = [&](const model::AgentMember& member) {
+        const auto peer = std::ranges::find(peers, id_of(member), &raft::Peer::id);
+        const bool left = member.status() == "left";
+        return std::tuple(!left && member.status() != "failed",
+                          peer != peers.end() && peer->address == member_rpc_address(member), !left);
+    };
+    std::vector<model::AgentMember> chosen;
+    for (const auto& member : members) {
+        const auto same = std::ranges::find(chosen, id_of(member), id_of);
+        if (same == chosen.end())
+            chosen.push_back(member);
+        else if (rank(member) > rank(*same))
+            *same = member;
+    }
+    return chosen;
 }
 
 std::vector<cmd::KnownServer> merge_known_servers(const ServerSources& sources) {

@@ -23,6 +23,12 @@ struct ServerSources {
 
 std::string member_tag(const model::AgentMember& member, const std::string& name);  // empty if missing
 uint32_t announced_level(const model::AgentMember& member);
+std::string member_rpc_address(const model::AgentMember& member);
+
+// Returns one member for each server ID, since a renamed or copied server leaves several. Prefers a live
+// member, and then the one at the peer's address.
+std::vector<model::AgentMember> one_member_per_server(const std::vector<model::AgentMember>& members,
+                                                      const std::vector<raft::Peer>& peers);
 
 // Returns the known servers, oldest first. A server that is not in `sources.peers` is dropped when it has
 // left the gossip pool, when a peer has taken its name or address, or when the list exceeds kKnownServersMax.

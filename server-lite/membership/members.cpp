@@ -9,9 +9,12 @@
 #include "base/strings.h"
 #include "base/version.h"
 #include "proto/agent/config.pb.h"
+#include "rpc/cluster_tls.h"
 #include "server-lite/membership/gossip_io/gossip.h"
+#include "server-lite/membership/known_servers.h"
 #include "server-lite/replica/replica.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/removals.h"
 
 namespace drover::server {
 namespace {
@@ -37,6 +40,8 @@ Tags own_tags(const Replica& replica) {
                  {"rpc_addr", rpc ? rpc->host : ""},
                  {"port", rpc ? fmt::format("{}", rpc->port) : ""},
                  {"expect", fmt::format("{}", expect)}};
+    if (auto machine = replica.options.tls->machine_name(); !machine.empty())
+        tags["machine"] = std::move(machine);
     if (expect == 1) tags["bootstrap"] = "1";
     if (config.server().non_voting_server()) tags["nonvoter"] = "1";
     if (const auto& zone = config.server().redundancy_zone(); !zone.empty()) tags["ap_zone"] = zone;
@@ -128,6 +133,10 @@ Status Membership::start_gossip() {
     o.retry_max = server.has_retry_max() ? server.retry_max() : join.retry_max();
     o.rejoin_after_leave = server.rejoin_after_leave();
     o.give_up = replica_.options.give_up;
+    o.is_removed = [this](std::string_view machine, std::string_view id) {
+        return is_removed_member(*replica_.store.snapshot(), machine, id);
+    };
+    o.lost_regions = [this] { return lost_region_addresses(); };
     const bool alone =
         o.start_join.empty() && o.retry_join.empty() && o.encrypt.empty() && server.bootstrap_expect() == 1;
     auto started = gossip::Gossip::start(std::move(o));
@@ -163,6 +172,32 @@ model::ServerMembers Membership::members() const {
             gossip->is_leaving(member.name()) ? "leaving" : serf_status(member),
             member.name() == own ? own_tags(replica_) : Tags(member.tags().begin(), member.tags().end()));
     return out;
+}
+
+model::ServerMembers Membership::servers() const {
+    const auto current = replica_.store.snapshot();
+    auto out = members();
+    std::vector<model::AgentMember> local;
+    for (auto& member : *out.mutable_members())
+        if (member_tag(member, "region") == replica_.region &&
+            !is_removed_member(*current, member_tag(member, "machine"), member_tag(member, "id")))
+            local.push_back(std::move(member));
+    out.clear_members();
+    for (auto& member : one_member_per_server(local, replica_.log().peers()))
+        *out.add_members() = std::move(member);
+    return out;
+}
+
+std::vector<std::string> Membership::lost_region_addresses() const {
+    std::vector<std::string> addresses;
+    const auto federation = replica_.store.snapshot()->federation.get("");
+    if (!federation) return addresses;
+    auto known = servers_by_region(gossip_);
+    for (const auto& region : federation->regions())
+        if (known[region.name()].alive.empty())
+            addresses.insert(addresses.end(), region.gossip_addresses().begin(),
+                             region.gossip_addresses().end());
+    return addresses;
 }
 
 std::vector<std::string> Membership::regions() const {

@@ -32,6 +32,8 @@ class Membership {
 
     // Returns the members for `server members`, this server first.
     model::ServerMembers members() const;
+    // Returns this region's members, with one for each server ID and without removed machines.
+    model::ServerMembers servers() const;
     // Returns the regions that have a live server, sorted. Always includes the local region.
     std::vector<std::string> regions() const;
     // Returns the RPC addresses of another region's live servers. The error lists the known regions, or that
@@ -39,6 +41,8 @@ class Membership {
     Result<std::vector<std::string>> servers_in(const std::string& region) const;
 
  private:
+    std::vector<std::string> lost_region_addresses() const;
+
     const Replica& replica_;
     std::unique_ptr<gossip::Gossip> owned_gossip_;
     std::atomic<gossip::Gossip*> gossip_ = nullptr;  // atomic, since RPCs read it while gossip starts

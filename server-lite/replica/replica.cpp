@@ -35,7 +35,6 @@ Replica::Replica(const ServerOptions& options, StateStore& store, ProposalCache&
     : options(options),
       config(options.config->server()),
       region(options.config->region()),
-      authoritative_region(config.authoritative_region().empty() ? region : config.authoritative_region()),
       runtime(*options.runtime),
       timers(timers),
       pool(pool),
@@ -66,6 +65,17 @@ void Replica::propose(cmd::Command command, raft::Consensus::Done done, uint64_t
         if (index) *index += store.snapshot()->ahead;
         done(std::move(index));
     });
+}
+
+std::string Replica::authoritative_region() const {
+    if (!config.authoritative_region().empty()) return config.authoritative_region();
+    const auto federation = store.snapshot()->federation.get("");
+    return federation ? federation->authoritative_region() : "";
+}
+
+bool Replica::is_authoritative() const {
+    const auto authoritative = authoritative_region();
+    return authoritative.empty() || authoritative == region;
 }
 
 std::string Replica::rpc_address() const {

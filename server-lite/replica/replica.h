@@ -34,6 +34,11 @@ class Replica {
     raft::Consensus& log() const { return *log_; }
     Status health() const;  // Unavailable if there is no leader or the log is not being applied
 
+    // Returns the region that the configuration or `cluster federate` made authoritative, or "" if there is
+    // none.
+    std::string authoritative_region() const;
+    bool is_authoritative() const;  // also true if no region is
+
     void set_bound_address(std::string address);
     std::string bound_address() const;                  // empty if the server has no RPC listener
     std::string rpc_address() const;                    // the address advertised to clients and peers
@@ -45,7 +50,6 @@ class Replica {
     const ServerOptions& options;
     const agentconfig::Server& config;
     const std::string& region;
-    const std::string& authoritative_region;  // defaults to `region`
     Runtime& runtime;
     TimerQueue& timers;
     WorkPool& pool;  // runs writes and the leader's background work

@@ -16,6 +16,7 @@
 #include "rpc/grpc_channel.h"
 #include "rpc/server_channel.h"
 #include "server-lite/rpc/connection_limiter.h"
+#include "server-lite/rpc/open_connections.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/rpc/tcp_listener.h"
 
@@ -75,12 +76,20 @@ std::string peer_host(int connection) {
 // One call. Lives until gRPC says done and the port has answered, whichever is last.
 class Call final : public grpc::ServerGenericBidiReactor {
  public:
-    Call(const grpc::GenericCallbackServerContext& context, RpcRouter& router, const ports::ClusterTls& tls)
-        : router_(router), method_(method_of(context.method())), hops_(hops_of(context)) {
+    Call(const grpc::GenericCallbackServerContext& context, RpcRouter& router, const ports::ClusterTls& tls,
+         OpenConnections& connections)
+        : router_(router),
+          tls_(tls),
+          peer_(tls.certificate_of(context)),
+          method_(method_of(context.method())),
+          hops_(hops_of(context)) {
         if (const auto admitted = tls.admit(context, callers_of(method_)); !admitted.ok()) {
+            connections.mark_refused(ports::ClusterTls::address_of(context));
             Finish(admitted);
             return;
         }
+        if (!peer_.machine_name.empty() || peer_.local_server)
+            connections.identify(ports::ClusterTls::address_of(context), peer_);
         if (!method_) {
             Finish(grpc::Status(grpc::StatusCode::UNIMPLEMENTED,
                                 fmt::format("unknown method {}", context.method())));
@@ -116,6 +125,10 @@ class Call final : public grpc::ServerGenericBidiReactor {
  private:
     void answer(Result<std::unique_ptr<Message>> result) {
         if (!result) return Finish(wire_status(result.error()));
+        // The caller may have been removed while it waited. It may learn only that its own removal succeeded.
+        if (const auto accepted = tls_.check(peer_);
+            !accepted && method_ != &ports::cluster_method("Machines.Remove"))
+            return Finish(wire_status(accepted.error()));
         grpc::Slice bytes((*result)->ByteSizeLong());
         (*result)->SerializeWithCachedSizesToArray(const_cast<uint8_t*>(bytes.begin()));
         response_bytes_ = grpc::ByteBuffer(&bytes, 1);
@@ -127,6 +140,8 @@ class Call final : public grpc::ServerGenericBidiReactor {
     }
 
     RpcRouter& router_;
+    const ports::ClusterTls& tls_;
+    const ports::PeerCertificate peer_;
     const MethodDescriptor* method_;
     const int hops_;
     grpc::ByteBuffer request_bytes_, response_bytes_;
@@ -138,8 +153,10 @@ class Service final : public grpc::CallbackGenericService {
  public:
     Service(RpcRouter& router, const ports::ClusterTls& tls) : router_(router), tls_(tls) {}
     grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* context) override {
-        return new Call(*context, router_, tls_);
+        return new Call(*context, router_, tls_, connections);
     }
+
+    OpenConnections connections;
 
  private:
     RpcRouter& router_;
@@ -177,6 +194,7 @@ void GrpcListener::Impl::take(int socket, UniqueFd connection, char first) {
         return warn(fmt::format(
             "it would be number {} of this address, and limits.rpc_max_conns_per_client allows no more",
             open));
+    if (speaks_tls) service.connections.add(connection.get());
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters parameters;
     parameters.listener_fd = socket;
     parameters.fd = connection.release();
@@ -221,6 +239,10 @@ Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpLis
         to->take(socket, std::move(connection), first);
     });
     return std::unique_ptr<GrpcListener>(new GrpcListener(std::move(impl)));
+}
+
+void GrpcListener::close_refused() {
+    impl_->service.connections.close_refused(*impl_->tls);
 }
 
 GrpcListener::~GrpcListener() {

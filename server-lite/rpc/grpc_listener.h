@@ -34,7 +34,8 @@ class GrpcListener {
                                                        std::shared_ptr<const ports::ClusterTls> tls,
                                                        grpc::Service* more, Runtime& runtime,
                                                        CallerLimits limits);
-    ~GrpcListener();  // ends all calls
+    ~GrpcListener();       // ends all calls
+    void close_refused();  // call periodically; see OpenConnections
 
  private:
     struct Impl;

@@ -150,10 +150,11 @@ void RpcRouter::call(const google::protobuf::MethodDescriptor& method, std::shar
     // Requests for objects that all regions share go to the authoritative region. If none is configured, a
     // new request goes to the region that it names, and an already forwarded request is served in this
     // region.
-    const bool has_authority = hops > 0 || !replica_.config.authoritative_region().empty();
-    if (has_authority && method.options().HasExtension(cluster::home) &&
-        is_for_authoritative(method, *rpc->request, *replica_.store.snapshot()))
-        region = replica_.authoritative_region;
+    if (method.options().HasExtension(cluster::home) &&
+        is_for_authoritative(method, *rpc->request, *replica_.store.snapshot())) {
+        if (auto authoritative = replica_.authoritative_region(); hops > 0 || !authoritative.empty())
+            region = std::move(authoritative);
+    }
     if (region != replica_.region && !is_client_rpc(policy)) rpc->region = std::move(region);
     if (write)
         if (const auto* options = options_of<cluster::WriteOptions>(*rpc->request, "write"))

@@ -34,7 +34,7 @@ class Simulation {
         server.self.set_host(fmt::format("10.0.{}.{}", n / 250, n % 250 + 1));
         server.self.set_port(4648);
         (*server.self.mutable_tags())["region"] = "global";
-        (*server.self.mutable_tags())["id"] = "6ba7b810-9dad-11d1-80b4-00c04fd430c8";
+        (*server.self.mutable_tags())["id"] = fmt::format("6ba7b810-9dad-11d1-80b4-{:012}", n);
         (*server.self.mutable_tags())["rpc_addr"] = server.self.host();
         at_[address_of(server.self)] = n;
         servers.push_back(std::move(server));

@@ -59,10 +59,13 @@ class HealthService {
         const auto of_nodes =
             nodes ? find_node_problems(*state, leader->heartbeats.reports(), now) : ProblemVector();
         const auto of_region = find_region_problems(*state, replica_.region);
-        const auto of_servers = servers ? server_problems(leader->health, now) : ProblemVector();
+        auto of_servers = servers ? server_problems(leader->health, now) : ProblemVector();
+        if (servers)
+            add_membership_problems(*state, replica_.region, replica_.log().peers(),
+                                    leader->federation.errors(), of_servers);
 
         std::vector<const cluster::Problem*> visible;
-        for (const auto* found : {&of_region, &of_servers, &of_nodes, of_jobs.get()})
+        for (const auto* found : {&of_region, &std::as_const(of_servers), &of_nodes, of_jobs.get()})
             for (const auto& problem : *found)
                 if (problem.job_id().empty() || scope.includes(problem.namespace_()))
                     visible.push_back(&problem);

@@ -5,10 +5,13 @@
 #include "base/strings.h"
 #include "model/clock_skew.h"
 #include "model/status.h"
+#include "server-lite/keyring/key_exchange.h"
 #include "server-lite/state/canaries.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"
 #include "server-lite/state/job_waits.h"
+#include "server-lite/state/removals.h"
 #include "tls/expiry.h"
 
 namespace drover::server {
@@ -219,6 +222,25 @@ ProblemVector find_server_problems(const cluster::OperatorHealth& health,
                         since);
     }
     return out;
+}
+
+void add_membership_problems(const State& current, const std::string& region,
+                             const std::vector<raft::Peer>& peers,
+                             const std::map<std::string, std::string>& region_errors, ProblemVector& out) {
+    if (const auto rotatable = check_no_server_stopped(current, peers); !rotatable)
+        ProblemSubject(out, region)
+            .add("key-rotation-blocked", kSeverityWarning, "Rotation fails: " + rotatable.error().message());
+    for (const auto& [other, error] : region_errors)
+        ProblemSubject(out, other)
+            .add("region-unreachable", kSeverityWarning, "Requests to the region fail: " + error);
+    if (state::feature_level(current) < kMachineIdentityLevel) return;
+    for (const auto& machine : unnamed_servers(current))
+        if (std::ranges::find(peers, machine->server_id(), &raft::Peer::id) == peers.end())
+            ProblemSubject(out, machine->name())
+                .add("server-not-renewed", kSeverityWarning,
+                     fmt::format("Server certificates from before the upgrade work until this server has "
+                                 "renewed. Start it, or run: drover cluster machine remove {}",
+                                 machine->id()));
 }
 
 void rank_problems(std::vector<const cluster::Problem*> problems, cluster::ProblemList& out) {

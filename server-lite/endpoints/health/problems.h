@@ -18,6 +18,10 @@ ProblemVector find_region_problems(const State& state, const std::string& region
 // `reports` is keyed by server ID.
 ProblemVector find_server_problems(const cluster::OperatorHealth& health,
                                    const std::map<std::string, model::ServerReport>& reports, int64_t now);
+// Adds the problems that absent servers and unreachable regions cause. `region_errors` is keyed by region.
+void add_membership_problems(const State& current, const std::string& region,
+                             const std::vector<raft::Peer>& peers,
+                             const std::map<std::string, std::string>& region_errors, ProblemVector& out);
 
 // Adds the problems to `out` by urgency. Each kind has its own limit, so that a long queue cannot hide a lost
 // node.

@@ -1,28 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 // The ClusterCA, JoinTokens and Machines services.
-#include "base/hex.h"
 #include "base/host_port.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "model/status.h"
+#include "server-lite/ca/federation.h"
 #include "server-lite/ca/stored_ca.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/node_admission.h"
 #include "server-lite/leader/ca_manager.h"
+#include "server-lite/leader/machine_manager.h"
 #include "server-lite/membership/gossip_io/gossip.h"
 #include "server-lite/membership/known_servers.h"
 #include "server-lite/membership/members.h"
 #include "server-lite/state/enrollment.h"
+#include "server-lite/state/feature_level.h"
+#include "server-lite/state/removals.h"
 #include "tls/cluster_ca.h"
 #include "tls/join_token.h"
+#include "tls/machine_name.h"
 
 namespace drover::server {
 namespace {
 
 constexpr int64_t kDefaultJoinTokenTtlNs = 24 * kHour, kJoinTokenTtlMaxNs = kHour * 24 * 365;
 constexpr size_t kJoinTokensMax = 10'000;
-constexpr size_t kJoinTokenIdBytes = 8;
 constexpr size_t kMachineNameBytesMax = 512;
 constexpr size_t kImportedCaBytesMax = 32u << 10;
 
@@ -32,8 +35,8 @@ Result<RowPtr<ClusterCa>> require_ca(const State& state) {
                  "this cluster has no CA, because it was not created by `drover cluster init`");
 }
 
-std::string join_token_id(std::string_view secret) {
-    return hex(crypto::sha256(secret).substr(0, kJoinTokenIdBytes));
+bool names_machines(const State& current) {
+    return state::feature_level(current) >= kMachineIdentityLevel;
 }
 
 void add_live_servers(const Membership& membership,
@@ -43,21 +46,21 @@ void add_live_servers(const Membership& membership,
         if (member.status() != "alive" || member_tag(member, "region") != members.server_region()) continue;
         auto& server = *out.Add();
         server.set_http(member_tag(member, "http_addr"));
-        server.set_rpc(join_host_port(member_tag(member, "rpc_addr"),
-                                      parse_int(member_tag(member, "port")).value_or(0)));
+        server.set_rpc(member_rpc_address(member));
         server.set_serf(join_host_port(member.addr(), member.port()));
     }
 }
 
-// Lists a page of rows without the hashes of their secrets.
+// Lists a page of rows without the hashes of their secrets. `complete` adds the fields that are not stored.
 template <class T>
 Status list_without_secrets(const Rows<T>& rows, const cluster::QueryOptions& query, cluster::QueryMeta& meta,
-                            google::protobuf::RepeatedPtrField<typename T::Row>& out) {
+                            google::protobuf::RepeatedPtrField<typename T::Row>& out, const auto& complete) {
     static const Filter::View kViews[] = {{T::Row::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(query, kViews, meta));
     auto add = [&](std::string_view, const RowPtr<T>& row) {
         auto shown = std::make_shared<typename T::Row>(*row);
         shown->clear_secret_hash();
+        complete(*shown);
         const auto seen = [&](size_t) -> std::shared_ptr<const google::protobuf::Message> { return shown; };
         if (page.accepts(seen, [&] { return row->id(); })) *out.Add() = *shown;
         return !page.full();
@@ -84,8 +87,12 @@ Result<cluster::CreateJoinTokenResponse> new_join_token(const Replica& replica,
                                                         const cluster::CreateJoinTokenRequest& r) {
     const auto state = replica.store.snapshot();
     DROVER_TRY(const auto ca, require_ca(*state));
-    if (r.role() != tls::kServerRole && r.role() != tls::kClientRole)
-        return make_error(Code::InvalidArgument, "the role is {:?}, expected \"server\" or \"client\"",
+    if (r.role() == tls::kRegionRole && !names_machines(*state))
+        return make_error(Code::FailedPrecondition, "federation needs feature level {}: upgrade all servers",
+                          kMachineIdentityLevel);
+    if (r.role() != tls::kServerRole && r.role() != tls::kClientRole && r.role() != tls::kRegionRole)
+        return make_error(Code::InvalidArgument,
+                          "the role is {:?}, expected \"server\", \"client\" or \"region\"",
                           r.role().substr(0, 32));
     const auto pool = r.node_pool().empty() ? std::string(model::kNodePoolDefault) : r.node_pool();
     DROVER_CHECK(check_node_pool_name(pool));
@@ -152,6 +159,9 @@ Result<cluster::Machine> authenticate_machine(const State& state, const cluster:
         return make_error(Code::InvalidArgument, "Name has {} bytes, expected at most {}", r.name().size(),
                           kMachineNameBytesMax);
     DROVER_TRY(const auto given, tls::parse_join_token(r.token()));
+    if (given.role == tls::kRegionRole)
+        return Error(Code::InvalidArgument,
+                     "this token is for a region: pass it to `drover cluster federate`");
     cluster::Machine machine;
     machine.set_id(r.node_id());
     machine.set_secret_hash(crypto::sha256(r.secret_id()));
@@ -163,7 +173,11 @@ Result<cluster::Machine> authenticate_machine(const State& state, const cluster:
     machine.set_name(r.name());
     machine.set_role(token->role());
     machine.set_node_pool(token->node_pool());
-    machine.set_join_time(now);
+    // Revocation relies on increasing join times, whatever the clock says.
+    const auto removed = state.removed_machines.get(machine.id());
+    machine.set_join_time(
+        std::max({now, known ? known->join_time() : 0, removed ? removed->join_time() + 1 : 0}));
+    machine.set_named(machine.role() == tls::kServerRole && names_machines(state));
     DROVER_CHECK(may_enroll(state, machine, now));
     return machine;
 }
@@ -175,13 +189,15 @@ Result<cluster::EnrollResponse> machine_credentials(const Replica& replica, cons
     const int64_t now = replica.runtime.unix_now();
     DROVER_TRY(const auto ca, require_ca(state));
     const std::vector<std::string> hosts(r.hosts().begin(), r.hosts().end());
-    DROVER_TRY(const auto names, tls::agent_certificate_names(machine.role(), replica.region, hosts));
+    DROVER_TRY(auto names, tls::agent_certificate_names(machine.role(), replica.region, hosts));
+    // A name that is issued before removals are recorded could outlive its machine's removal.
+    if (names_machines(state)) names.push_back(tls::format_machine_name({machine.id(), machine.join_time()}));
     // Older agents take the whole validity for the lifetime, and would always warn of the expiry.
     const auto from = r.feature_level() == 0 ? tls::ValidFrom::Issuance : tls::ValidFrom::Authority;
     DROVER_TRY(auto chain, issue_chain(*ca, keyring, r.csr(), names, now, from));
     cluster::EnrollResponse response;
     response.set_certificate(std::move(chain));
-    response.set_trust_bundle(trust_bundle(*ca, now));
+    response.set_trust_bundle(trust_bundle(*ca, now) + federated_trust_bundle(state));
     response.set_role(machine.role());
     response.set_region(replica.region);
     response.set_node_pool(machine.node_pool());
@@ -243,22 +259,31 @@ void enroll(Replica& replica, const Keyring& keyring, const Membership& membersh
                       });
 }
 
-void remove_machine(Replica& replica, const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
-    const auto state = replica.store.snapshot();
-    if (!state->machines.get(r.name())) return done(Error(Code::NotFound, "machine not found"));
-    auto command = command_for(r.write());
-    auto& remove = *command.mutable_node_remove();
-    remove.add_node_ids(r.name());
-    if (const auto node = state->node(r.name()))
-        for (auto& eval : node_evals(replica.runtime, *state, *node, model::kTriggerNodeUpdate))
-            *remove.add_evals() = std::move(eval);
-    replica.propose(std::move(command), reply_with_index(std::move(done)));
+void remove_machine(const Replica& replica, const DutyRef<MachineManager>& current_machines,
+                    const cluster::DeleteByNameRequest& r, Reply<cluster::WriteMeta> done) {
+    const auto manager = current_machines();
+    if (!manager) return done(no_leader_error());
+    const auto machine = replica.store.snapshot()->machines.get(r.name());
+    if (!machine) return done(Error(Code::NotFound, "machine not found"));
+    manager->remove(*machine, r.write().request_id(), reply_with_index(std::move(done)));
+}
+
+void add_machine_status(const State& state, const model::ServerMembers& servers, cluster::Machine& machine) {
+    machine.set_status("absent");
+    if (const auto* member = member_of_machine(state, servers, machine)) {
+        machine.set_status(member->status());
+        machine.set_address(member_rpc_address(*member));
+    } else if (const auto node = state.node(machine.id()); node && machine.role() == tls::kClientRole) {
+        machine.set_status(node->status());
+        machine.set_address(node->http_addr());
+    }
 }
 
 }  // namespace
 
 void register_enrollment_endpoints(Endpoints& e, const Keyring& keyring, const Membership& membership,
-                                   const DutyRef<CaManager>& current_manager) {
+                                   const DutyRef<CaManager>& current_manager,
+                                   const DutyRef<MachineManager>& current_machines) {
     using namespace cluster;
     auto& replica = e.replica();
     e.read<ListRequest, ClusterCAResponse>(
@@ -289,7 +314,8 @@ void register_enrollment_endpoints(Endpoints& e, const Keyring& keyring, const M
     e.write<DeleteByNameRequest, WriteMeta>("JoinTokens.Revoke", bind_handler(revoke_join_token, replica));
     e.list<ListRequest, JoinTokenListResponse>(
         "JoinTokens.List", {TableId::JoinTokens}, [](const auto& r, const State& s, const auto&, auto& out) {
-            return list_without_secrets(s.join_tokens, r.query(), *out.mutable_meta(), *out.mutable_tokens());
+            return list_without_secrets(s.join_tokens, r.query(), *out.mutable_meta(), *out.mutable_tokens(),
+                                        [](auto&) {});
         });
 
     // Anybody can call this, so it must not share the threads that serve heartbeats.
@@ -297,10 +323,15 @@ void register_enrollment_endpoints(Endpoints& e, const Keyring& keyring, const M
                                             bind_handler(enroll, replica, keyring, membership));
     e.handle<EnrollRequest, EnrollResponse>({"Machines.RenewWithoutLeader", RunOn::ReadPool},
                                             bind_handler(renew_without_leader, replica, keyring, membership));
-    e.write<DeleteByNameRequest, WriteMeta>("Machines.Remove", bind_handler(remove_machine, replica));
+    e.write<DeleteByNameRequest, WriteMeta>("Machines.Remove",
+                                            bind_handler(remove_machine, replica, current_machines));
     e.list<ListRequest, MachineListResponse>(
-        "Machines.List", {TableId::Machines}, [](const auto& r, const State& s, const auto&, auto& out) {
-            return list_without_secrets(s.machines, r.query(), *out.mutable_meta(), *out.mutable_machines());
+        "Machines.List", {TableId::Machines},
+        [&membership](const auto& r, const State& s, const auto&, auto& out) {
+            const auto servers = membership.servers();
+            return list_without_secrets(
+                s.machines, r.query(), *out.mutable_meta(), *out.mutable_machines(),
+                [&](cluster::Machine& machine) { add_machine_status(s, servers, machine); });
         });
 }
 

@@ -64,7 +64,10 @@ void register_keyring_endpoints(Endpoints& e, Keyring& keyring, const DutyRef<Ke
         if (auto taken = keyring.import_key(*r); !taken) return done(std::move(taken).error());
         done(RootKeyStored());
     });
-    e.handle<RootKeyIds, RootKeysFetched>("RootKeys.Fetch", [&keyring](auto r, auto done) {
+    e.handle<RootKeyIds, RootKeysFetched>("RootKeys.Fetch", [&keyring, &replica](auto r, auto done) {
+        // After a restart, the keys on disk can be newer than the removals in the state.
+        if (replica.log().standing().outdated)
+            return done(Error(Code::Unavailable, "the server is catching up with its leader"));
         RootKeysFetched response;
         for (const auto& id : r->key_ids())
             if (keyring.load(id)) (void)keyring.export_key(id, *response.add_keys());

@@ -21,7 +21,7 @@ using cluster::RaftServer;
 cluster::RaftConfiguration raft_configuration(const Replica& replica, const Membership& membership) {
     cluster::RaftConfiguration out;
     const auto standing = replica.log().standing();
-    const auto members = membership.members();
+    const auto members = membership.servers();
     for (const auto& peer : replica.log().peers()) {
         auto& server = *out.add_servers();
         server.set_id(peer.id);

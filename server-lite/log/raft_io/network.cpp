@@ -46,7 +46,8 @@ class GrpcNetwork::Inbox final : public raftwire::Peers::CallbackService {
                                                       raftwire::Sent*) override {
         class Reader final : public grpc::ServerReadReactor<raftwire::Envelope> {
          public:
-            Reader(Inbox& inbox, const grpc::Status& admitted) : inbox_(inbox) {
+            Reader(Inbox& inbox, const grpc::Status& admitted, ports::PeerCertificate peer)
+                : inbox_(inbox), peer_(std::move(peer)) {
                 if (!admitted.ok()) {
                     Finish(admitted);
                     return;
@@ -55,6 +56,8 @@ class GrpcNetwork::Inbox final : public raftwire::Peers::CallbackService {
             }
             void OnReadDone(bool ok) override {
                 if (!ok) return Finish(grpc::Status::OK);
+                if (const auto accepted = inbox_.tls_.check(peer_); !accepted)
+                    return Finish({grpc::StatusCode::UNAUTHENTICATED, accepted.error().message()});
                 if (!inbox_.take(envelope_))
                     return Finish({grpc::StatusCode::UNAVAILABLE, "Raft is not running on this server"});
                 envelope_.Clear();
@@ -64,9 +67,11 @@ class GrpcNetwork::Inbox final : public raftwire::Peers::CallbackService {
 
          private:
             Inbox& inbox_;
+            const ports::PeerCertificate peer_;
             raftwire::Envelope envelope_;
         };
-        return new Reader(*this, tls_.admit(*context, ports::ClusterTls::AllowedPeers::Servers));
+        return new Reader(*this, tls_.admit(*context, ports::ClusterTls::AllowedPeers::Servers),
+                          tls_.certificate_of(*context));
     }
 
  private:
@@ -199,6 +204,11 @@ void GrpcNetwork::send(const std::string& address, Message message) {
     if (stream && stream->write(envelope)) return;
     stream = Stream::open(tls_, region_, address);
     stream->write(envelope);
+}
+
+void GrpcNetwork::disconnect(const std::string& address) {
+    const std::lock_guard lock(mutex_);
+    if (const auto stream = streams_.extract(address)) stream.mapped()->close();
 }
 
 void GrpcNetwork::stop() {

@@ -40,6 +40,7 @@ class GrpcNetwork final : public Network {
     void start(std::string own_address, Receive receive) override;
     void send(const std::string& address, Message message) override;
     void stop() override;
+    void disconnect(const std::string& address);  // until the next send()
 
  private:
     class Inbox;

@@ -124,6 +124,11 @@ Packet Pool::answer(int64_t now, const Packet& request) {
 
 // Returns why the server may not join, or "" if it may.
 std::string Pool::join_refusal(const Member& member) {
+    if (is_removed(member)) return std::string(kRemovedServer);
+    if (const auto* original = live_duplicate(member))
+        return fmt::format(
+            "{} has the ID of the live server {}, so its data_dir is a copy: give it an empty one",
+            member.name(), original->name());
     for (const auto& [name, row] : rows_) {
         const Member& known = row.member;
         if (!is_up(known)) continue;
@@ -141,6 +146,39 @@ std::string Pool::join_refusal(const Member& member) {
     return "";
 }
 
+// Returns another live server with the same ID. A server that was only renamed keeps its address.
+const Member* Pool::live_duplicate(const Member& member) const {
+    const auto id = tag(member, "id");
+    if (id.empty()) return nullptr;
+    for (const auto& [name, row] : rows_)
+        if (tag(row.member, "id") == id && is_up(row.member) && name != member.name() &&
+            address_of(row.member) != address_of(member) &&
+            tag(row.member, "region") == tag(member, "region"))
+            return &row.member;
+    return nullptr;
+}
+
+bool Pool::is_removed(const Member& member) const {
+    return removed_ && removed_(tag(member, "machine"), tag(member, "id"));
+}
+
+bool Pool::is_from_removed(const Packet& packet) const {
+    if (!packet.sender_machine().empty()) return removed_ && removed_(packet.sender_machine(), "");
+    // A join is checked by the tags that it brings.
+    const auto* sender = find(packet.sender());
+    return sender && !packet.has_whole() && is_removed(*sender);
+}
+
+void Pool::evict_removed(int64_t now) {
+    for (const auto& [name, row] : rows_) {
+        if (name == name_ || row.member.state() == PRUNED || !is_removed(row.member)) continue;
+        Member member = row.member;
+        member.set_state(PRUNED);
+        member.set_age_s(0);
+        put(now, std::move(member));
+    }
+}
+
 Ready Pool::ready() {
     return std::exchange(ready_, {});
 }
@@ -149,6 +187,7 @@ Packet Pool::packet() const {
     Packet packet;
     packet.set_pool(id_);
     packet.set_sender(name_);
+    packet.set_sender_machine(std::string(tag(self(), "machine")));
     return packet;
 }
 
@@ -184,7 +223,10 @@ const Member* Pool::find(const std::string& name) const {
 void Pool::merge(int64_t now, const Member& update, bool from_full_state, const std::string& sender) {
     if (!is_valid(update)) return;
     if (update.name() == name_) return merge_self(update);
+    if (is_removed(update)) return;
     const auto found = rows_.find(update.name());
+    const bool joins = is_up(update) && (found == rows_.end() || !is_up(found->second.member));
+    if (joins && live_duplicate(update)) return;
     if (found == rows_.end()) {
         const int64_t kept = update.state() == FAILED ? profile_.failed_kept_ns : profile_.left_kept_ns;
         // Do not resurrect a reaped member that others still list.

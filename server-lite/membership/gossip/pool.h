@@ -8,6 +8,7 @@
 // time, and carries out ready() after each call. The update with the highest (incarnation, state) wins, so
 // views converge in whatever order updates arrive.
 #pragma once
+#include <functional>
 #include <limits>
 #include <map>
 #include <optional>
@@ -31,6 +32,7 @@ struct Address {
 // Part of the error text with which a server refuses a join from another cluster of its region. Do not change
 // it: released servers send no error code, so the refusal is recognized by this text.
 inline constexpr std::string_view kDifferentClusters = "have states of different clusters";
+inline constexpr std::string_view kRemovedServer = "the sender was removed from the cluster";
 
 enum class Channel {
     Datagram,
@@ -82,6 +84,14 @@ class Pool {
     // Marks a failed member as left. `prune` also hides it from members().
     Status force_leave(int64_t now, const std::string& name, bool prune);
 
+    // Keeps removed servers out, given their `machine` and `id` tags. Each server decides this for itself,
+    // since a live member would refute a rumor.
+    using IsRemoved = std::function<bool(std::string_view machine, std::string_view id)>;
+    void set_removed(IsRemoved removed) { removed_ = std::move(removed); }
+    void evict_removed(int64_t now);  // prunes those that are members
+    bool is_from_removed(const Packet& packet) const;
+    Packet packet() const;  // an empty one from this server
+
     const std::string& id() const { return id_; }
     const Member& self() const { return rows_.at(name_).member; }
     const Member* find(const std::string& name) const;  // includes pruned members; null if unknown
@@ -114,6 +124,8 @@ class Pool {
     void merge(int64_t now, const Member& update, bool from_full_state, const std::string& sender);
     void merge_self(const Member& update);
     std::string join_refusal(const Member& member);
+    bool is_removed(const Member& member) const;
+    const Member* live_duplicate(const Member& member) const;
     void put(int64_t now, Member member);
     void announce(const Member* before, const Member& after);
     void report_conflict(const Member& other) { ready_.events.push_back({Change::NameConflict, other}); }
@@ -138,7 +150,6 @@ class Pool {
     void exchange(int64_t now);
     void send(int64_t now, Channel channel, const Member& to, Packet packet);
     void piggyback(int64_t now, const std::string& recipient, Packet& packet);
-    Packet packet() const;
     template <class Wanted>
     std::vector<Row*> pick(size_t count, Wanted wanted);
     size_t live_peers() const;
@@ -158,6 +169,7 @@ class Pool {
     int64_t next_probe_, next_gossip_, next_exchange_, next_reconnect_;
     int64_t next_failure_ = kNever;  // earliest time at which a suspect can fail
     Ready ready_;
+    IsRemoved removed_;
 };
 
 inline bool is_up(const Member& member) {

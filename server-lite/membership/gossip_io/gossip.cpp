@@ -82,6 +82,7 @@ Status Gossip::Impl::listen() {
     const int64_t now = mono_now();
     lan = std::make_unique<Pool>("lan." + o.region, kLan, self, random(), now);
     wan = std::make_unique<Pool>("wan", kWan, self, random(), now);
+    for (Pool* pool : {lan.get(), wan.get()}) pool->set_removed(o.is_removed);
     publish();
     return {};
 }
@@ -141,6 +142,7 @@ void Gossip::Impl::accept() {
 
 // Returns the pool that the packet is addressed to.
 Result<Pool*> Gossip::Impl::pool(const Packet& packet) {
+    if (wan->is_from_removed(packet)) return Error(Code::PermissionDenied, std::string(kRemovedServer));
     if (packet.has_refusal() || packet.pool() == wan->id()) return wan.get();
     if (packet.pool() == lan->id()) return lan.get();
     return make_error(Code::FailedPrecondition,
@@ -182,7 +184,7 @@ void Gossip::Impl::send(Pool& pool, Outgoing out) {
     }
     Stream::call(io, {ip, to_port}, std::move(*bytes), [this, &pool, to = out.to](Result<std::string> frame) {
         auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
-        if (packet && pool.step(mono_now(), to, *packet)) pump();
+        if (packet && !pool.is_from_removed(*packet) && pool.step(mono_now(), to, *packet)) pump();
     });
 }
 
@@ -209,6 +211,11 @@ void Gossip::Impl::pump() {
     tick_.async_wait([this](const error_code& error) {
         if (!error) pump();
     });
+}
+
+void Gossip::Impl::evict_removed() {
+    for (Pool* pool : {lan.get(), wan.get()}) pool->evict_removed(mono_now());
+    pump();
 }
 
 void Gossip::Impl::handle_event(const Pool& pool, const Event& event) {
@@ -332,6 +339,10 @@ Status Gossip::force_leave(const std::string& name, bool prune) {
         impl_->pump();
     });
     return {};
+}
+
+void Gossip::evict_removed() {
+    asio::post(impl_->io, [impl = impl_.get()] { impl->evict_removed(); });
 }
 
 bool Gossip::is_leaving(const std::string& name) const {

@@ -35,6 +35,9 @@ struct Options {
     bool rejoin_after_leave = false;
     std::function<void()> give_up;  // called on the gossip thread after retry_max attempts
     std::function<void()> changed;  // called on the gossip thread when members() changes
+    // Both are optional, and are called on the gossip thread.
+    std::function<bool(std::string_view machine, std::string_view id)> is_removed;  // see Pool::set_removed()
+    std::function<std::vector<std::string>()> lost_regions;  // addresses in regions that have no live member
 };
 
 class Gossip final : public ports::MembersPort {
@@ -59,6 +62,7 @@ class Gossip final : public ports::MembersPort {
     Result<int> join(const std::vector<std::string>& addresses) override;
     // Ignores an unknown name. A live member is_leaving() until it fails, or for a few minutes.
     Status force_leave(const std::string& name, bool prune) override;
+    void evict_removed();  // applies Options::is_removed to the members; does not block
     bool is_leaving(const std::string& name) const;
     Result<ports::GossipKeys> keyring(const std::string& action, const std::string& key) override;
 

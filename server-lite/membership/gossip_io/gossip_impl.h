@@ -60,6 +60,7 @@ class Gossip::Impl {
                                    std::function<void(Result<ports::GossipKeys>)> done);
     void leave();
     void pump();
+    void evict_removed();
     std::string primary_key() const { return keys_.any() ? keys_.list().front() : ""; }
     Keys& local_keys() { return keys_; }
 
@@ -89,6 +90,7 @@ class Gossip::Impl {
     void publish();
     void store_peers();
     void join_lan();
+    void join_lost_regions();
     bool in_region(const Member& member) const { return member.name().ends_with("." + o.region); }
     KeyringAnswer change_keys(const KeyringRequest& request);
     void retry_join(int64_t attempt);
@@ -104,6 +106,7 @@ class Gossip::Impl {
     asio::steady_timer tick_{io}, join_lan_{io}, retry_{io}, accept_again_{io};
     std::shared_ptr<size_t> streams_ = std::make_shared<size_t>(0);
     std::string stored_peers_text_;
+    bool joining_lost_regions_ = false;
     bool v6_ = false;
     std::thread thread_;
 };

@@ -20,20 +20,23 @@ void Gossip::Impl::join_peer(Pool& pool, const Address& peer,
     auto bytes = encode(pool.full_state(mono_now()), keys_);
     if (!bytes) return done(std::move(bytes).error());
     ++joins_in_flight;
-    Stream::call(io, {ip, static_cast<uint16_t>(peer.port)}, std::move(*bytes),
-                 [this, &pool, peer, done = std::move(done)](Result<std::string> frame) {
-                     --joins_in_flight;
-                     auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
-                     if (!packet) return done(std::move(packet).error());
-                     if (auto stepped = pool.step(mono_now(), peer, *packet); !stepped) {
-                         const auto& reason = stepped.error().message();
-                         const bool other_cluster = packet->sender().ends_with("." + o.region) &&
-                                                    reason.find(kDifferentClusters) != std::string::npos;
-                         return done(other_cluster ? Error(Code::AlreadyExists, reason) : stepped.error());
-                     }
-                     pump();
-                     done(packet->sender());
-                 });
+    Stream::call(
+        io, {ip, static_cast<uint16_t>(peer.port)}, std::move(*bytes),
+        [this, &pool, peer, done = std::move(done)](Result<std::string> frame) {
+            --joins_in_flight;
+            auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
+            if (!packet) return done(std::move(packet).error());
+            if (pool.is_from_removed(*packet))
+                return done(Error(Code::PermissionDenied, "that server was removed from the cluster"));
+            if (auto stepped = pool.step(mono_now(), peer, *packet); !stepped) {
+                const auto& reason = stepped.error().message();
+                const bool other_cluster = packet->sender().ends_with("." + o.region) &&
+                                           reason.find(kDifferentClusters) != std::string::npos;
+                return done(other_cluster ? Error(Code::AlreadyExists, reason) : stepped.error());
+            }
+            pump();
+            done(packet->sender());
+        });
 }
 
 // Periodically looks for a server of this region that is in the WAN pool but not in this server's LAN pool,
@@ -48,7 +51,19 @@ void Gossip::Impl::join_lan() {
     }
     join_lan_.expires_after(std::chrono::nanoseconds(kJoinLanEveryNs));
     join_lan_.async_wait([this](const error_code& error) {
-        if (!error) join_lan();
+        if (error) return;
+        join_lan();
+        join_lost_regions();
+    });
+}
+
+// The pool forgets failed servers when it restarts, so two regions could otherwise lose each other for good.
+void Gossip::Impl::join_lost_regions() {
+    if (!o.lost_regions || wan->self().state() == LEFT || std::exchange(joining_lost_regions_, true)) return;
+    join(o.lost_regions(), [this](const Joined& joined) {
+        joining_lost_regions_ = false;
+        if (joined.count == 0 && !joined.errors.empty())
+            warnings_.warn("cannot rejoin a federated region: " + joined.errors, "");
     });
 }
 
@@ -141,9 +156,8 @@ void Gossip::Impl::broadcast_keyring_request(const std::string& action, const st
         done(make_error(Code::FailedPrecondition, "{}/{} nodes reported failure{}", round->failed,
                         round->keys.servers, round->errors));
     };
-    Packet request;
-    request.set_pool(wan->id());
-    request.set_sender(wan->self().name());
+    evict_removed();
+    Packet request = wan->packet();
     request.mutable_keyring()->set_action(action);
     request.mutable_keyring()->set_key(key);
     // Encrypt the request now, because applying it locally may change this server's keys.
