@@ -3,6 +3,7 @@
 drover_room(NAME drivers_common ROOM drivers DEPS base cgroup plugin-sdk
   SRCS
     common/alloc_files.cpp
+    common/check_command.cpp
     common/command_path.cpp
     common/limits.cpp
     common/run_dir.cpp

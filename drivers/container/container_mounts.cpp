@@ -85,15 +85,18 @@ Result<std::string> host_path(const sdk::TaskConfig& task, const std::string& pa
     if (path[0] == '/') found = real_path(path).value_or("");  // what is missing is nowhere
     DROVER_TRY(const std::string alloc, real_path(task.alloc_dir));
     if (!inside(found, alloc))
-        return Error(Code::PermissionDenied,
-                     fmt::format("{}: volumes are not enabled on this agent; cannot mount host path \"{}\"", field,
-                                 path));
+        return Error(
+            Code::PermissionDenied,
+            fmt::format(
+                "{}: volumes are not enabled on this agent; cannot mount host path \"{}\" (volumes.enabled)",
+                field, path));
     const std::string within = found.substr(std::min(found.size(), alloc.size() + 1));
     if (within != "alloc" && within.find('/') == std::string::npos)
-        return Error(Code::PermissionDenied,
-                     fmt::format("{}: \"{}\" is a whole directory of the allocation, and volumes are not enabled on "
-                                 "this agent; mount what is in it, such as \"local\"",
-                                 field, path));
+        return Error(
+            Code::PermissionDenied,
+            fmt::format("{}: \"{}\" is a whole directory of the allocation, and volumes are not enabled on "
+                        "this agent; mount what is in it, such as \"local\", or set volumes.enabled",
+                        field, path));
     DROVER_CHECK(check_not_private(task, found, field));
     return found;
 }
@@ -133,9 +136,9 @@ Status add_volume(const sdk::TaskConfig& task, const std::string& text, const Do
     DROVER_CHECK(check_propagation(parts[1], options, config, plugin));
     if (!config.volume_driver.empty()) {
         if (!plugin.volumes_enabled())
-            return Error(
-                Code::PermissionDenied,
-                "volume_driver: volumes are not enabled on this agent; only its directories can be mounted");
+            return Error(Code::PermissionDenied,
+                         "volume_driver: volumes are not enabled on this agent; only its directories can be "
+                         "mounted (volumes.enabled)");
         return add_bind(parts[0], parts[1], options, host);
     }
     DROVER_TRY(std::string source, host_path(task, parts[0], plugin, "volumes"));
@@ -179,9 +182,9 @@ Result<json> job_mount(const sdk::TaskConfig& task, const DockerMount& mount,
             fmt::format("mount {}: source: \"{}\" is no volume's name", mount.target, mount.source));
     // Any name is that of another job's volume, and a volume driver's options can name any path of the machine.
     if (!plugin.volumes_enabled())
-        return Error(Code::PermissionDenied,
-                     fmt::format("mount {}: volumes are not enabled on this agent; cannot mount volume \"{}\"",
-                                 mount.target, mount.source));
+        return Error(Code::PermissionDenied, fmt::format("mount {}: volumes are not enabled on this agent; "
+                                                         "cannot mount volume \"{}\" (volumes.enabled)",
+                                                         mount.target, mount.source));
     out["Source"] = mount.source;
     if (!mount.volume_options) return out;
     const DockerVolumeOptions& given = *mount.volume_options;

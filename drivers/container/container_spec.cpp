@@ -287,8 +287,9 @@ Status add_runtime(const sdk::TaskConfig& task, const DockerTaskConfig& config,
     }
     if (runtime.empty()) return {};
     if (!in(plugin.allow_runtimes, runtime))
-        return Error(Code::PermissionDenied, fmt::format("runtime: the agent allows {}, found \"{}\"",
-                                                         join(plugin.allow_runtimes, ", "), runtime));
+        return Error(Code::PermissionDenied,
+                     fmt::format("runtime: the agent allows {}, found \"{}\" (allow_runtimes)",
+                                 join(plugin.allow_runtimes, ", "), runtime));
     if (!in(facts.runtimes, runtime))
         return Error(Code::FailedPrecondition, fmt::format("runtime: the daemon has {}, found \"{}\"",
                                                            join(facts.runtimes, ", "), runtime));

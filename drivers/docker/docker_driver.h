@@ -37,6 +37,7 @@ class DockerDriver final : public sdk::Driver {
     sdk::HclSpec task_config_schema() const override { return docker_task_schema().spec(); }
     Status set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) override;
     sdk::Fingerprint fingerprint() override;
+    Status check_start(const sdk::TaskConfig& task);                          // see check_command.h
     int64_t fingerprint_period_ns() const override { return 5'000'000'000; }  // a dead daemon gets no task
 
     Result<sdk::StartedTask> start_task(const sdk::TaskConfig& config) override;

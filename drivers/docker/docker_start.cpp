@@ -112,6 +112,15 @@ Result<sdk::StartedTask> DockerDriver::start_task(const sdk::TaskConfig& task) {
     return started;
 }
 
+Status DockerDriver::check_start(const sdk::TaskConfig& task) {
+    DROVER_TRY(const auto wanted, docker_task_schema().decode(task.msgpack_driver_config));
+    const DockerPluginConfig plugin = config();
+    DROVER_CHECK(
+        container_spec(task, wanted, plugin, {.image = wanted.image, .runtimes = plugin.allow_runtimes}));
+    if (!wanted.load.empty()) DROVER_CHECK(find_archive(task, wanted.load));
+    return {};
+}
+
 Status DockerDriver::prefetch_task(const sdk::TaskConfig& task) {
     DROVER_TRY(const auto config, docker_task_schema().decode(task.msgpack_driver_config));
     if (!config.load.empty()) return {};  // the archive arrives with the task's artifacts

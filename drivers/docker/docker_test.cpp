@@ -240,7 +240,7 @@ TEST_F(SpecTest, EveryKeyIsWhereTheApiHasIt) {
 TEST_F(SpecTest, RuntimesAreTheOperatorsDecision) {
     facts_.runtimes = {"runc", "kata", "nvidia2"};
     config_.runtime = "kata";
-    EXPECT_EQ(error(), "runtime: the agent allows runc, nvidia, found \"kata\"");
+    EXPECT_EQ(error(), "runtime: the agent allows runc, nvidia, found \"kata\" (allow_runtimes)");
     plugin_.allow_runtimes = {"kata", "nvidia2"};
     EXPECT_EQ(host()["Runtime"], "kata");
     config_.runtime = "";
@@ -384,7 +384,9 @@ TEST_F(SpecTest, PathsStayInTheAllocation) {
     mount.target = "/data";
     mount.source = "others";
     config_.mount = {mount};
-    EXPECT_EQ(error(), "mount /data: volumes are not enabled on this agent; cannot mount volume \"others\"");
+    EXPECT_EQ(error(),
+              "mount /data: volumes are not enabled on this agent; cannot mount volume \"others\" "
+              "(volumes.enabled)");
     config_.mount = {};
     config_.volumes = {"/etc:/x"};
     plugin_.volumes = DockerVolumes{.enabled = true, .selinuxlabel = "z"};

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "adopt/adopting_driver.h"
+#include "drivers/common/check_command.h"
 #include "drivers/exec/exec_driver.h"
-#include "drover/serve.h"
 
 int main(int argc, char** argv) {
-    return drover::sdk::serve<drover::migrate::AdoptingDriver<drover::drivers::ExecDriver>>(argc, argv);
+    return drover::drivers::serve_bundled<drover::migrate::AdoptingDriver<drover::drivers::ExecDriver>>(argc,
+                                                                                                        argv);
 }

@@ -288,6 +288,20 @@ Result<sdk::StartedTask> ContainerDriver::start_task(const sdk::TaskConfig& task
     return started;
 }
 
+Status ContainerDriver::check_start(const sdk::TaskConfig& task) {
+    DROVER_TRY(const auto isolation, isolation_task_schema().decode(task.msgpack_driver_config));
+    const IsolationPluginConfig plugin = config();
+    DROVER_TRY(HostView host, task_root(task, isolation, plugin));
+    if (isolation.image_dir.empty()) DROVER_CHECK(add_task_files(task.task_dir(), {}, host));
+    DROVER_TRY(Bundle bundle, task_bundle(task, isolation, plugin, host, bundle_dir(task.id)));
+    DROVER_CHECK(task_limits(task, isolation, plugin, cores_));
+    const std::vector<ViewEntry> view = view_of(bundle, host);
+    DROVER_CHECK(check_work_dir(bundle.work_dir, view));
+    DROVER_CHECK(command_line(task, view, bundle));
+    DROVER_CHECK(runtime());
+    return {};
+}
+
 Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task) {
     return prepare(task, task_cgroup(task.id),
                    [&](const auto& view, Bundle& bundle) { return command_line(task, view, bundle); });

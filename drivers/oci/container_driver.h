@@ -31,6 +31,7 @@ class ContainerDriver : public ProcessDriver {
     // it does.
     sdk::Fingerprint fingerprint() final;
     Result<sdk::StartedTask> start_task(const sdk::TaskConfig& task) final;
+    Status check_start(const sdk::TaskConfig& task);  // see check_command.h
 
  protected:
     // The keys of a task's config beside the isolation's, as an object.

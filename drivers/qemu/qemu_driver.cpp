@@ -183,6 +183,15 @@ std::string QemuDriver::usable_accelerator(const sdk::TaskConfig& task, const st
     return "tcg";
 }
 
+Status QemuDriver::check_start(const sdk::TaskConfig& task) {
+    DROVER_TRY(const auto wanted, qemu_task_schema().decode(task.msgpack_driver_config));
+    // A missing emulator comes last, because it says nothing about another machine.
+    const auto emulator = find_emulator(wanted.emulator, config(), search_path());
+    if (emulator || emulator.error().code() == Code::NotFound)
+        DROVER_CHECK(qemu_arguments(task, wanted, config(), "/run"));
+    return emulator ? Status() : Status(emulator.error());
+}
+
 Result<sdk::ProcessSpec> QemuDriver::prepare(const sdk::TaskConfig& task) {
     DROVER_TRY(QemuTaskConfig task_config, qemu_task_schema().decode(task.msgpack_driver_config));
     const QemuPluginConfig plugin = config();

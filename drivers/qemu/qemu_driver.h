@@ -22,6 +22,7 @@ class QemuDriver final : public ProcessDriver {
     sdk::HclSpec task_config_schema() const override { return qemu_task_schema().spec(); }
     Status set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) override;
     sdk::Fingerprint fingerprint() override;
+    Status check_start(const sdk::TaskConfig& task);  // see check_command.h
 
     // With graceful_shutdown: the guest's power button, then patience, then SIGKILL.
     Status stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) override;

@@ -100,6 +100,11 @@ sdk::Fingerprint RawExecDriver::fingerprint() {
             .error = ""};
 }
 
+Status RawExecDriver::check_start(const sdk::TaskConfig& task) {
+    DROVER_CHECK(prepare(task));
+    return {};
+}
+
 Result<sdk::ProcessSpec> RawExecDriver::prepare(const sdk::TaskConfig& task) {
     const RawExecPluginConfig plugin = this->config();
     if (!plugin.enabled) {

@@ -15,6 +15,7 @@ class RawExecDriver : public ProcessDriver {
     sdk::HclSpec task_config_schema() const override;
     Status set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) override;
     sdk::Fingerprint fingerprint() override;
+    Status check_start(const sdk::TaskConfig& task);  // see check_command.h
 
  protected:
     Result<sdk::ProcessSpec> prepare(const sdk::TaskConfig& config) override;

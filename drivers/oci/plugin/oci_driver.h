@@ -24,6 +24,7 @@ class OciDriver : public ProcessDriver {
     sdk::HclSpec task_config_schema() const override { return docker_task_schema().spec(); }
     Status set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) override;
     sdk::Fingerprint fingerprint() override;
+    Status check_start(const sdk::TaskConfig& task);  // see check_command.h
 
     Status prefetch_task(const sdk::TaskConfig& task) override;
     Result<sdk::StartedTask> start_task(const sdk::TaskConfig& task) override;

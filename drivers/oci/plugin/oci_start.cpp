@@ -20,6 +20,18 @@ constexpr char kRecordFile[] = "/record";
 constexpr char kPinsDir[] = "/mounts";
 constexpr char kRootDir[] = "/rootfs";  // of images::mount_root()
 
+Result<int64_t> allowed_oom_score(const ContainerRequest& request, const OciPluginConfig& plugin) {
+    const int64_t score = int_at(request.host(), "OomScoreAdj");
+    if (score < -1000 || score > 1000)
+        return invalid(fmt::format("oom_score_adj: expected -1000 to 1000, found {}", score));
+    if (score < plugin.docker.oom_score_adj && !plugin.docker.allow_privileged)
+        return make_error(Code::PermissionDenied,
+                          "oom_score_adj: expected at least {}, found {}; a lower score needs "
+                          "allow_privileged in the agent's oci plugin",
+                          plugin.docker.oom_score_adj, score);
+    return score;
+}
+
 }  // namespace
 
 const sdk::Schema<OciDriver::Record>& OciDriver::Record::schema() {
@@ -129,6 +141,16 @@ Result<sdk::StartedTask> OciDriver::start_task(const sdk::TaskConfig& task) {
     return started;
 }
 
+Status OciDriver::check_start(const sdk::TaskConfig& task) {
+    const OciPluginConfig plugin = config();
+    DROVER_TRY(const auto request, container_request(task, plugin.docker, cores_));
+    DROVER_CHECK(allowed_oom_score(request, plugin));
+    Bundle bundle;
+    DROVER_CHECK(set_isolation(request, bundle));
+    DROVER_CHECK(find_runtime(plugin.runtime));
+    return {};
+}
+
 Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     const OciPluginConfig plugin = config();
     const std::string dir = bundle_dir(task.id), group = task_cgroup(task.id);
@@ -136,14 +158,7 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     DROVER_TRY(const std::string runtime, find_runtime(plugin.runtime));
     DROVER_TRY(const auto request, container_request(task, plugin.docker, cores_));
     sdk::ProcessSpec spec = launch_spec(runtime, dir, task, group, container_limits(request));
-    const int64_t score = int_at(request.host(), "OomScoreAdj");
-    if (score < -1000 || score > 1000)
-        return invalid(fmt::format("oom_score_adj: expected -1000 to 1000, found {}", score));
-    if (score < plugin.docker.oom_score_adj && !plugin.docker.allow_privileged)
-        return make_error(Code::PermissionDenied,
-                          "oom_score_adj: expected at least {}, found {}; a lower score needs "
-                          "allow_privileged in the agent's oci plugin",
-                          plugin.docker.oom_score_adj, score);
+    DROVER_TRY(const int64_t score, allowed_oom_score(request, plugin));
     if (score != 0) spec.oom_score_adj = static_cast<int>(score);
 
     // If the plugin dies during a start, the agent repeats it. The container may be running by now.
