@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "migrate/node/back.h"
 
+#include "adopt/process.h"
 #include "agent/task/adopted.h"
+#include "agent/task/task_spec.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/uuid.h"
@@ -15,17 +17,27 @@ namespace {
 
 using AgentState = agent::Store::Contents;
 
+bool may_have_finished(const model::Allocation& alloc, const std::string& name,
+                       const client::TaskRecord& record) {
+    if (record.phase() == client::DEAD) return record.state().started_at() != 0;
+    const auto* group = model::find_group(alloc.job(), alloc.task_group());
+    const auto* task = group ? model::find_task(*group, name) : nullptr;
+    if (task && agent::make_task_spec(alloc, *group, *task, 0).restart.on_success) return false;
+    // It may have exited since the agent stopped. Only Nomad's own executor would report that to Nomad.
+    if (has_own_instance(record) || record.phase() == client::EXITED || record.phase() == client::LOST)
+        return true;
+    if (record.phase() != client::RUNNING || record.handle().version() != kAdoptedHandleVersion) return false;
+    const auto adopted = parse_adopted_task(record.handle().driver_state());
+    return adopted && adopted->container_id().empty() && !process_runs(adopted->executor());
+}
+
 // Nomad cannot learn that a task has finished under drover.
 Status check_nothing_repeats(const Journal& journal, const AgentState& state) {
     std::vector<std::string> finished;
     for (const auto& [id, stored] : state.allocs) {
         for (const auto& [name, record] : stored.tasks) {
-            // A task that drover started may have exited since the agent stopped.
-            const bool own = record->phase() == client::RUNNING && !agent::is_adopted(*record);
-            const bool ended = record->phase() == client::DEAD ||
-                               ((own || record->phase() == client::EXITED) &&
-                                model::runs_to_completion(stored.alloc->alloc().job().type()));
-            if (!ended || record->state().started_at() == 0 || journal.finished.contains(join_path(id, name)))
+            if (journal.finished.contains(join_path(id, name)) ||
+                !may_have_finished(stored.alloc->alloc(), name, *record))
                 continue;
             finished.push_back(fmt::format("task {:?} of job {:?} (allocation {})", name,
                                            stored.alloc->alloc().job_id(), short_id(id)));

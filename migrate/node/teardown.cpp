@@ -32,11 +32,6 @@ Status await_status(const Start& start) {
     return future.get();
 }
 
-bool has_own_instance(const client::TaskRecord& record) {
-    return record.phase() >= client::STARTING && record.phase() <= client::EXITED &&
-           !record.task_id().empty() && !agent::is_adopted(record);
-}
-
 // Nomad cannot recover a task without its executor, and would start a second one.
 bool has_lost_executor(const client::TaskRecord& record) {
     if (record.handle().version() != kAdoptedHandleVersion) return false;
@@ -111,6 +106,11 @@ Status stop_logd(const agentconfig::Client& client) {
 }
 
 }  // namespace
+
+bool has_own_instance(const client::TaskRecord& record) {
+    return record.phase() >= client::STARTING && record.phase() <= client::EXITED &&
+           !record.task_id().empty() && !agent::is_adopted(record);
+}
 
 Result<std::vector<std::string>> stop_own_processes(const agentconfig::AgentConfig& config,
                                                     const ReturnOptions& request,

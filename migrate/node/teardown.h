@@ -6,6 +6,9 @@
 
 namespace drover::migrate {
 
+// Returns true if drover has started the task, or was about to, and has not cleaned up after it.
+bool has_own_instance(const client::TaskRecord& record);
+
 // Stops drover's own tasks through their drivers, removes its own networks, and shuts down the plugins and
 // logd. Returns the IDs of the tasks. The caller holds the state directory's lock. Repeatable.
 Result<std::vector<std::string>> stop_own_processes(const agentconfig::AgentConfig& config,
