@@ -133,7 +133,7 @@ drover_room(NAME cli_import ROOM cli PCH SERVER
   SRCS
     migrate/migrate_snapshot.cpp
   DEPS base proto jobspec
-  LIBS drover_cli drover_daemon_config drover_migrate_snapshot)
+  LIBS drover_cli drover_daemon_config drover_migrate_job_starts)
 target_link_libraries(drover_cli PUBLIC drover_cli_import)
 
 # The commands that need the whole agent, which the CLI tests do not link.

@@ -24,6 +24,18 @@ drover_room(NAME migrate_snapshot ROOM migrate PCH SERVER
 drover_fuzz(NAME nomad_snapshot PCH SERVER SRCS snapshot/import_fuzz.cpp DEPS migrate_snapshot
   SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/nomad_snapshot)
 
+drover_room(NAME migrate_start ROOM migrate PCH FULL
+  SRCS
+    start/start_check.cpp
+  DEPS base model proto
+  LIBS re2 drover_agent_host drover_agent_task drover_sdk_testing)
+
+# Apart from migrate_snapshot, so that its fuzz target need not link the agent.
+drover_room(NAME migrate_job_starts ROOM migrate PCH SERVER
+  SRCS
+    snapshot/job_starts.cpp
+  SUBS migrate_snapshot migrate_start)
+
 # A separate target, so that the fuzz target need not link the agent.
 drover_room(NAME migrate_node_reader ROOM migrate PCH FULL
   SRCS
@@ -44,6 +56,7 @@ drover_room(NAME migrate_node ROOM migrate PCH FULL
     node/journal.cpp
     node/move.cpp
     node/settings.cpp
+    node/task_starts.cpp
     node/teardown.cpp
   DEPS adopt agent net
-  SUBS migrate_node_reader)
+  SUBS migrate_node_reader migrate_start)

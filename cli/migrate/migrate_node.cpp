@@ -47,9 +47,17 @@ int run_migrate_node(Invocation& in) {
     std::vector<std::string> files;
     const auto config = read_node_config(in, files);
     if (!config) return fail(in, "Error loading the configuration: {}", config.error().message());
-    const auto moved = migrate::move_node(*config, in.text("nomad-data-dir"), in.on("dry-run"));
+    const auto moved = migrate::move_node(*config, daemon::plugin_blocks(*config, files),
+                                          in.text("nomad-data-dir"), in.on("dry-run"));
     if (!moved) return fail(in, "Error moving the node: {}", moved.error().message());
     for (const auto& warning : moved->warnings) in.io.warn_line("Warning: " + warning);
+    if (in.on("dry-run") && !moved->start_problems.empty())
+        return fail(in,
+                    "The node is not ready to move:\n  {}\nChange drover's configuration or the jobs, and "
+                    "check again.",
+                    join(moved->start_problems, "\n  "));
+    // Jobs cannot change during the hold, so a refusal now could leave the node without any agent.
+    for (const auto& problem : moved->start_problems) in.io.warn_line("Warning: " + problem);
     if (moved->already_moved) {
         in.io.line(fmt::format("Node {} has already moved. Nothing was changed.", moved->node_id));
         return kExitOk;

@@ -3,12 +3,15 @@
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "daemon/agent_config.h"
 #include "daemon/agent_nomad_state.h"
 #include "daemon/agent_protection.h"
 #include "daemon/config_findings.h"
 #include "daemon/plugin_findings.h"
 #include "jobspec/agent_config.h"
+#include "jobspec/client_options.h"
 #include "migrate/snapshot/data_dir.h"
+#include "migrate/snapshot/job_starts.h"
 #include "migrate/snapshot/preflight.h"
 
 namespace drover::cli {
@@ -79,6 +82,17 @@ Result<migrate::NamedConfig> load_nomad_config(const std::string& path, migrate:
     return migrate::NamedConfig{path, std::move(config)};
 }
 
+std::vector<migrate::ClientSetup> client_setups(const std::vector<migrate::NamedConfig>& configs) {
+    std::vector<migrate::ClientSetup> clients;
+    for (auto [path, config] : configs) {
+        if (!config.client().enabled()) continue;
+        jobspec::normalize_list_options(*config.mutable_client());
+        jobspec::complete_plugin_blocks(config);
+        clients.push_back({path, config, daemon::plugin_blocks(config, {})});
+    }
+    return clients;
+}
+
 void print_import(Invocation& in, const migrate::Import& imported) {
     const auto& report = imported.report;
     KeyValues counts;
@@ -110,6 +124,9 @@ int check_migration(Invocation& in) {
         configs.push_back(std::move(*config));
     }
     migrate::run_preflight(imported->state, configs, report);
+    if (const auto checked = migrate::check_job_starts(imported->state, client_setups(configs), report);
+        !checked)
+        return fail(in, "Error checking whether the tasks could start: {}", checked.error().message());
     print_import(in, *imported);
     in.io.line(report.safe()
                    ? "The move is safe. Next, run: drover migrate state"

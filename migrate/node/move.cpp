@@ -20,6 +20,7 @@
 #include "migrate/node/bolt.h"
 #include "migrate/node/journal.h"
 #include "migrate/node/settings.h"
+#include "migrate/node/task_starts.h"
 #include "model/migration_hold.h"
 #include "model/volumes.h"
 
@@ -171,7 +172,8 @@ Status write_allocs(const NodeContext& node, const std::vector<ConvertedAlloc>& 
 
 }  // namespace
 
-Result<NodeMove> move_node(const agentconfig::AgentConfig& config, const std::string& nomad_dir,
+Result<NodeMove> move_node(const agentconfig::AgentConfig& config,
+                           const std::vector<agent::PluginBlock>& plugins, const std::string& nomad_dir,
                            bool dry_run) {
     const auto& state_dir = config.client().state_dir();
     DROVER_TRY(const auto nomad_state_dir, find_nomad_state_dir(nomad_dir));
@@ -198,6 +200,7 @@ Result<NodeMove> move_node(const agentconfig::AgentConfig& config, const std::st
     const NodeContext node{config, *nomad, nomad_state_dir, boot_id, unix_now()};
     DROVER_CHECK(check_node_settings(node));
     DROVER_TRY(const auto allocs, convert_all(node, summary));
+    check_task_starts(node, plugins, allocs, summary);
     if (dry_run) return summary;
 
     DROVER_CHECK(make_dirs(config.data_dir(), 0711));

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "agent/common/client_config.h"
+#include "migrate/start/start_check.h"
 #include "model/volumes.h"
 
 namespace drover::migrate {
@@ -48,11 +49,8 @@ void check_task_settings(const NodeContext& node, const model::Task& task, const
     if (!task.env().contains("NOMAD_SECRETS_DIR") &&
         view.ends_with(fmt::format("/{}-{}", string_member(stored.config(), "AllocID"), task.name())))
         require_dir("alloc_mounts_dir", client.alloc_mounts_dir(), parent_dir(view), problems);
-    const auto allowed = agent::list_option(client, "driver.allowlist");
-    const auto denied = agent::list_option(client, "driver.denylist");
-    if ((!allowed.empty() && std::ranges::count(allowed, task.driver()) == 0) ||
-        std::ranges::count(denied, task.driver()) != 0)
-        problems.insert(fmt::format("allow the driver {:?} in client.options", task.driver()));
+    if (const auto allowed = check_driver_allowed(client, task.driver()); !allowed)
+        problems.insert(allowed.error().message());
 }
 
 void check_volume_settings(const NodeContext& node, const model::HostVolume& volume,

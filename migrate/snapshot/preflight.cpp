@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "model/status.h"
+#include "model/template_restart.h"
 #include "model/validate.h"
 
 namespace drover::migrate {
@@ -16,10 +17,6 @@ namespace {
 // A node has no servers from when Nomad's stop until it has moved. A shorter limit on that time is unsafe.
 constexpr int64_t kSafeOutageNs = 10 * kMinute;
 constexpr int64_t kDefaultTemplateRetryNs = 5 * kMinute;
-
-std::string job_label(const model::Job& job) {
-    return fmt::format("Job {:?} in namespace {:?}", job.id(), job.namespace_());
-}
 
 // Returns how long templates retry without servers, or 0 for a day or more.
 int64_t retry_duration(const agentconfig::Retry& retry) {
@@ -45,6 +42,13 @@ bool restarts_on_new_lease(const model::Template& one) {
            RE2::PartialMatch(
                replace_all(one.embedded_tmpl(), one.left_delim().empty() ? "{{" : one.left_delim(), "{{"),
                leased);
+}
+
+bool restarts_in_turn(const model::TaskGroup& group) {
+    for (const auto& task : group.tasks())
+        for (const auto& one : task.templates())
+            if (one.change_mode() == "restart" && !one.once()) return model::uses_rolling_restart(group);
+    return false;
 }
 
 // Returns why the task would restart, or "".
@@ -89,7 +93,9 @@ class Preflight {
                 "Some checks need the node. On each client, run: drover migrate node -dry-run");
         if (!has_server) report_.notes.insert("No server configuration was checked. Pass one with -config.");
         if (!has_client) {
-            report_.notes.insert("No client configuration was checked. Pass one with -config.");
+            report_.notes.insert(
+                "No client configuration was checked, nor whether tasks could start again. Pass one with "
+                "-config.");
             check_templates(kDefaultTemplateRetryNs);
         }
         report_.notes.insert(
@@ -116,6 +122,11 @@ class Preflight {
                     job_label(job) +
                     ": drover ignores max_client_disconnect, "
                     "stop_after_client_disconnect and prevent_reschedule_on_lost. Use a disconnect block.");
+        if (std::ranges::any_of(job.task_groups(), restarts_in_turn))
+            report_.notes.insert(
+                job_label(job) +
+                ": a template change restarts its allocations in turn, not all at once. To "
+                "turn that off, set template_deadline = \"0s\" in its update block after the move.");
         for (const auto& error : model::validation_errors(job, {model::kCorePriority, INT32_MAX}))
             report_.risks.insert(fmt::format("{} is not valid in drover: {}", job_label(job), trim(error)));
     }
@@ -189,6 +200,10 @@ class Preflight {
 };
 
 }  // namespace
+
+std::string job_label(const model::Job& job) {
+    return fmt::format("Job {:?} in namespace {:?}", job.id(), job.namespace_());
+}
 
 void run_preflight(const server::State& state, const std::vector<NamedConfig>& configs, Report& report) {
     Preflight(state, report).run(configs);

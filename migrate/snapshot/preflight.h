@@ -12,6 +12,8 @@ struct NamedConfig {
     agentconfig::AgentConfig config;  // one Nomad agent's, merged over the defaults
 };
 
+std::string job_label(const model::Job& job);  // begins a finding
+
 // Adds the findings for an imported state to `report`. `configs` may be empty.
 void run_preflight(const server::State& state, const std::vector<NamedConfig>& configs, Report& report);
 
