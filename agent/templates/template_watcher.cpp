@@ -13,6 +13,7 @@ namespace drover::agent {
 namespace {
 
 constexpr int64_t kReportAfterNs = 3 * kSecond;  // delay before missing data is reported
+constexpr int64_t kDiskFullRetryNs = 5 * kSecond;
 constexpr size_t kNamesReported = 3;
 // How long a starting task waits for fresh data when its rendered files already exist. Without the wait, data
 // that arrived just after the start would restart the task again.
@@ -106,7 +107,11 @@ void TemplateWatcher::render(size_t which) {
 void TemplateWatcher::on(const watch_event::Rendered& event) {
     auto& state = templates_[event.which];
     state.rendering = false;
-    if (!event.error.empty()) return fail(event.error);
+    if (!event.error.empty() && !event.disk_full) return fail(event.error);
+    if (!std::exchange(state.disk_full, event.disk_full) && event.disk_full)
+        actions_.emplace_back(
+            watch_action::EmitEvent{"Keeping the existing file until there is space: " + event.error});
+    if (event.disk_full) state.due_at = tick_.now_ns + kDiskFullRetryNs;
     state.dependencies = event.dependencies;
     state.missing = event.missing;
     state.written |= event.missing.empty();

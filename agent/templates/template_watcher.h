@@ -57,8 +57,9 @@ struct Rendered {
     size_t which = 0;
     std::set<templates::Dependency> dependencies;
     std::vector<std::string> missing;
-    bool changed = false;  // rendering was complete and changed the file
-    std::string error;     // if not empty, the task fails with this error
+    bool changed = false;    // rendering was complete and changed the file
+    std::string error;       // if not empty, the task fails with this error
+    bool disk_full = false;  // the error is temporary, and the existing file was kept
 };
 struct Fetched {
     templates::Dependency question;
@@ -140,6 +141,7 @@ class TemplateWatcher {
         uint64_t began_sequence = 0;  // the value of `sequence_` when rendering began
         int64_t began_at = 0;
         bool written = false;               // the file exists
+        bool disk_full = false;             // as of the last render
         std::optional<int64_t> changed_at;  // when the data first changed after the last render
         std::optional<int64_t> due_at;
         std::set<templates::Dependency> dependencies;

@@ -95,6 +95,17 @@ TEST(TemplateWatcher, AllTemplatesShareTheLimits) {
                     .starts_with("fail the task's templates exceed the limit of 64 MiB"));
 }
 
+TEST(TemplateWatcher, AChangeWaitsForDiskSpace) {
+    Watch watch({{}, {}});
+    watch.start(2);
+    const watch_event::Rendered full{.dependencies = {kKey}, .error = "full", .disk_full = true};
+    EXPECT_EQ(watch(full), "Keeping the existing file until there is space: full");
+    EXPECT_EQ(watch.after(5 * kSecond), "render 0");
+    EXPECT_EQ(watch(full), "");
+    EXPECT_EQ(watch.after(5 * kSecond), "render 0");
+    EXPECT_EQ(watch.change(0), "restart");
+}
+
 TEST(TemplateWatcher, ATaskStartsWhenAllItsFilesAreWritten) {
     Watch watch({{}, {}});
     EXPECT_EQ(watch(watch_event::Begin{}), "render 0, render 1");

@@ -81,7 +81,7 @@ class FileUpdater {
             // the write: once the file exists, a restarted agent does not render the template again, so
             // nothing would renew the leases.
             if (block_.once()) renew_unwatched(store_, event.dependencies);
-            if (const auto written = write(); !written) fail(written.error().message());
+            if (const auto written = write(); !written) write_failed(written.error());
         }
         return std::move(result_);
     }
@@ -89,6 +89,13 @@ class FileUpdater {
  private:
     uint32_t index() const { return static_cast<uint32_t>(update_.which); }
     bool has_digests() const { return stored_.digests().contains(index()); }
+
+    void write_failed(const Error& error) {
+        const bool no_space = error.system_errno() == ENOSPC || error.system_errno() == EDQUOT;
+        if (!no_space || !has_digests() || update_.force) return fail(error.message());
+        result_.event.error = error.message();
+        result_.event.disk_full = true;
+    }
 
     // Handles a render or write error, which normally fails the task. The existing file is kept instead if it
     // dates from before an agent restart, or if some of the template's data is currently unavailable.
