@@ -17,6 +17,8 @@ void Signer::changed(const Effects& effects) {
 }
 
 void Signer::active(Done then) {
+    // Vault and others would reject a token with wrong times. This error makes the caller try again.
+    if (term_.clock_in_doubt()) return then(no_leader_error());
     keys_.active([this, self = term_.shared_from_this(),
                   then = std::move(then)](const Result<std::string>& root_key) mutable {
         if (!root_key) return then(root_key.error());
@@ -90,7 +92,7 @@ void Signer::reconcile() {
     state->signing_keys.each([&](std::string_view, const RowPtr<SigningKeys>& key) {
         if (key->ended_index() != 0) ended.push_back(key);
     });
-    if (ended.empty() || nodes_need_old_keys(replica_, *state)) return;
+    if (ended.empty() || !term_.clock_is_settled() || nodes_need_old_keys(replica_, *state)) return;
     uint64_t oldest = state->index;
     state->allocs.each([&](std::string_view, const AllocPtr& record) {
         if (!record->brief.client_terminal) oldest = std::min(oldest, record->brief.create_index);
