@@ -20,6 +20,7 @@ const KINDS = {
   'promotion-required': 'Awaiting promotion',
   'node-down': 'Node down',
   'device-unhealthy': 'Device unhealthy',
+  'clock-skew': 'Clock skew',
   'server-unhealthy': 'Server unhealthy',
   'certificate-expiring': 'Certificate expiring',
   'backup-overdue': 'Backup overdue',
