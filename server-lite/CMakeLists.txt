@@ -66,6 +66,7 @@ drover_test(NAME server_parts PCH SERVER DEPS server-lite replay simulation
     membership/autopilot_test.cpp
     membership/gossip_io/gossip_test.cpp
     membership/known_servers_test.cpp
+    membership/leader_fault_test.cpp
     rpc/connection_limiter_test.cpp
     rpc/page_test.cpp
     scheduler/device_match_test.cpp

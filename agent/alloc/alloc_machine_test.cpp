@@ -420,5 +420,37 @@ TEST(AllocMachine, AnInvalidScheduleIsReportedAndIgnored) {
     EXPECT_EQ(h.evaluate(), "web: start");
 }
 
+TEST(AllocMachine, AClockStepDoesNotCountAsRunTime) {
+    for (const int64_t step : {kHour, -kHour}) {
+        Harness h;
+        const int64_t booted = h.now = 100 * kHour;
+        h.spec.max_run_duration_ns = kMinute;
+        h.machine.follow_clock("b1", booted, h.now);
+        h.run();
+        h.now += 20 * kSecond + step;
+        h.restart();
+        h.machine.follow_clock("b1", booted + step, h.now);
+        h.step(HooksReady{});
+        EXPECT_EQ(h.evaluate(), "hooks running, report, timer 40s");
+        h.machine.follow_clock("b2", h.now, h.now);  // a reboot is no step
+        EXPECT_EQ(h.after(40 * kSecond), "hooks before-kill, web: kill");
+    }
+}
+
+TEST(AllocMachine, AClockStepRestartsTheHealthWatch) {
+    for (const int64_t step : {kHour, -kHour}) {
+        Harness h;
+        const int64_t booted = h.now = 100 * kHour;
+        h.spec.health = HealthRules{10 * kSecond, 5 * kMinute};
+        h.machine.follow_clock("b1", booted, h.now);
+        h.run();
+        h.now += step;
+        h.machine.follow_clock("b1", booted + step, h.now);
+        EXPECT_EQ(h.evaluate(), "report, timer 10s");
+        h.after(10 * kSecond);
+        EXPECT_TRUE(h.stored.deployment_status().healthy());
+    }
+}
+
 }  // namespace
 }  // namespace drover::agent

@@ -80,5 +80,12 @@ TEST(RestartPolicy, JitterAddsLessThanAQuarter) {
     }
 }
 
+TEST(RestartPolicy, AnIntervalFromTheFutureIsOver) {
+    RestartWindow window{5 * kHour, 2};
+    EXPECT_EQ(decide_restart(service(), window, EndKind::Failure, true, kHour, 0).verdict,
+              RestartVerdict::Restart);
+    EXPECT_EQ(window.start_ns, kHour);
+}
+
 }  // namespace
 }  // namespace drover::agent

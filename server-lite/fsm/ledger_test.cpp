@@ -40,9 +40,9 @@ class LedgerTest : public ::testing::Test {
         change(writer);
         writer.finish();
     }
-    void upgrade() {
+    void upgrade(uint32_t level = 3) {
         const auto features = std::make_shared<cmd::FeatureLevel>();
-        features->set_level(2);
+        features->set_level(level);
         state_.features = features;
         write(start_accounting);
     }
@@ -181,6 +181,55 @@ TEST_F(LedgerTest, DecayedUsageHalvesInEachHalfLife) {
     finish("a");
     for (int week = 0; week < 4; ++week, now_ += 7 * kOneDay, expected /= 2)
         EXPECT_NEAR(gpu_days(), expected, expected / 100);
+}
+
+TEST_F(LedgerTest, UndoesATimeInTheFuture) {
+    start("a");
+    start("b");
+    now_ += 2 * kHour;
+    finish("b");
+    request_.set_by_job(true);
+    const auto before = std::pair(state_, now_);
+    for (const int64_t step : {5 * kHour, 30 * kOneDay, 12 * 365 * kOneDay}) {
+        std::tie(state_, now_) = before;
+        now_ += kHour + step;
+        start("c");
+        now_ += kHour;
+        finish("c");
+        finish("a");
+        now_ -= step;
+        EXPECT_EQ(report(), "a:4/8 b:2/4 c:1/2 ") << format_duration(step);
+        EXPECT_TRUE(has_future_usage(state_, now_));
+        write(rewind_usage);
+        EXPECT_FALSE(has_future_usage(state_, now_));
+        start("d");
+        now_ += kHour;
+        EXPECT_EQ(report("month"), "a:1.5/3 a:2.5/5 b:1.5/3 b:0.5/1 c:1/2 d:1/2 ") << format_duration(step);
+    }
+}
+
+TEST_F(LedgerTest, KeepsItsHistoryWhenAnEntryIsYearsBehind) {
+    start("a");
+    now_ += 2 * kHour;
+    start("b");
+    now_ -= 12 * 365 * kOneDay;
+    finish("b");
+    now_ += 12 * 365 * kOneDay;
+    EXPECT_EQ(report(), ":2/4 ");
+}
+
+TEST_F(LedgerTest, CorrectsAFutureTimeFromAnOlderVersionAfterTheUpgrade) {
+    upgrade(2);
+    start("a");
+    now_ += 30 * kOneDay;
+    start("b");
+    finish("b");
+    EXPECT_EQ(state_.usage_accounts.get(job_key("team", ""))->gaps_size(), 0);
+    now_ -= 30 * kOneDay - kHour;
+    EXPECT_FALSE(has_future_usage(state_, now_));
+    upgrade();
+    write(rewind_usage);
+    EXPECT_EQ(report("day"), ":1/2 ");
 }
 
 }  // namespace

@@ -12,6 +12,8 @@ drover_python_test(NAME cluster_repair_long LABEL long SCRIPT repair_test.py ARG
 drover_python_test(NAME cluster_renewal LABEL e2e SCRIPT renewal_test.py ARGS Renewal TIMEOUT 600)
 drover_python_test(NAME cluster_renewal_long LABEL long SCRIPT renewal_test.py ARGS Outages TIMEOUT 900)
 drover_python_test(NAME cluster_histories LABEL e2e SCRIPT history_test.py TIMEOUT 600)
+# machine_faults.py compiles shifted_clock.c, so that it also works with the builds of other versions.
+drover_python_test(NAME cluster_clock_faults LABEL e2e SCRIPT clock_faults_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_disks LABEL e2e SCRIPT disks_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_waits LABEL e2e SCRIPT waits_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_faults_long LABEL long SCRIPT faults_test.py ARGS --seed 2 --rounds 5 TIMEOUT 3600

@@ -7,8 +7,11 @@ from dataclasses import dataclass, replace
 from typing import Callable, Iterator
 
 from drover import ApiError, wait_for
+from machine_agent import MachineAgent
 from matrix_cluster import VAULT_TTL, Cluster
-from workload import nothing
+from servers import agree
+from template_features import put_file
+from workload import Effect, Feature, nothing
 
 PLUGINS = ("drover-driver-raw_exec", "drover-driver-exec", "drover-device-mock", "csi-dirs")
 
@@ -22,6 +25,8 @@ class Disturbance:
     prepare: Callable[[Cluster], None] = nothing
     # Selects, by their `timing` attribute, the workloads whose value is changed while the faults are active.
     changes: str = "during"
+    machine_faults: bool = False  # whether it uses Cluster.faults
+    applies_to: Callable[[Feature], bool] = lambda _: True
 
 
 def agents_down(cluster: Cluster, stop_signal: int) -> Iterator[None]:
@@ -68,6 +73,39 @@ def no_leader(cluster: Cluster) -> Iterator[None]:
     wait_for("no leader", lambda: not survivor.get("/v1/status/leader?stale"))
     yield
     cluster.start_servers(others)
+
+
+def clocks_stepped(cluster: Cluster) -> Iterator[None]:
+    """The correction at the end is a step in the other direction."""
+    leader = cluster.leader()
+    for agent, seconds in zip((leader, *cluster.clients), (7200, 7200, -1800)):
+        cluster.faults[agent].set_clock(seconds)
+    yield
+    agree(list(cluster.servers), but=leader.rpc_address)
+    for faults in cluster.faults.values():
+        faults.set_clock(0)
+
+
+def disks_full(cluster: Cluster, agents: list[MachineAgent]) -> Iterator[None]:
+    for agent in agents:
+        cluster.faults[agent].fill_disk()
+    yield
+    for agent in agents:
+        cluster.faults[agent].free_disk()
+
+
+def leader_disk_full(cluster: Cluster) -> Iterator[None]:
+    cluster.api = cluster.followers()[0]
+    return disks_full(cluster, [cluster.leader()])
+
+
+def client_disks_full(cluster: Cluster) -> Iterator[None]:
+    return disks_full(cluster, cluster.clients)
+
+
+def needs_no_space(feature: Feature) -> bool:
+    """Returns False if changing the feature starts a task, or if the test itself writes to the client's disk."""
+    return feature.effect in (Effect.NONE, Effect.NOTIFY) and feature.change.apply is not put_file
 
 
 def vault_down(cluster: Cluster) -> Iterator[None]:
@@ -144,11 +182,14 @@ OUTAGES = [
     Disturbance("consul_down", (consul_down,), ("consul",)),
     Disturbance("consul_rate_limiting", (consul_rate_limiting,)),
     Disturbance("all_down", (vault_down, consul_down, servers_down), ("servers", "vault", "consul")),
+    Disturbance("clocks_stepped", (clocks_stepped,), machine_faults=True),
     Disturbance("second_update", ticks=1, changes="before"),
 ]
 DISTURBANCES = [
     Disturbance("agent_killed", (agent_killed,), ticks=0),
     Disturbance("agent_stopped", (agent_stopped,), ticks=0),
+    Disturbance("leader_disk_full", (leader_disk_full,), machine_faults=True),
+    Disturbance("client_disks_full", (client_disks_full,), machine_faults=True, applies_to=needs_no_space),
     *OUTAGES,
     *map(with_agent_restart, OUTAGES),
 ]

@@ -149,13 +149,13 @@ class Node:
 class Cluster(RecommendedCluster):
     """The agents and external services of one run. The test's cleanup stops and removes all of them."""
 
-    def __init__(self, test: unittest.TestCase) -> None:
+    def __init__(self, test: unittest.TestCase, faults: bool = False) -> None:
         require(os.path.exists(f"{CNI_PATH}/bridge"), "the CNI plugins are not installed (run tools/setup tests)")
         require_program("busybox")
         require_program("iptables-save")
         self.storage = Storage()
         test.addCleanup(self.storage.destroy)
-        super().__init__()
+        super().__init__(faults=faults)
         test.addCleanup(self.destroy)
         self.vault = Vault(test)
         self.nodes = [Node(test, client, self.vault) for client in self.clients]

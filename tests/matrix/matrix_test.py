@@ -24,7 +24,7 @@ class Column(unittest.TestCase):
 
     def __init__(self, disturbance: Disturbance, features: list[Feature]) -> None:
         super().__init__()
-        self.disturbance, self.features = disturbance, features
+        self.disturbance, self.features = disturbance, list(filter(disturbance.applies_to, features))
 
     def id(self) -> str:
         return self.disturbance.name
@@ -33,7 +33,7 @@ class Column(unittest.TestCase):
 
     def setUp(self) -> None:
         self.began = time.monotonic()
-        self.cluster = Cluster(self)
+        self.cluster = Cluster(self, self.disturbance.machine_faults)
         self.workloads = [Workload(self.cluster, node, feature, timing) for feature in self.features
                           for timing, node in zip(self.timings(feature), itertools.cycle(self.cluster.nodes))]
 

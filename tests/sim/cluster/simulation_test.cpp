@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs three real servers and simulated nodes on simulated time (server-lite/sim). Servers, disks and nodes
-// fail, drain and are partitioned at random, while jobs are updated, scaled and preempted. checks.h runs
-// twice a minute. At the end all faults are repaired, and every job must be fully running.
+// Runs three real servers and simulated nodes on simulated time (server-lite/sim). Servers, disks, clocks and
+// nodes fail, drain and are partitioned at random, while jobs are updated, scaled and preempted. checks.h
+// runs twice a minute. At the end all faults are repaired, and every job must be fully running.
 //
 // DROVER_SIM_SEED=7 DROVER_SIM_SEEDS=20 DROVER_SIM_HOURS=72 selects other and longer runs. A seed repeats
 // exactly. DROVER_SIM_LOG=1 prints the servers' log, and DROVER_SIM_TRACE=1 everything that goes into the
@@ -100,14 +100,17 @@ class FaultSimulation {
                                         &FaultSimulation::scale,
                                         &FaultSimulation::train,
                                         &FaultSimulation::fail_disk,
+                                        &FaultSimulation::step_clock,
+                                        &FaultSimulation::refuse_calls,
                                         &FaultSimulation::kill_planner,
                                         &FaultSimulation::delay_planner};
-        // Every run has these two faults at least once, while no other fault can prevent them.
+        // Every run has these faults at least once, while no other fault can prevent them.
         pass(kMinute);
         kill_planner();
         delay_planner();
         EXPECT_GT(killed_in_plan_, 0);
         EXPECT_GT(returned_for_lag_, 0);
+        step_clock();
         for (const int64_t end = world_.mono_now() + time; world_.mono_now() < end && healthy();) {
             (this->*kFaults[pick(kFaults.size())])();
             // A third of the pauses are short, so that the next fault overlaps with this one.
@@ -208,6 +211,24 @@ class FaultSimulation {
         note(fmt::format("the disk of server {} {}", which, full ? "is full" : "hangs"));
         servers_->set_disk(which, full ? Servers::Disk::Full : Servers::Disk::Hanging);
         world_.after(minutes(10), [this, which] { servers_->set_disk(which, Servers::Disk::Healthy); });
+    }
+    // Prefers the leader, since a follower's clock decides nothing.
+    void step_clock() {
+        constexpr std::array kOffsets = {kMinute, -kMinute, 2 * kHour, -2 * kHour, kHour * 24 * 365 * 12};
+        size_t which = 0;
+        while (which < 2 && !servers_->leads(which)) ++which;
+        const int64_t offset = kOffsets[pick(kOffsets.size())];
+        note(fmt::format("the clock of server {} is off by {}", which, format_duration(offset)));
+        servers_->set_clock(which, offset);
+        world_.after(minutes(10), [this, which] { servers_->set_clock(which, 0); });
+        update();  // stores times of the wrong clock
+        fail_task();
+    }
+    void refuse_calls() {
+        const size_t which = pick(3);
+        note(fmt::format("server {} refuses calls", which));
+        servers_->set_refusing(which, true);
+        world_.after(minutes(10), [this, which] { servers_->set_refusing(which, false); });
     }
     // Updates a job while one follower has the only workers. `prepare` and `on_submit` inject the fault.
     void plan_on_follower(const std::function<void(size_t)>& prepare,
