@@ -1,20 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that the web UI and the CLI name what a task waits for. Takes over a minute of real time."""
-from ui_fixture import PageTest, job, main, start, task, wait_for, wait_nodes
+import os
+import shutil
+
+from drover import BUILD
+from ui_fixture import LONG_GRACE, Agent, PageTest, job, main, task, wait_for, wait_nodes
 
 CAUSES = {"web": "nomad/jobs/web", "slow": "Waiting for the driver to start the task"}
 
 
 class WaitingTasks(PageTest):
     def test_the_cause_appears_without_a_reload(self) -> None:
-        type(self).agent = start(self.stack, "")
-        wait_nodes(self.agent, 1)
+        type(self).agent = Agent(LONG_GRACE + 'plugin "drover-driver-mock" {}')
+        self.stack.callback(self.agent.destroy)
+        os.makedirs(f"{self.agent.data_dir}/plugins")
+        shutil.copy(f"{BUILD}/lib/drover/test-plugins/drover-driver-mock", f"{self.agent.data_dir}/plugins")
+        wait_nodes(self.agent.start(), 1)
         template = {"EmbeddedTmpl": '{{ nomadVar "nomad/jobs/web" }}', "DestPath": "local/data"}
         self.agent.run_job(job("web", [task(Templates=[template])]))
         self.agent.run_job(job("slow", [task(driver="mock_driver", Config={"start_block_for": "1h"})]))
         page = self.visit("/ui/jobs/web")
         page.see("deploying", within=".head")
-        wait_for("both problems", lambda: self.agent.get("/v1/problems")["Total"] == 2, seconds=150, every=1)
+        wait_for("both problems", seconds=150, every=1, condition=lambda: ["task-waiting"] * 2 == [
+            problem["Kind"] for problem in self.agent.get("/v1/problems")["Problems"]])
         page.see(CAUSES["web"], within=".diagnosis")
         page.see("waiting", within=".head")
         self.audit("job-waiting")
