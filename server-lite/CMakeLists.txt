@@ -111,6 +111,7 @@ drover_test(NAME server_node_access PCH SERVER DEPS server-lite simulation jobsp
     endpoints/node/enrollment_test.cpp
     endpoints/node/node_admission_test.cpp
     fsm/apply_node_pools_test.cpp
+    state/removals_test.cpp
 )
 drover_test(NAME server_tls PCH SERVER DEPS server-lite simulation jobspec tls SRCS rpc/cluster_tls_test.cpp)
 drover_test(NAME gossip PCH FULL DEPS server-lite SRCS membership/gossip/pool_test.cpp)

@@ -31,6 +31,19 @@ class KnownServersTest : public ::testing::Test {
     ServerSources sources_;
 };
 
+TEST_F(KnownServersTest, PrefersALiveMemberAndThenThePeersAddress) {
+    for (const char* host : {"copy", "original", "second-copy"}) {
+        gossip("id", "alive", "3");
+        auto& tags = *sources_.members.back().mutable_tags();
+        tags["rpc_addr"] = host;
+        tags["port"] = "1";
+    }
+    const std::vector<raft::Peer> peers = {{"id", "original:1", true}};
+    EXPECT_EQ(member_rpc_address(one_member_per_server(sources_.members, peers).back()), "original:1");
+    sources_.members[1].set_status("failed");
+    EXPECT_EQ(member_rpc_address(one_member_per_server(sources_.members, peers).back()), "copy:1");
+}
+
 TEST_F(KnownServersTest, AServerThatAnnouncesNothingHasTheBaseLevel) {
     gossip("new", "alive", "2");
     gossip("old", "failed", "");

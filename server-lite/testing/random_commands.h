@@ -374,9 +374,15 @@ class RandomCommands {
         change.mutable_add_token()->set_expiration_time(INT64_MAX);
         apply(command);
         change.mutable_enroll()->set_id(name("node", 12));
+        change.mutable_enroll()->set_role(state_.index % 2 == 0 ? "server" : "client");
+        change.mutable_enroll()->set_join_time(static_cast<int64_t>(state_.index) + 1);
         change.mutable_enroll()->set_token_id(name("token", 4));
         apply(command);
+        const auto machine_id = change.enroll().id();
         change.set_remove_token(name("token", 8));
+        apply(command);
+        change.mutable_set_federation()->mutable_federation()->set_authoritative_region("global");
+        if (state_.index % 3 == 0) command.mutable_node_remove()->add_node_ids(machine_id);
         apply(std::move(command));
     }
 

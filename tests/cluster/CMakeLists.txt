@@ -11,6 +11,11 @@ drover_python_test(NAME cluster_repair LABEL e2e SCRIPT repair_test.py TIMEOUT 9
 drover_python_test(NAME cluster_repair_long LABEL long SCRIPT repair_test.py ARGS RareOutages TIMEOUT 900)
 drover_python_test(NAME cluster_renewal LABEL e2e SCRIPT renewal_test.py ARGS Renewal TIMEOUT 600)
 drover_python_test(NAME cluster_renewal_long LABEL long SCRIPT renewal_test.py ARGS Outages TIMEOUT 900)
+drover_python_test(NAME cluster_machine_removal LABEL e2e SCRIPT machine_removal_test.py ARGS Running TIMEOUT 600)
+drover_python_test(NAME cluster_machine_removal_long LABEL long SCRIPT machine_removal_test.py ARGS Stopped Copied
+  TIMEOUT 900)
+drover_python_test(NAME cluster_federate LABEL e2e SCRIPT federate_test.py ARGS TwoRegions TIMEOUT 600)
+drover_python_test(NAME cluster_federate_long LABEL long SCRIPT federate_test.py ARGS ThreeRegions TIMEOUT 900)
 drover_python_test(NAME cluster_histories LABEL e2e SCRIPT history_test.py TIMEOUT 600)
 # machine_faults.py compiles shifted_clock.c, so that it also works with the builds of other versions.
 drover_python_test(NAME cluster_clock_faults LABEL e2e SCRIPT clock_faults_test.py TIMEOUT 600)

@@ -171,9 +171,9 @@ class FiveMachines(MachinesTest):
             try:
                 client.get("/v1/jobs", self.printed.token)
             except OSError as error:
-                return "expired" in str(error)
+                return "was removed" in str(error)
             return False
-        eventually("the servers refuse the expired certificate on the open connection", is_refused)
+        eventually("the servers refuse the revoked certificate on the open connection", is_refused)
         client.ok(self.printed.join_client)
         eventually("the node is back", lambda: self.get(f"/v1/node/{node}")["Status"] == "ready")
 

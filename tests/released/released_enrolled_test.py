@@ -102,6 +102,13 @@ class ReleasedEnrolledCluster(recorded_cluster.Cases):
             leader.run_job(job("urgent", [task()]) | {"Priority": 90})
         self.assertIn("name an owner", leader.put("/v1/jobs", {"Job": job("nameless", [task()])})["Warnings"])
 
+    def test_servers_get_certificates_that_name_their_machines(self) -> None:
+        RELEASE.extract(PLACE, "server")
+        leader = agree([self.start(name) for name in SERVERS])
+        enrolled = {one["ID"] for one in RELEASE.response("cluster_machines") if one["Role"] == "server"}
+        wait_for("all servers have renewed", lambda: enrolled == {
+            member["Tags"].get("machine", "").split(".")[0] for member in leader.get("/v1/agent/members")["Members"]})
+
     def test_snapshot_restores_into_a_new_cluster(self) -> None:
         cluster = self.enterContext(RecommendedCluster(servers=1, clients=0))
         server = cluster.prepare_restore()

@@ -112,7 +112,9 @@ TEST_F(Enrollment, ATokenPinsExactlyOneCertificate) {
 
 TEST_F(Enrollment, OnlyServersGetHostNames) {
     const auto client = first_certificate(enroll(first_, token())->certificate());
-    EXPECT_EQ(client.names, std::vector<std::string>{"client.global.nomad"});
+    ASSERT_EQ(client.names.size(), 2u);
+    EXPECT_EQ(client.names[0], "client.global.nomad");
+    EXPECT_EQ(tls::parse_machine_name(client.names[1]).value().id, first_.id());
     EXPECT_TRUE(client.addresses.empty());
     EXPECT_TRUE(fails_with(enroll(second_, replace_all(token(), ".client.", ".server.")), "is wrong"));
     const auto server = first_certificate(enroll(second_, token("server"))->certificate());
@@ -122,6 +124,12 @@ TEST_F(Enrollment, OnlyServersGetHostNames) {
         host_ = host;
         EXPECT_TRUE(fails_with(enroll(second_), "invalid host")) << host;
     }
+}
+
+TEST_F(Enrollment, ARegionTokenEnrollsNoMachine) {
+    const auto text = token("region");
+    EXPECT_TRUE(fails_with(enroll(first_, text), "cluster federate"));
+    EXPECT_TRUE(fails_with(enroll(first_, replace_all(text, ".region.", ".server.")), "is wrong"));
 }
 
 TEST_F(Enrollment, RetriesAndInvalidRequestsDoNotUseAToken) {

@@ -57,6 +57,36 @@ TEST(GossipPool, ForceLeaveMarksAFailedServerAsLeft) {
     EXPECT_EQ(world.view(0, 2), -1);
 }
 
+TEST(GossipPool, RejectsADuplicateIdWhileTheOriginalLives) {
+    Three world;
+    auto& pool = *world.servers[0].pool;
+    Member copy = world.servers[1].self;
+    copy.set_name("copy.global");
+    copy.set_host("10.9.9.9");
+    const Pool other("lan.global", kLan, copy, 5, world.now);
+    EXPECT_TRUE(pool.answer(world.now, other.full_state(world.now)).has_refusal());
+    ASSERT_TRUE(pool.step(world.now, {}, update_packet(other.self())));
+    EXPECT_EQ(pool.find(copy.name()), nullptr);
+    world.kill(1);
+    ASSERT_GE(world.run_until([&] { return world.view(0, 1) == FAILED; }, kMinute), 0);
+    EXPECT_FALSE(pool.answer(world.now, other.full_state(world.now)).has_refusal());
+}
+
+TEST(GossipPool, ARemovedServerReturnsOnlyAsAnotherEnrollment) {
+    Three world;
+    auto& pool = *world.servers[0].pool;
+    auto& removed = *world.servers[2].pool;
+    removed.set_tags({{"machine", "old"}});
+    world.run(kMinute);
+    pool.set_removed([](std::string_view machine, std::string_view) { return machine == "old"; });
+    pool.evict_removed(world.now);
+    world.run(2 * kMinute);  // server 1 does not know of the removal, and passes the refutation on
+    EXPECT_EQ(world.view(0, 2), -1);
+    EXPECT_TRUE(pool.is_from_removed(removed.packet()));
+    removed.set_tags({{"machine", "new"}});
+    EXPECT_GE(world.run_until([&] { return world.view(0, 2) == ALIVE; }, kMinute), 0);
+}
+
 TEST(GossipPool, RejectsADuplicateName) {
     Three world;
     Member twin = world.servers[1].self;
