@@ -108,6 +108,10 @@ class JobStarts {
                 feasibility.reason(*node).empty())
                 add(job, group, node, configs_.at(node));
         });
+        if (seen_.contains(key_of(job, group))) return;
+        ClientIndexes all;  // its nodes may be started on demand
+        for (size_t at = 0; at < clients_.size(); ++at) all.insert(at);
+        add(job, group, std::make_shared<const model::Node>(), all);
     }
 
     Status check_under(size_t index, Report& report) {
