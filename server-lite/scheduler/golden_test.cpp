@@ -12,6 +12,7 @@
 #include "server-lite/broker/rejection_tracker.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/janitor.h"
+#include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/testing/golden_input.h"
 #include "server-lite/testing/golden_queue.h"
@@ -41,6 +42,7 @@ class Story {
     std::string act(const std::string& verb, const std::string& name, Args& args) {
         if (verb == "node") return node(name, args);
         if (verb == "job") return job(name, args);
+        if (verb == "scale") return scale(name, args);
         if (verb == "configure") return configure(name, args);
         if (verb == "volume") return volume(name, args);
         if (verb == "evals") return evals(name);
@@ -107,6 +109,20 @@ class Story {
         apply(std::move(command));
         namespaces_[name] = ns;
         return fmt::format("version {}\n", state_.job(ns, name)->version());
+    }
+    std::string scale(const std::string& name, Args args) {
+        cmd::Command command;
+        auto& scaling = *command.mutable_job_scaling();
+        scaling.set_namespace_("default");
+        scaling.set_job_id(name);
+        const auto job = state_.job("default", name);
+        (*scaling.mutable_job()->mutable_job() = *job)
+            .mutable_task_groups(0)
+            ->set_count(number(args, "count", 1));
+        if (const auto failed = inherited_failure(state_, job, "g"))
+            (*scaling.mutable_failed_deployment() = *failed).set_id(id("deployment"));
+        apply(std::move(command));
+        return eval(name, {{"trigger", std::string(model::kTriggerScaling)}});
     }
     std::string namespace_of(const std::string& job) {
         return namespaces_.try_emplace(job, "default").first->second;

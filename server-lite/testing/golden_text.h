@@ -61,6 +61,12 @@ inline std::string describe(const State& state, const Decision& decision, int64_
         if (!a.previous_allocation().empty()) line += " instead of the one before";
         if (std::count(decision.plan.as_before().begin(), decision.plan.as_before().end(), a.id()) > 0)
             line += ", in its version";
+        if (const auto& earlier = decision.plan.earlier_versions(); earlier.contains(a.id())) {
+            const auto versions = state.job_versions(a.namespace_(), a.job_id());
+            const auto found = std::ranges::find(versions, earlier.at(a.id()), &model::Job::job_modify_index);
+            line += found == versions.end() ? ", in a dropped version"
+                                            : fmt::format(", in version {}", (*found)->version());
+        }
         for (const auto& port : a.allocated_resources().shared().ports())
             line += port.label() == "s" ? fmt::format(" {}={}:{}", port.label(), port.host_ip(), port.value())
                                         : fmt::format(" {} in range, to it: {}", port.label(),

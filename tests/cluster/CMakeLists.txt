@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Fault injection and recovery in multi-server clusters.
 drover_python_test(NAME cluster_faults LABEL e2e SCRIPT faults_test.py TIMEOUT 1200 PROCESSORS 2)
+drover_python_test(NAME cluster_failed_updates LABEL e2e SCRIPT failed_updates_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_five_machines LABEL e2e SCRIPT five_machines_test.py TIMEOUT 900)
 drover_python_test(NAME cluster_machine_setup LABEL e2e SCRIPT machine_setup_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_isolated_server LABEL e2e SCRIPT isolated_server_test.py TIMEOUT 600)

@@ -6,6 +6,7 @@ drover_python_test(NAME migrate_import_jobs LABEL e2e SCRIPT import_jobs_test.py
 drover_python_test(NAME migrate_import_state LABEL e2e SCRIPT import_state_test.py TIMEOUT 300)
 drover_python_test(NAME migrate_node_records LABEL e2e SCRIPT node_records_test.py TIMEOUT 600)
 drover_python_test(NAME migrate_node_safety LABEL e2e SCRIPT node_safety_test.py TIMEOUT 600)
+drover_python_test(NAME migrate_start_checks LABEL e2e SCRIPT start_checks_test.py TIMEOUT 600)
 
 # The tutorial's driver stands for a third-party plugin.
 drover_plugin(NAME drover-driver-script ROOM drivers SRCS ${PROJECT_SOURCE_DIR}/examples/plugins/script_driver.cpp

@@ -152,6 +152,24 @@ class NodeSafety(MovingNode):
         self.assert_refused('run them again:\n  task "own".*\nNothing was changed', "back")
         self.migrate("back", "-force")
 
+    def test_poststart_task_finishes_after_the_agent_stops(self) -> None:
+        self.use(NomadCluster(drivers="raw_exec"))
+        self.api.run_job(job("once", [script("main"), script("once", Lifecycle={"Hook": "poststart"}),
+                                      script("sidecar", Lifecycle={"Hook": "prestart", "Sidecar": True})]))
+        self.wait_starts("once", 1)
+        wait_for("Nomad's records", lambda: "running tasks: 3" in self.migrate("node", "-dry-run", ok=False).stdout)
+        self.move_server()
+        self.node.stop()
+        self.migrate("node")
+        self.start_drover()
+        self.node.put(f"/v1/client/allocation/{self.alloc_id('once')}/restart", {"AllTasks": True})
+        self.wait_starts("once", 2)
+        self.node.stop()
+        self.path("once", "local/exit").touch()
+        wait_for("the task's exit", lambda: not pids_of("once"))
+        self.assert_refused('run them again:\n  task "once".*\nNothing was changed', "back")
+        self.migrate("back", "-force")
+
     def test_killed_commands_go_there_and_back(self) -> None:
         require(not missing(), str(missing()))
         docker = self.enterContext(Dockerd())
