@@ -6,10 +6,12 @@
 #include <grpcpp/grpcpp.h>
 
 #include "base/log.h"
+#include "proto/cluster/enrollment.pb.h"
 #include "proto/cluster/restart.pb.h"
 #include "rpc/server_channel.h"
 #include "server-lite/testing/server_fixture.h"
 #include "tls/authority.h"
+#include "tls/cluster_ca.h"
 
 namespace drover::server {
 namespace {
@@ -100,6 +102,42 @@ TEST_F(ClusterTlsTest, ChecksTheCertificatesRoleAndRegion) {
               "it refuses this agent: the certificate is for client.eu.nomad, localhost" + expected);
     EXPECT_EQ(ask("cli.global.nomad"),
               "it refuses this agent: the certificate is for cli.global.nomad, localhost" + expected);
+}
+
+TEST_F(ClusterTlsTest, RefusesUnnamedServerCertificatesOfTheClusterCaOnly) {
+    const auto cluster_ca = tls::create_cluster_ca();
+    start("server.global.nomad", [&](agentconfig::AgentConfig& config) {
+        config.mutable_server()->set_bootstrap_expect(1);
+        EXPECT_TRUE(write_file(config.tls().ca_file(), ca_.pems().pem + cluster_ca->pems().pem));
+    });
+    cluster::ImportCARequest imported;
+    imported.set_certificate(cluster_ca->pems().pem);
+    imported.set_private_key(cluster_ca->pems().key_pem);
+    // Unavailable until the leader has raised the feature level.
+    Result<cluster::WriteMeta> stored = Error(Code::Unavailable, "");
+    while (!stored && stored.error().code() == Code::Unavailable)
+        stored = ports::call_sync<cluster::WriteMeta>(server_->port(), "ClusterCA.Import", imported);
+    ASSERT_TRUE(stored);
+    const auto unnamed = *cluster_ca->issue("server.global.nomad", {"localhost"}, 1);
+    EXPECT_TRUE(call_as(unnamed).ok());
+
+    cluster::CreateJoinTokenRequest token;
+    token.set_role("server");
+    const auto signing = *tls::create_signing_request();
+    cluster::EnrollRequest request;
+    request.set_token(
+        ports::call_sync<cluster::CreateJoinTokenResponse>(server_->port(), "JoinTokens.Create", token)
+            ->token());
+    request.set_node_id("aaaaaaaa-0000-4000-8000-000000000000");
+    request.set_secret_id(request.node_id());
+    request.set_csr(signing.pem);
+    const auto issued =
+        ports::call_sync<cluster::EnrollResponse>(server_->port(), "Machines.Enroll", request);
+    ASSERT_TRUE(issued);
+    EXPECT_TRUE(call_as(tls::Certificate{issued->certificate(), signing.key_pem}).ok());
+    EXPECT_EQ(call_as(unnamed).error_code(), grpc::StatusCode::UNAUTHENTICATED);
+    EXPECT_TRUE(call_as(*cluster_ca->issue("client.global.nomad", {"localhost"}, 1)).ok());
+    EXPECT_TRUE(call_as("server.global.nomad").ok());  // from the operator's CA
 }
 
 TEST_F(ClusterTlsTest, OnlyLocalServersMayUseRaft) {

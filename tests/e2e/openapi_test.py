@@ -28,6 +28,7 @@ NOT_CALLED = {
     "DELETE /v1/operator/raft/peer",
     "DELETE /v1/volume/csi/{volume_id}/detach",
     "GET /v1/client/allocation/{alloc_id}/snapshot",
+    "PUT /v1/cluster/federation",
     "PUT /v1/deployment/unblock/{deployment_id}",
     "PUT /v1/operator/migration/return",
 }
@@ -190,6 +191,11 @@ class Responses(unittest.TestCase):
             self.ids.update(token_id=token["Info"]["ID"], machine_id=machine["NodeID"])
             self.call("DELETE /v1/cluster/token/{token_id}")
             self.call("DELETE /v1/cluster/machine/{machine_id}")
+            self.call("PUT /v1/cluster/federation/admit", {
+                "Token": self.call("PUT /v1/cluster/tokens", {"Role": "region"})["Token"],
+                "Joining": {"Name": "east", "ClusterID": "1", "TrustBundle": new_ca()["Certificate"]}})
+            self.ids["region_name"] = "east"
+            self.call("DELETE /v1/cluster/region/{region_name}")
 
     def test_nodes(self) -> None:
         with self.covering("Nodes and node pools"):
