@@ -19,5 +19,6 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
     integrations/integrations.cpp
     node_metadata.cpp
     node_service.cpp
+    restore_reporter.cpp
 )
 drover_test(NAME agent_node_service PCH FULL SRCS node_service_test.cpp DEPS agent)

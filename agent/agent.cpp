@@ -30,6 +30,7 @@
 #include "agent/network/alloc_network.h"
 #include "agent/node_metadata.h"
 #include "agent/node_service.h"
+#include "agent/restore_reporter.h"
 #include "agent/services/node_services.h"
 #include "agent/storage/csi/csi.h"
 #include "agent/storage/volumes/host_volumes.h"
@@ -128,6 +129,7 @@ class ClientAgent::Impl {
     std::unique_ptr<AllocRegistry> registry_;
     std::unique_ptr<Prefetcher> prefetcher_;
     std::shared_ptr<HostVolumes> volumes_;
+    std::unique_ptr<RestoreReporter> restores_;
     std::unique_ptr<NodeCredentials> credentials_;
     std::unique_ptr<ServerLink> link_;
     std::unique_ptr<NodeMetrics> metrics_;
@@ -141,12 +143,7 @@ class ClientAgent::Impl {
 
 Status ClientAgent::Impl::start() {
     complete_directories(client_, options_.data_dir);
-    // -dev removes these directories when it ends: they must hold nothing of an agent that is to go on.
-    for (const std::string& dir : {client_.state_dir(), client_.alloc_dir()})
-        if (options_.dev && !(options_.lock && starts_with(dir, options_.data_dir + "/")) &&
-            !list_dir(dir).value_or(std::vector<std::string>()).empty())
-            return make_error(Code::FailedPrecondition, "{} is not empty; -dev would remove it when it ends",
-                              dir);
+    DROVER_CHECK(check_dev_directories(options_, client_));
     DROVER_CHECK(make_directories(client_, options_.data_dir));
     if (!options_.lock) {
         DROVER_TRY(auto lock, lock_directory(client_.state_dir()));
@@ -304,6 +301,8 @@ void ClientAgent::Impl::make_link() {
     };
     callbacks.registered = [this](const std::string& cluster_id) {
         if (cluster_id.empty() || cluster_id == identity_.cluster_id) return;  // empty: servers of an earlier version
+        // Empty servers may be about to restore a snapshot of the former cluster.
+        if (!options_.dev && !identity_.cluster_id.empty()) registry_->keep_all();
         identity_.cluster_id = cluster_id;
         if (auto saved = save_cluster_id(client_.state_dir(), cluster_id); !saved)
             log::warn(kComponent, "cannot write down the cluster's id", {{"error", saved.error().message()}});
@@ -321,6 +320,9 @@ void ClientAgent::Impl::make_link() {
     volumes_ = std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_, client_);
     volumes_->restore(boot_id_);
     callbacks.volumes_wait = [this] { volumes_->sync(); };
+    restores_ = std::make_unique<RestoreReporter>(io_, *pool_, cluster_, identity_, *registry_, *volumes_,
+                                                  callbacks.known);
+    callbacks.restored = [this](uint64_t index) { restores_->report(index); };
     prefetcher_ = std::make_unique<Prefetcher>(*runner_deps_, *registry_, cluster_);
     callbacks.prefetches = [this](auto requests) { prefetcher_->sync(std::move(requests)); };
     if (auto* remote = dynamic_cast<RemoteCluster*>(&cluster_))
@@ -328,6 +330,7 @@ void ClientAgent::Impl::make_link() {
     credentials_ = std::make_unique<NodeCredentials>(io_, cluster_, identity_, client_.state_dir(),
                                                      options_.intro_token);
     callbacks.report = [this, usage = std::make_shared<UsageReporter>(core_mhz(*node()))](auto& report) {
+        restores_->refresh();
         report = usage->sample(devices_->stats(), mono_now());
         if (options_.report_certificates) options_.report_certificates(report);
     };

@@ -5,7 +5,9 @@
 #include <filesystem>
 
 #include "agent/common/client_config.h"
+#include "base/files.h"
 #include "base/hidden_paths.h"
+#include "base/strings.h"
 
 namespace drover::agent {
 namespace {
@@ -58,6 +60,15 @@ Status hide_agent_files(const agentconfig::AgentConfig& config, const std::strin
         path = absolute;
     }
     return write_hidden_paths(task_state_dir(client), paths);
+}
+
+Status check_dev_directories(const ClientOptions& options, const agentconfig::Client& client) {
+    for (const std::string& dir : {client.state_dir(), client.alloc_dir()})
+        if (options.dev && !(options.lock && starts_with(dir, options.data_dir + "/")) &&
+            !list_dir(dir).value_or(std::vector<std::string>()).empty())
+            return make_error(Code::FailedPrecondition, "{} is not empty; -dev would remove it when it ends",
+                              dir);
+    return {};
 }
 
 }  // namespace drover::agent

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tells drivers which files belong to the agent, so that they hide them from tasks (base/hidden_paths.h).
+// Protects the agent's files from tasks (base/hidden_paths.h), and from the cleanup of -dev mode.
 #pragma once
 #include <string>
 #include <vector>
 
+#include "agent/options.h"
 #include "base/result.h"
-
-namespace drover::agentconfig {
-class AgentConfig;
-}
+#include "proto/agent/config.pb.h"
 
 namespace drover::agent {
 
@@ -16,5 +14,8 @@ namespace drover::agent {
 // afterwards. The caller must hold the lock on the client's state directory.
 Status hide_agent_files(const agentconfig::AgentConfig& config, const std::string& data_dir,
                         std::vector<std::string> config_paths);
+
+// Fails in -dev mode if the directories that it removes at its end hold another agent's files.
+Status check_dev_directories(const ClientOptions& options, const agentconfig::Client& client);
 
 }  // namespace drover::agent

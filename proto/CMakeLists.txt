@@ -86,6 +86,7 @@ drover_protos(TARGET drover_proto
     proto/cluster/regions.proto
     proto/cluster/replication.proto
     proto/cluster/restart.proto
+    proto/cluster/restore.proto
     proto/cluster/rollouts.proto
     proto/cluster/root_keys.proto
     proto/cluster/scaling.proto

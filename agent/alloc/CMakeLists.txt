@@ -29,6 +29,7 @@ drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS
   agent_host agent_task agent_volumes
   SRCS
     alloc_registry.cpp
+    alloc_registry_restore.cpp
     alloc_requests.cpp
     alloc_runner.cpp
     docker_routing.cpp

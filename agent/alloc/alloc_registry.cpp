@@ -58,6 +58,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
     Lock lock(mutex_);
     // trusted path: the state directory
     on_hold_ = path_exists(join_path(deps_.client.state_dir(), model::kMigrationHoldFile));
+    load_kept();
     // An instance that no record knows was started by an agent whose state was lost; if the servers still want its
     // allocation it is asked for by that id, not started twice. The allocation itself may be known again.
     orphans_ = find_instances(task_state_dir(deps_.client));
@@ -80,6 +81,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         if (entry.terminal && one.alloc->acknowledged()) ended_.emplace(entry.terminal_at_ns, id);
         entry.mounts_for_others = model::runs_csi_node_plugin(alloc->job(), alloc->task_group());
         entry.gang = gang_key(*alloc);
+        entry.sticky = has_sticky_disk(*alloc);
         entry.runner = make(std::move(alloc));
         AllocRunner::Orphans orphans;
         if (auto found = orphans_.extract(id)) orphans = std::move(found.mapped());
@@ -111,7 +113,9 @@ bool AllocRegistry::has_unfinished() const {
 std::vector<std::string> AllocRegistry::wanted(const std::map<std::string, uint64_t>& list) const {
     Lock lock(mutex_);
     std::map<std::string, uint64_t> running;
-    for (const auto& [id, entry] : entries_) running[id] = entry.index;
+    for (const auto& [id, entry] : entries_)
+        if (!accepts_lower_indexes_ || !list.contains(id) || list.at(id) >= entry.index)
+            running[id] = entry.index;
     return diff_allocs(list, running, ignored_).fetch;
 }
 
@@ -120,6 +124,9 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
     Lock lock(mutex_);
     if (closing_) return;
     list_ = list;
+    stop_kept();
+    const auto update =
+        std::exchange(accepts_lower_indexes_, false) ? &AllocRunner::force_update : &AllocRunner::update;
     std::erase_if(ignored_, [&list](const auto& entry) { return !list.contains(entry.first); });
     // One that replaces another finds it here.
     std::ranges::sort(allocs, {}, [](const auto& alloc) { return alloc.create_index(); });
@@ -137,7 +144,7 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
         found->second.stopping = model::server_terminal(alloc);
         auto shared = std::make_shared<const model::Allocation>(std::move(alloc));
         run_on(found->second.runner->strand(),
-               [runner = found->second.runner, shared] { runner->update(shared); });
+               [runner = found->second.runner, shared, update] { (*runner.*update)(shared); });
     }
     if (!on_hold_) destroy_unlisted();
     release_stopped_waiters();
@@ -182,6 +189,8 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
         const auto found = entries_.find(other);
         return found == entries_.end() || found->second.terminal;
     };
+    for (const auto& [kept, seconds] : kept_)  // the servers do not know what these still use
+        if (!orphans_.contains(id)) before.insert(kept);
     std::erase_if(before, has_ended);
     std::erase_if(predecessors, has_ended);
     before.insert(predecessors.begin(), predecessors.end());
@@ -213,6 +222,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     }
     entry.mounts_for_others = model::runs_csi_node_plugin(alloc.job(), alloc.task_group());
     entry.gang = gang;
+    entry.sticky = has_sticky_disk(alloc);
     route_docker_tasks(deps_.client, alloc);
     entry.runner = make(std::make_shared<const model::Allocation>(std::move(alloc)));
     if (follows) {
@@ -224,6 +234,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
                         ? "Waiting for the allocations that this one preempts to end"
                         : fmt::format("Waiting for allocation {}, which this one replaces, to end",
                                       short_id(replaced));
+        if (kept_.contains(*entry.waits_for.begin())) text = "Waiting for allocations that the restore stops";
         run_on(entry.runner->strand(),
                [runner = entry.runner, text = std::move(text)] { runner->report_wait(text); });
     } else {
@@ -364,7 +375,7 @@ void AllocRegistry::destroy(Entry& entry) {
 
 void AllocRegistry::destroy_unlisted() {
     for (auto& [id, entry] : entries_)
-        if (!list_.contains(id)) destroy(entry);
+        if (!list_.contains(id) && !kept_.contains(id)) destroy(entry);
 }
 
 Status AllocRegistry::collect(const std::string& id) {
@@ -392,6 +403,7 @@ void AllocRegistry::collect_above(size_t keep) {
     if (closing_ || on_hold_) return;
     for (auto next = ended_.begin(); next != ended_.end() && entries_.size() - destroying_ > keep;) {
         auto& entry = entries_.at((next++)->second);
+        if (entry.sticky && kept_.contains(entry.runner->id())) continue;
         if (!entry.runner->keeps_disk() || mono_now() - entry.terminal_mono_ns > kKeepDiskNsMax)
             destroy(entry);
     }

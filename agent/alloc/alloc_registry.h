@@ -17,6 +17,10 @@
 #include "agent/alloc/alloc_runner.h"
 #include "agent/alloc/instances.h"
 
+namespace drover::model {
+class NodeInventory;
+}
+
 namespace drover::agent {
 
 struct LogEvent;
@@ -47,6 +51,12 @@ class AllocRegistry {
     void driver_event(const sdk::TaskEvent& event) const;
     void log_event(const LogEvent& event);  // of logd, for the task that it is about
 
+    // ---- after a restore of the servers' state (alloc_registry_restore.cpp)
+    void keep_all();  // keeps the directories of the allocations that the next list lacks; blocking
+    bool has_kept() const { return has_kept_; }  // whether this process has kept any
+    enum class Scope { All, Kept };
+    Status describe(Scope scope, model::NodeInventory& out) const;  // blocking
+
     // ---- for the API
     std::shared_ptr<AllocRunner> find(const std::string& id) const;  // null when unknown
     std::vector<std::shared_ptr<AllocRunner>> all() const;
@@ -73,6 +83,7 @@ class AllocRegistry {
         int64_t terminal_mono_ns = 0;  // the same moment, unaffected by later clock steps
         bool collect = false;  // asked for before the servers knew of its end
         bool destroying = false;
+        bool sticky = false;             // it has a sticky disk
         bool mounts_for_others = false;  // it runs a storage plugin
         std::string gang;                // identifies its gang, if that recovers together
     };
@@ -89,6 +100,10 @@ class AllocRegistry {
     void destroy_unlisted();              // with the mutex held
     void release_stopped_waiters();       // with the mutex held
     void collect_above(size_t keep);      // spares disks that a replacement needs
+    // These three need the mutex.
+    void load_kept();
+    void save_kept() const;
+    void stop_kept();
     using Each = std::function<void(AllocRunner&, std::function<void()> done)>;
     bool close(int64_t timeout_ns, const Each& each);
 
@@ -106,6 +121,10 @@ class AllocRegistry {
     std::map<std::string, uint64_t> list_;     // as the servers sent it last
     std::map<std::string, uint64_t> ignored_;  // not run here, by AllocModifyIndex
     Instances orphans_;
+    std::map<std::string, int64_t> kept_;  // allocations that a restore removed, with the seconds since then
+    int64_t kept_aged_at_ns_ = 0;
+    std::atomic<bool> has_kept_ = false;
+    bool accepts_lower_indexes_ = true;    // for the first list after a start or a restore
     std::atomic<bool> relieving_ = false;  // one is collected because the disk is full; then it is looked at again
     // The node may go back to Nomad, so all allocations are kept, even those that the servers do not list.
     bool on_hold_ = false;

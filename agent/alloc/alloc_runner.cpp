@@ -258,6 +258,17 @@ std::unique_ptr<model::Allocation> AllocRunner::new_update(const ClientStatus& s
     return update;
 }
 
+model::Allocation AllocRunner::current() const {
+    auto alloc = *alloc_;
+    if (tasks_.empty() && !terminal()) return alloc;  // it has not begun
+    const auto status = machine_.status(views());
+    alloc.set_client_status(status.status);
+    alloc.set_client_description(status.description);
+    for (const auto& [name, task] : tasks_)
+        (*alloc.mutable_task_states())[name] = task->machine().record().state();
+    return alloc;
+}
+
 void AllocRunner::report_wait(const std::string& why) {
     const auto* group = model::find_group(alloc_->job(), alloc_->task_group());
     if (group == nullptr || !alloc_->task_states().empty()) return;  // the servers know more of them
@@ -285,6 +296,10 @@ void AllocRunner::perform(const alloc_action::Settled&) {
 void AllocRunner::update(std::shared_ptr<const model::Allocation> alloc) {
     if (alloc->alloc_modify_index() <= alloc_->alloc_modify_index() && alloc_->alloc_modify_index() != 0)
         return;
+    force_update(std::move(alloc));
+}
+
+void AllocRunner::force_update(std::shared_ptr<const model::Allocation> alloc) {
     alloc = keep_docker_routing(*alloc_, std::move(alloc));
     const bool is_back = alloc->client_status() == model::kAllocClientUnknown;
     const auto* group = model::find_group(alloc->job(), alloc->task_group());

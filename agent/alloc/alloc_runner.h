@@ -60,6 +60,8 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void begin_loaded(const Store::StoredAlloc& stored, const Orphans& orphans);
 
     void update(std::shared_ptr<const model::Allocation> alloc);  // a newer version from the server
+    void force_update(std::shared_ptr<const model::Allocation> alloc);  // whatever its index
+    model::Allocation current() const;  // alloc(), with its present client status and task states
     void server_contact() { input(alloc_event::ServerContact{}); }
     void servers_silent(int64_t for_ns);  // again and again while it lasts
     void acknowledged(const std::string& client_status) { input(alloc_event::Acknowledged{client_status}); }

@@ -210,6 +210,10 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         call<cluster::NodeClientAllocsResponse>(
             "Node.GetClientAllocs", std::move(request), [](Impl& self, auto result) {
                 if (!result) return self.watch_failed(result.error());
+                if (result->unreported_restore() != 0) {
+                    self.callbacks.restored(result->unreported_restore());
+                    return self.watch_failed(Error(Code::Unavailable, "a snapshot was restored"));
+                }
                 auto list =
                     result->only_changes() ? std::move(self.listed) : std::map<std::string, uint64_t>();
                 for (const auto& [id, changed] : result->allocs()) list[id] = changed;
@@ -272,10 +276,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         index = seen;
         listed = std::move(list);
         callbacks.apply(listed, std::move(allocs));
-        if (!applied) {
-            applied = true;
-            flush();  // what was held back until the servers' view was known
-        }
+        if (!std::exchange(applied, true)) flush();  // what was held back until the servers' view was known
         watch();
     }
 

@@ -56,6 +56,8 @@ class ServerLink {
         std::function<void(model::NodeReport&)> report = {};  // fills in a heartbeat's report
         std::function<void()> released = {};  // after each heartbeat, unless the cluster is on hold
         std::function<void(std::vector<model::Prefetch>)> prefetches = {};  // with each list of allocations
+        // Called instead of `apply`, repeatedly, until the servers have the node's inventory.
+        std::function<void(uint64_t restore_index)> restored = [](uint64_t) {};
     };
     struct Timing {
         int64_t retry_min_ns = 250'000'000;

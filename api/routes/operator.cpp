@@ -7,7 +7,7 @@
 #include "api/server/router.h"
 #include "base/strings.h"
 #include "base/uuid.h"
-#include "proto/cluster/operator.pb.h"
+#include "proto/cluster/restore.pb.h"
 
 namespace drover::api {
 namespace {
@@ -118,8 +118,9 @@ void save_snapshot(const ExchangePtr& exchange) {
     ask<cluster::SaveResponse>(exchange, "Operator.SaveWithKeys", std::move(with_keys), send);
 }
 
-// Uploads the snapshot to the leader and restores it. Returns NotFound if the leader changed.
-Result<cluster::WriteMeta> upload(Exchange& exchange, cluster::RestoreRequest restore) {
+// Uploads the snapshot to the leader and calls `method`. Returns NotFound if the leader changed.
+template <class Outcome>
+Result<Outcome> upload(Exchange& exchange, const char* method, cluster::RestoreRequest restore) {
     auto& cluster = exchange.cluster();
     cluster::WritePieceRequest piece;
     piece.set_id(restore.id());
@@ -139,13 +140,14 @@ Result<cluster::WriteMeta> upload(Exchange& exchange, cluster::RestoreRequest re
         restore.set_size(offset);
         if (count == 0) break;
     }
-    return ports::call_sync<cluster::WriteMeta>(cluster, "Operator.Restore", restore);
+    return ports::call_sync<Outcome>(cluster, method, restore);
 }
 
-void restore_snapshot(const ExchangePtr& exchange) {
+template <class Outcome>
+void submit_snapshot(const ExchangePtr& exchange, const char* method) {
     if (!exchange->request.body_file)
         return exchange->fail(400, "Request body is empty: expected a snapshot");
-    exchange->run_stream([exchange] {
+    exchange->run_stream([exchange, method] {
         cluster::RestoreRequest request;
         bool force = false;
         if (!read_flag(exchange, "force", force) || !read_data_key(exchange, *request.mutable_data_key()))
@@ -153,17 +155,33 @@ void restore_snapshot(const ExchangePtr& exchange) {
         request.set_force(force);
         read_write(exchange, *request.mutable_write());
         request.mutable_write()->set_request_id(new_uuid());  // shared by all attempts, for deduplication
-        Result<cluster::WriteMeta> done = Error(Code::Unavailable, "");
+        Result<Outcome> done = Error(Code::Unavailable, "");
         for (int i = 0; i < kUploadTries; ++i) {
             request.set_id(new_uuid());
-            done = upload(*exchange, request);
+            done = upload<Outcome>(*exchange, method, request);
             if (done || done.error().code() != Code::NotFound) break;
         }
         if (!done && done.error().code() == Code::InvalidArgument)
             return exchange->fail(400, done.error().message());
         if (!done) return exchange->fail(done.error());
-        exchange->reply_empty();
+        if (std::is_same_v<Outcome, cluster::WriteMeta>) return exchange->reply_empty();
+        exchange->reply_json(model::json::encode(*done));
     });
+}
+
+void restore_snapshot(const ExchangePtr& exchange) {
+    submit_snapshot<cluster::WriteMeta>(exchange, "Operator.Restore");
+}
+
+// A route of its own, because an older agent would ignore a query parameter and restore the snapshot.
+void preview_restore(const ExchangePtr& exchange) {
+    submit_snapshot<cluster::RestorePreview>(exchange, "Restores.Preview");
+}
+
+void finish_restore(const ExchangePtr& exchange) {
+    cluster::RestoreFinishRequest request;
+    read_write(exchange, *request.mutable_write());
+    ask<cluster::WriteMeta>(exchange, "Restores.Finish", std::move(request), answer_done);
 }
 
 constexpr Route kOperatorRoutes[] = {
@@ -177,6 +195,10 @@ constexpr Route kOperatorRoutes[] = {
     {"GET", "/v1/operator/autopilot/health", server_health},
     {"GET", "/v1/operator/snapshot", save_snapshot},
     {"PUT", "/v1/operator/snapshot", restore_snapshot, {}, true},
+    {"PUT", "/v1/operator/snapshot/preview", preview_restore, {}, true},
+    {"GET", "/v1/operator/snapshot/status",
+     rpc<cluster::ListRequest>("Restores.Status").without_meta_headers()},
+    {"PUT", "/v1/operator/snapshot/finish", finish_restore},
 };
 
 }  // namespace

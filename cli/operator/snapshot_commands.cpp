@@ -10,6 +10,7 @@
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "proto/agent/config.pb.h"
+#include "proto/cluster/restore.pb.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/backup/data_key.h"
 #include "server-lite/backup/offline.h"
@@ -79,7 +80,8 @@ Result<std::string> download_snapshot(const Invocation& in, api::Client& client,
     return wrapped;
 }
 
-Status upload_snapshot(const Invocation& in, api::Client& client, int fd) {
+Result<api::HttpReply> upload_snapshot(const Invocation& in, api::Client& client, int fd,
+                                       std::string_view path) {
     DROVER_TRY(const auto protection, key_protection(in));
     SnapshotHeaders headers;
     if (!protection.empty()) {
@@ -93,8 +95,7 @@ Status upload_snapshot(const Invocation& in, api::Client& client, int fd) {
     }
     api::QueryParams query;
     if (in.on("force")) query.emplace_back("force", "true");
-    DROVER_CHECK(client.put_file(kSnapshot, in.args[0], query, std::move(headers)));
-    return {};
+    return client.put_file(path, in.args[0], query, std::move(headers));
 }
 
 // Opens the snapshot for reading, and prints an error on failure.
@@ -133,14 +134,64 @@ int snapshot_save(Invocation& in) {
     return kExitOk;
 }
 
+int snapshot_preview(Invocation& in, api::Client& client, int fd) {
+    const auto reply = upload_snapshot(in, client, fd, "/v1/operator/snapshot/preview");
+    cluster::RestorePreview preview;
+    if (const auto read = reply ? model::json::decode(reply->body, preview) : Status(reply.error()); !read)
+        return fail(in, "Failed to preview the restore: {}", read.error().message());
+    std::vector<Row> rows = {{"Action", "Kind", "Namespace", "Name", "Detail"}};
+    for (const auto& one : preview.effects())
+        rows.push_back({one.action(), one.kind(), one.namespace_(), one.name(), one.detail()});
+    in.io.line(preview.effects().empty() ? "The restore would not affect any job."
+                                         : table(rows, Empty::Keep));
+    if (const auto more = preview.total() - preview.effects_size(); more > 0)
+        in.io.line(fmt::format("... and {} more", more));
+    in.io.line("\nNothing was restored. A restore also replaces ACLs, namespaces and settings.");
+    return kExitOk;
+}
+
 int snapshot_restore(Invocation& in) {
     const auto file = open_snapshot(in);
     if (!file) return kExitError;
     auto client = make_client(in);
     if (!client) return kExitError;
-    if (const auto restored = upload_snapshot(in, *client, file.get()); !restored)
+    if (in.on("dry-run")) return snapshot_preview(in, *client, file.get());
+    if (const auto restored = upload_snapshot(in, *client, file.get(), kSnapshot); !restored)
         return fail(in, "Failed to restore snapshot: {}", restored.error().message());
     in.io.line("Snapshot Restored");
+    return kExitOk;
+}
+
+int snapshot_status(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    cluster::RestoreStatus status;
+    if (const auto got = client->get_message("/v1/operator/snapshot/status", status); !got)
+        return fail(in, "Error querying the restore: {}", got.error().message());
+    if (wants_data(in)) return print_data(in, model::json::encode(status));
+    in.io.line(status.time() == 0 ? "No restore is recorded."
+                                  : "Last restore: " + format_time(status.time()));
+    std::vector<Row> nodes = {{"ID", "Name", "Address"}};
+    for (const auto& node : status.missing_nodes()) nodes.push_back({node.id(), node.name(), node.address()});
+    in.io.line(
+        status.missing_nodes().empty()
+            ? "No nodes are missing."
+            : fmt::format("\nMissing nodes\n{}\n\nIf they are gone, run: drover operator snapshot finish",
+                          table(nodes, Empty::Keep)));
+    std::vector<Row> disks = {{"Allocation", "Namespace", "Name", "Node", "Offered"}};
+    for (const auto& disk : status.kept_disks())
+        disks.push_back({disk.alloc_id(), disk.namespace_(), disk.alloc_name(), disk.node_name(),
+                         disk.offered() ? "true" : "false"});
+    if (!status.kept_disks().empty()) in.io.line("\nKept disks\n" + table(disks, Empty::Keep));
+    return kExitOk;
+}
+
+int snapshot_finish(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    if (const auto put = client->put("/v1/operator/snapshot/finish", ""); !put)
+        return fail(in, "Error finishing the restore: {}", put.error().message());
+    in.io.line("The cluster no longer waits for missing nodes");
     return kExitOk;
 }
 
@@ -238,9 +289,24 @@ std::vector<Command> snapshot_commands() {
         {.name = "operator snapshot restore",
          .synopsis = "Restores the cluster state from a snapshot",
          .usage = "[options] <file>",
-         .flags = {passphrase, transit, {"force", kBool, "Restore even if root keys are missing."}},
+         .flags = {passphrase,
+                   transit,
+                   {"force", kBool, "Restore even if root keys are missing."},
+                   {"dry-run", kBool, "Only show what would stop, start, change or may repeat."}},
          .args = one_argument("<file>"),
          .run = snapshot_restore},
+        {.name = "operator snapshot status",
+         .synopsis = "Lists missing nodes and kept disks after a restore",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = snapshot_status},
+        {.name = "operator snapshot finish",
+         .synopsis = "Ends the wait for missing nodes after a restore",
+         .usage = "[options]",
+         .description =
+             "Marks the missing nodes down. Their allocations are replaced, even if the tasks still "
+             "run, and batch work that only they know to have finished runs again.",
+         .run = snapshot_finish},
         {.name = "operator snapshot verify",
          .synopsis = "Verifies offline that a snapshot can be fully restored",
          .usage = "[options] <file>",

@@ -5,6 +5,7 @@ drover_server_module(LIBS PkgConfig::ARCHIVE ZLIB::ZLIB
     data_key.cpp
     key_bundle.cpp
     offline.cpp
+    preview.cpp
     save_restore.cpp
     schedule.cpp
     transfers.cpp

@@ -8,11 +8,13 @@
 #include "base/log.h"
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/backup/key_bundle.h"
+#include "server-lite/backup/preview.h"
 #include "server-lite/ca/stored_ca.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/keyring/key_exchange.h"
 #include "server-lite/replica/replica.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
@@ -40,6 +42,45 @@ Status gather_root_keys(const RestoreTarget& target, std::vector<std::string> id
         (void)await_callback<Status>(
             [&](auto done) { target.key_exchange->fetch(peer.address, ids, into, done); });
     }
+    return {};
+}
+
+// Drops or refuses a CA that the running agents do not trust. A new cluster's only machine can adopt any CA.
+Status check_snapshot_ca(const State& current, State& saved) {
+    const auto ca = current.cluster_ca.get(""), saved_ca = saved.cluster_ca.get("");
+    if (!ca || !saved_ca || descends_from(*ca, saved_ca->authorities(0).fingerprint()) ||
+        descends_from(*saved_ca, ca->authorities(0).fingerprint()))
+        return {};
+    size_t enrolled = 0;  // under the current CA
+    current.machines.each([&](std::string_view id, const RowPtr<Machines>& machine) {
+        const auto known = saved.machines.get(id);
+        if (!known || known->token_id() != machine->token_id()) ++enrolled;
+    });
+    if (current.cluster_id == saved.cluster_id) {
+        // The snapshot's CA was rotated out long ago, or replaced in a forced restore.
+        if (enrolled > 1 || ca->authorities_size() > 1) saved.cluster_ca.remove("");
+        return {};
+    }
+    if (enrolled <= 1) return {};
+    return make_error(
+        Code::InvalidArgument,
+        "the snapshot has another cluster's CA, which would lock out the {} machines of this cluster. "
+        "Nothing was restored. Restore on a single new server, right after `drover cluster init`, "
+        "and join the other machines afterwards",
+        enrolled);
+}
+
+// Removes the machines and nodes that a restore has brought back. From kRestoreProtocolLevel on, the FSM does
+// it.
+Status repeat_removals(const RestoreTarget& target, const State& before, const State& saved) {
+    if (before.cluster_id != saved.cluster_id || before.index < saved.index) return {};
+    cmd::Command command;
+    saved.machines.each([&](std::string_view id, const RowPtr<Machines>& machine) {
+        if (!before.machines.get(id)) command.mutable_node_remove()->add_node_ids(machine->id());
+    });
+    if (!command.has_node_remove()) return {};
+    DROVER_CHECK(await_callback<Result<uint64_t>>(
+        [&](auto done) { target.replica.propose(std::move(command), done, target.term); }));
     return {};
 }
 
@@ -71,6 +112,7 @@ std::vector<std::string> carry_over_enrollment(const State& current, State& save
 struct RestorePlan {
     std::vector<std::string> key_ids;  // the root keys that were found
     std::vector<std::string> extra_records;
+    State saved;
 };
 
 // Checks that the snapshot can be restored, without changing the cluster. Collects its root keys in `keys`.
@@ -83,6 +125,10 @@ Result<RestorePlan> check_restorable(const RestoreTarget& target, int fd,
     if (const auto ca = saved.cluster_ca.get(""); ca && ca->authorities().empty())
         return Error(Code::InvalidArgument, "the snapshot is damaged: its cluster CA has no certificate");
     DROVER_CHECK(target.await_feature_level(state::feature_level(saved)));
+    // New servers may be about to raise their level. Among older servers, the restore works without the
+    // protocol.
+    if (!saved.on_hold() && saved.cluster_id != target.replica.store.snapshot()->cluster_id)
+        (void)target.await_feature_level(kRestoreProtocolLevel);
     const bool has_keys = !bundle.wrapped_key().empty();
     if (has_keys && !request.data_key().empty()) {
         DROVER_TRY(const auto data_key, crypto::Key::from(request.data_key()));
@@ -93,6 +139,7 @@ Result<RestorePlan> check_restorable(const RestoreTarget& target, int fd,
         DROVER_CHECK(gather_root_keys(target, {ca->root_key_id()}, keys));
         if (!keys.has(ca->root_key_id())) saved.cluster_ca.remove("");
     }
+    DROVER_CHECK(check_snapshot_ca(*target.replica.store.snapshot(), saved));
     auto extra_records = carry_over_enrollment(*target.replica.store.snapshot(), saved);
     auto ids = root_key_ids(saved);
     DROVER_CHECK(gather_root_keys(target, ids, keys));
@@ -108,11 +155,11 @@ Result<RestorePlan> check_restorable(const RestoreTarget& target, int fd,
         log::warn("server.backup", "restoring a snapshot by force", {{"error", problem}});
     }
     std::erase_if(ids, [&](const std::string& id) { return !keys.has(id); });
-    return RestorePlan{std::move(ids), std::move(extra_records)};
+    return RestorePlan{std::move(ids), std::move(extra_records), std::move(saved)};
 }
 
 Result<uint64_t> replicate_snapshot(Replica& replica, int fd, const std::vector<std::string>& extra_records,
-                                    uint64_t term, const std::string& request_id) {
+                                    uint64_t term, uint64_t min_index, const std::string& request_id) {
     if (::lseek(fd, 0, SEEK_SET) != 0) return Error::from_errno("read the snapshot again");
     const auto id = replica.runtime.new_uuid();
     uint64_t before = 0;
@@ -149,6 +196,7 @@ Result<uint64_t> replicate_snapshot(Replica& replica, int fd, const std::vector<
     DROVER_CHECK(flush());
     auto last = step(cmd::Restore::END);
     last.set_request_id(request_id);
+    last.mutable_restore()->set_min_index(min_index);
     DROVER_TRY(const auto index, propose(std::move(last)));
     log::info("server.backup", "restored a snapshot", {{"saved_at_index", meta.index()}, {"index", index}});
     return index;
@@ -183,14 +231,27 @@ Result<uint64_t> restore_snapshot(const RestoreTarget& target, int fd,
         DROVER_CHECK(await_callback<Status>(
             [&](auto done) { target.key_exchange->distribute(id, KeyExchange::Quorum::Majority, done); }));
     }
+    // A state that was imported from Nomad waits for its nodes by its hold.
+    const auto before = target.replica.store.snapshot();
+    const bool reconciles = state::feature_level(*before) >= kRestoreProtocolLevel && !plan.saved.on_hold();
+    const uint64_t min_index = reconciles ? restore_min_index(target.replica.runtime.unix_now()) : 0;
     DROVER_TRY(const auto index, replicate_snapshot(target.replica, fd, plan.extra_records, target.term,
-                                                    request.write().request_id()));
+                                                    min_index, request.write().request_id()));
     // Store the root keys again. The old state stayed live while the snapshot was replicated, and may have
     // removed one of them.
     const auto restored = target.replica.store.snapshot();
     for (const auto& id : ids)
         if (restored->root_keys.find(id)) DROVER_CHECK(target.keyring.copy_from(*keys, id));
+    if (!reconciles) DROVER_CHECK(repeat_removals(target, *before, plan.saved));
     return index;
+}
+
+Result<cluster::RestorePreview> preview_snapshot(const RestoreTarget& target, int fd,
+                                                 const cluster::RestoreRequest& request) {
+    DROVER_CHECK(target.await_feature_level(kRestoreProtocolLevel).context("preview a restore"));
+    DROVER_TRY(const auto keys, Keyring::open(""));
+    DROVER_TRY(const auto plan, check_restorable(target, fd, request, *keys));
+    return preview_effects(*target.replica.store.snapshot(), plan.saved, target.replica.runtime.unix_now());
 }
 
 }  // namespace drover::server

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Saves and restores snapshots of a running server's state. Both functions block until they finish.
+// Saves and restores snapshots of a running server's state. The functions block until they finish.
 #pragma once
 #include <optional>
 
@@ -7,8 +7,9 @@
 #include "server-lite/backup/data_key.h"
 
 namespace drover::cluster {
+class RestorePreview;
 class RestoreRequest;
-}
+}  // namespace drover::cluster
 
 namespace drover::server {
 
@@ -36,5 +37,16 @@ struct RestoreTarget {
 // the new state. Returns that entry's index.
 Result<uint64_t> restore_snapshot(const RestoreTarget& target, int fd,
                                   const cluster::RestoreRequest& request);
+
+// Makes the same checks, and lists what the restore would do.
+Result<cluster::RestorePreview> preview_snapshot(const RestoreTarget& target, int fd,
+                                                 const cluster::RestoreRequest& request);
+
+// Returns the lowest index for a state that is restored at the Unix time `now`. The clock advances it faster
+// than any cluster writes, so it exceeds the indexes that clients have from lost servers. It is exact as a
+// JSON number.
+constexpr uint64_t restore_min_index(int64_t now) {
+    return static_cast<uint64_t>(now) / 10'000 + 1;
+}
 
 }  // namespace drover::server

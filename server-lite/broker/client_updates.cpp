@@ -20,10 +20,15 @@ std::string_view trigger_of(const State& state, const AllocRecord& record, const
                        known.client_status != model::kAllocClientFailed;
     const bool ends = !known.client_terminal && model::client_terminal(update) &&
                       record.job->type() == model::kJobTypeBatch;
-    const auto job = is_back || fails || ends ? state.job(known.ns, known.job_id) : nullptr;
+    // A restored state can want an allocation that its client has stopped since.
+    const bool was_stopped = known.create_index < state.restored && !known.client_terminal &&
+                             update.client_status() == model::kAllocClientComplete &&
+                             !model::runs_to_completion(record.job->type());
+    const auto job = is_back || fails || ends || was_stopped ? state.job(known.ns, known.job_id) : nullptr;
     if (!job) return {};
     if (is_back) return model::kTriggerReconnect;
     if (job->stop() || known.server_terminal) return {};
+    if (was_stopped) return model::kTriggerAllocStop;
     const auto name = record.alloc.task_group();
     // Even without reschedule attempts, the scheduler must release what the gang holds.
     if (fails && (model::recovers_together(*record.job, name) || model::recovers_together(*job, name)))

@@ -46,6 +46,7 @@ drover_server_module(
     operator/namespace_endpoint.cpp
     operator/operator_endpoint.cpp
     operator/replication_endpoint.cpp
+    operator/restore_endpoint.cpp
     operator/search_endpoint.cpp
     operator/snapshot_endpoint.cpp
     operator/worker_endpoint.cpp

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_server_module(
   SRCS
+    alloc_merger.cpp
     apply.cpp
     apply_access.cpp
     apply_allocs.cpp
@@ -14,6 +15,7 @@ drover_server_module(
     apply_node_pools.cpp
     apply_nodes.cpp
     apply_prefetches.cpp
+    apply_restore.cpp
     apply_scaling.cpp
     apply_services.cpp
     apply_variables.cpp

@@ -6,6 +6,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/fsm/apply_restore.h"
 #include "server-lite/fsm/key_order.h"
 #include "server-lite/fsm/ledger.h"
 #include "server-lite/state/dependencies.h"
@@ -187,6 +188,7 @@ std::string_view event_type(const cmd::Command& command) {
         case Command::kNodeUpsert:
             return "NodeRegistration";
         case Command::kNodeStatus:
+        case Command::kRestoreFinish:
             return "NodeStreamEvent";
         case Command::kNodeDrain:
             return "NodeDrain";
@@ -199,6 +201,7 @@ std::string_view event_type(const cmd::Command& command) {
         case Command::kNodePoolRemove:
             return "NodePoolDeleted";
         case Command::kAllocClientUpdate:
+        case Command::kNodeInventory:
             return "AllocationUpdated";
         case Command::kAllocTransition:
             return "AllocationUpdateDesiredStatus";
@@ -339,6 +342,10 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             migrate_node_pools(w);
             start_accounting(w);
             return {};
+        case Command::kNodeInventory:
+            return node_inventory(w, command.node_inventory());
+        case Command::kRestoreFinish:
+            return restore_finish(w, command.restore_finish());
         case Command::kAccessChange:
             return access_change(w, command.access_change());
         case Command::kSigningKeyChange:

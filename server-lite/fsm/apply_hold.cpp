@@ -7,9 +7,7 @@
 #include "server-lite/fsm/ledger.h"
 
 namespace drover::server {
-namespace {
 
-// Gives deployments and drains their full time again, since they could not progress on hold.
 void restart_deadlines(StateWriter& w) {
     const State before = w.state();
     before.deployments.each([&](std::string_view, const DeploymentPtr& found) {
@@ -27,8 +25,6 @@ void restart_deadlines(StateWriter& w) {
         w.put_node(std::move(node));
     });
 }
-
-}  // namespace
 
 Status hold_release(StateWriter& w, const cmd::HoldRelease& command) {
     if (!w.state().on_hold()) return {};

@@ -2,6 +2,7 @@
 // Applies node registration, status, drain, eligibility and removal.
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/fsm/apply_restore.h"
 
 namespace drover::server {
 namespace {
@@ -56,6 +57,7 @@ Status node_upsert(StateWriter& w, const cmd::NodeUpsert& command) {
         event.set_timestamp(w.time());
         add_event(node, event, 0);
     }
+    track_node_return(w.state(), node);
     if (!existing || existing->status() != node.status())
         node.set_status_updated_at(w.time() / 1'000'000'000);
     else
@@ -71,6 +73,7 @@ Status node_status(StateWriter& w, const cmd::NodeStatus& command) {
     if (!existing) return make_error(Code::NotFound, "node not found");
     auto node = *existing;
     node.set_status(command.status());
+    track_node_return(w.state(), node);
     node.set_status_updated_at(w.time() / 1'000'000'000);
     if (command.missed_heartbeat()) node.set_last_missed_heartbeat_index(w.index());
     if (command.has_event()) add_event(node, command.event(), w.index());

@@ -27,11 +27,20 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc);
 void release_volumes(StateWriter& w, const AllocRecord& finished);
 // Removes the volumes of a node that is about to be removed, if it sets gc_volumes_on_node_gc.
 void collect_node_volumes(StateWriter& w, const std::string& node_id);
+// Makes a restored state agree with a node's volumes. Adds those created after index `since`, and has the
+// node create those that it lacks.
+void merge_volumes(StateWriter& w, const model::NodeInventory& inventory, uint64_t since);
+
+// dependencies.cpp
+// Returns an ID in UUID format that is the same on every server.
+std::string derived_eval_id(std::string_view purpose, const model::Job& job, uint64_t index);
 
 // apply_csi.cpp
 Status csi_change(StateWriter& w, const cmd::CSIChange& change);
 
 // apply_hold.cpp
+// Gives deployments and drains their full time again, after a period in which they could not progress.
+void restart_deadlines(StateWriter& w);
 Status hold_release(StateWriter& w, const cmd::HoldRelease& command);
 Status node_return(StateWriter& w, const std::string& node_id);
 

@@ -160,6 +160,38 @@ void release_volumes(StateWriter& w, const AllocRecord& finished) {
     }
 }
 
+void merge_volumes(StateWriter& w, const model::NodeInventory& inventory, uint64_t since) {
+    const auto& volumes = w.state().volumes;
+    const auto& held = inventory.volumes();
+    for (const auto& saved : volumes.in(Volumes::ByNode, inventory.node_id())) {
+        if (saved->create_index() > w.state().restored ||
+            std::ranges::count(held, saved->id(), &model::HostVolume::id) > 0)
+            continue;
+        const bool replaced = std::ranges::any_of(held, [&](const model::HostVolume& other) {
+            return other.name() == saved->name() && other.namespace_() == saved->namespace_() &&
+                   other.create_index() > saved->create_index();
+        });
+        if (replaced) {
+            remove_volume(w, *saved);
+        } else if (saved->state() == model::kVolumeReady && !saved->plugin_id().empty()) {
+            auto volume = *saved;
+            volume.set_state(std::string(model::kVolumePending));
+            put_volume(w, std::move(volume));
+        }
+    }
+    for (auto volume : held) {
+        // An older volume that the snapshot lacks was deleted by force. One without an index has an unknown
+        // age.
+        if (!is_uuid(volume.id()) || volumes.get(volume.id()) ||
+            (volume.create_index() != 0 && volume.create_index() <= since))
+            continue;
+        volume.set_node_id(inventory.node_id());
+        if (upsert_volume(w, volume)) continue;
+        volume.set_name(fmt::format("{}-{}", volume.name(), short_id(volume.id())));
+        (void)upsert_volume(w, std::move(volume));  // above the node's limit, the data stays unlisted
+    }
+}
+
 void collect_node_volumes(StateWriter& w, const std::string& node_id) {
     const auto node = w.state().node(node_id);
     if (!node || !node->gc_volumes_on_node_gc() || at_base_level(w)) return;

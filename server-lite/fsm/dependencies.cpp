@@ -6,20 +6,16 @@
 #include "base/hex.h"
 #include "crypto/digest.h"
 #include "model/dependencies.h"
-#include "server-lite/fsm/state_writer.h"
+#include "server-lite/fsm/apply_parts.h"
 #include "server-lite/state/pending_eval.h"
 
 namespace drover::server {
-namespace {
 
-// Returns an ID in UUID format that is the same on every server.
-std::string release_eval_id(const model::Job& job, uint64_t index) {
-    auto id = hex(crypto::sha256(fmt::format("dependencies {} {}", index, Jobs::key(job)))).substr(0, 36);
+std::string derived_eval_id(std::string_view purpose, const model::Job& job, uint64_t index) {
+    auto id = hex(crypto::sha256(fmt::format("{} {} {}", purpose, index, Jobs::key(job)))).substr(0, 36);
     id[8] = id[13] = id[18] = id[23] = '-';
     return id;
 }
-
-}  // namespace
 
 void StateWriter::put_dependencies(const JobId& id,
                                    const std::vector<model::DependencyStatus>& dependencies) {
@@ -59,7 +55,7 @@ bool StateWriter::resolve_dependency(const model::Job& job, const std::string& o
     if (job.stop() || model::is_periodic(job) || model::is_parameterized(job)) return false;
     const auto status = model::dependencies_status(&edited);
     if (status == model::kDependencyMet)
-        put_eval(pending_eval(job, model::kTriggerJobRegister, release_eval_id(job, index_)));
+        put_eval(pending_eval(job, model::kTriggerJobRegister, derived_eval_id("dependencies", job, index_)));
     refresh_status(id);
     return status == model::kDependencyUnsatisfiable;
 }

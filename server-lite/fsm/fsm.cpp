@@ -4,6 +4,7 @@
 #include "proto/raft/command.pb.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/fsm/apply.h"
+#include "server-lite/fsm/apply_restore.h"
 
 namespace drover::server {
 
@@ -71,7 +72,10 @@ Status Fsm::apply_restore(Batch& batch, uint64_t entry, cmd::Command command) {
         return {};
     }
     publish(batch);
-    const auto index = std::max(batch.state->index, incoming_->reader.index() + 1);
+    const StatePtr previous = batch.state;
+    const uint64_t saved_index = incoming_->reader.index(), min_index = step.min_index();
+    const int64_t time = command.time();
+    const auto index = std::max({previous->index, saved_index + 1, min_index});
     auto features = batch.state->features;  // they describe these servers, not those that saved the snapshot
     batch = {std::make_shared<State>(incoming_->reader.take(index)), {}};
     incoming_.reset();
@@ -80,6 +84,7 @@ Status Fsm::apply_restore(Batch& batch, uint64_t entry, cmd::Command command) {
     state.ahead = index - entry;
     state.restored = index;
     auto status = apply_command(state, index, std::move(command), batch.changes);
+    if (min_index != 0) reconcile_restored(state, *previous, saved_index, time);
     store_.restore(std::make_shared<const State>(state));
     if (restored_) restored_();
     return status;

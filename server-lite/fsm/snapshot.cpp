@@ -169,6 +169,8 @@ Status StateReader::head(const google::protobuf::Message& message) {
     state_.index = head.index();
     state_.ahead = head.ahead();
     state_.restored = head.restored();
+    if (head.has_last_restore())
+        state_.last_restore = std::make_shared<const cmd::RestoreInfo>(head.last_restore());
     state_.on_hold_since = head.on_hold_since();
     state_.cluster_id = head.cluster_id();
     for (int i = 0; i < head.table_index_size() && i < static_cast<int>(kTables); ++i)
@@ -223,6 +225,7 @@ Status write_state(const State& state, const raft::RecordSink& sink, const std::
     head.mutable_head()->set_cluster_id(state.cluster_id);
     head.mutable_head()->set_ahead(state.ahead);
     head.mutable_head()->set_restored(state.restored);
+    if (state.last_restore) *head.mutable_head()->mutable_last_restore() = *state.last_restore;
     head.mutable_head()->set_on_hold_since(state.on_hold_since);
     for (auto index : state.table_index) head.mutable_head()->add_table_index(index);
     DROVER_CHECK(sink(head.SerializeAsString()));

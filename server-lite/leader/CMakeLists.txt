@@ -24,6 +24,7 @@ drover_server_module(
     prefetch_watcher.cpp
     region_replicator.cpp
     remote_workers.cpp
+    restore_watcher.cpp
     rolling_restart.cpp
     signer.cpp
     term.cpp

@@ -10,6 +10,7 @@
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/canaries.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
@@ -73,6 +74,9 @@ int64_t deadline(const Term& term, int64_t awake, const model::Deployment& deplo
     const int64_t due = group.require_progress_by(), length = group.progress_deadline();
     const int64_t now = term.replica().runtime.unix_now(), since = term.steady_since();
     const int64_t failover = term.replica().config.failover_heartbeat_ttl();
+    if (const auto state = term.replica().store.snapshot();
+        waits_for_nodes(*state) && deployment.create_index() < state->restored)
+        return now + std::max(failover, length);
     // Progress does not move a deadline that a wrong clock has set too late, so count from the last change.
     if (model::is_in_future(due - length, now))
         return std::max(since, deployment.modify_time() <= now ? deployment.modify_time() : 0) + length;

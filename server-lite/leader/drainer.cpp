@@ -8,6 +8,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/replica/new_evals.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
@@ -44,6 +45,7 @@ int64_t deadline(const Term& term, SuspendDetector& awake, const model::DrainStr
     const int64_t length = strategy.deadline();
     int64_t due = strategy.force_deadline();
     if (length <= 0) return std::min(due, now);
+    if (waits_for_nodes(*term.replica().store.snapshot())) return now + std::max(length, kSecond);
     // With a wrong or stepped clock, the drain's age is unknown, so it gets its whole time again.
     if (model::is_in_future(due - length, now)) return since + length;
     if (const auto age = awake.step_age()) due = std::max(due, now - *age + length);

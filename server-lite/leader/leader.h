@@ -26,6 +26,7 @@
 #include "server-lite/leader/prefetch_watcher.h"
 #include "server-lite/leader/region_replicator.h"
 #include "server-lite/leader/remote_workers.h"
+#include "server-lite/leader/restore_watcher.h"
 #include "server-lite/leader/rolling_restart.h"
 #include "server-lite/leader/signer.h"
 #include "server-lite/leader/upgrade_watcher.h"
@@ -100,6 +101,7 @@ class Leader final : public Term {
     Drainer drainer{*this, deps_.awake};
     RollingRestart restarts{*this};
     Janitor janitor{*this};
+    RestoreWatcher restores{*this};
     PeriodicDispatcher periodic{*this};
     RegionReplicator replicator{*this, deps_.cluster};
     MultiregionWatcher multiregion{*this, deps_.cluster};
@@ -111,11 +113,11 @@ class Leader final : public Term {
     FederationWatcher federation{*this, deps_.membership, deps_.cluster};
 
  private:
-    const std::array<Duty*, 24> duties_{&bootstrapper, &plans,      &evaluations, &workers,      &heartbeats,
+    const std::array<Duty*, 25> duties_{&bootstrapper, &plans,      &evaluations, &workers,      &heartbeats,
                                         &locks,        &keys,       &signer,      &deployments,  &drainer,
                                         &restarts,     &janitor,    &periodic,    &health,       &replicator,
                                         &multiregion,  &tracer,     &csi_calls,   &csi_attacher, &upgrades,
-                                        &ca,           &prefetches, &machines,    &federation};
+                                        &ca,           &prefetches, &restores,    &machines,     &federation};
 };
 
 // Given a function that returns the current Leader, builds a function that returns that Leader's member

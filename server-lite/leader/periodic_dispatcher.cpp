@@ -7,6 +7,7 @@
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "server-lite/replica/new_evals.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
@@ -75,6 +76,7 @@ void PeriodicDispatcher::reconcile(const JobId& id) {
                 {{"job", id.second}, {"namespace", id.first}, {"error", due.error().message()}});
         if (*due == 0) return wait(id, kLaunchTimerMaxNs);
         if (*due > now) return wait(id, *due - now);
+        if (launch_waits_for_nodes(*state, *job, now)) return wait(id, kSecond);
         if (term_.clock_in_doubt()) return wait(id, kSecond);
         if (origin != last->at())
             log::warn("server", "correcting a periodic job's last launch, which lies in the future",

@@ -217,6 +217,7 @@ void Endpoints::run(const std::shared_ptr<Waiting>& w) {
         auto response = w->reader->make(*w->request);
         auto index = w->reader->answer(*w->request, unmoved ? kNothing : *state, *response);
         if (!index) return finish(w, std::move(index).error());
+        *index = std::max(*index, state->restored);  // a restore can return any row to an older index
         if (over || *index > w->min_index) {
             const auto standing = replica_.log().standing();
             auto& meta = w->reader->meta(*response);

@@ -40,6 +40,7 @@ drover_server_module(LIBS re2
     reconcile.cpp
     reschedule.cpp
     reservation.cpp
+    restore_wait.cpp
     rollout.cpp
     scheduler.cpp
     schedulers.cpp

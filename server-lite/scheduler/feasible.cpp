@@ -42,14 +42,6 @@ bool in_datacenters(const model::Job& job, const model::Node& node) {
     return false;
 }
 
-bool in_pool(const model::Job& job, const model::Node& node) {
-    const std::string_view pool =
-        job.node_pool().empty() ? model::kNodePoolDefault : std::string_view(job.node_pool());
-    const std::string_view of =
-        node.node_pool().empty() ? model::kNodePoolDefault : std::string_view(node.node_pool());
-    return pool == model::kNodePoolAll || pool == of;
-}
-
 std::optional<std::string> resolve_target(std::string_view target, const model::Node& node) {
     if (!target.starts_with("${")) return std::string(target);
     if (!target.ends_with("}")) return std::nullopt;

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server-lite/scheduler/hardware_offer.h"
+#include "server-lite/state/node_pools.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
@@ -16,7 +17,6 @@ class Shortages;
 
 bool glob_match(std::string_view pattern, std::string_view text);  // '*' stands for any text
 bool in_datacenters(const model::Job& job, const model::Node& node);
-bool in_pool(const model::Job& job, const model::Node& node);
 
 // The value that "${attr.kernel.name}" and the like stand for on the node; a text without "${" is itself.
 // Empty optional: not found.

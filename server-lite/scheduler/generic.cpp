@@ -8,6 +8,7 @@
 #include "server-lite/scheduler/gang_topology.h"
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
+#include "server-lite/scheduler/restore_wait.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/version_placers.h"
 
@@ -85,8 +86,8 @@ class Placements {
         Placer& placer = *work_.placer;
         if (wish.stop) placer.stopped(*wish.stop->alloc);
         PlaceRequest request{&group, penalty_nodes(wish), "", "", wish.name};
-        if (wish.previous && (group.ephemeral_disk().sticky() || group.ephemeral_disk().migrate()))
-            request.preferred_node = wish.previous->alloc->node_id();
+        if (group.ephemeral_disk().sticky() || group.ephemeral_disk().migrate())
+            request.preferred_node = node_with_disk(work_, wish);
         const bool recovers = wish.previous && model::recovers_together(*work_.job, group.name());
         if (recovers && restarts_in_place(wish)) request.preferred_node = wish.previous->alloc->node_id();
         if (auto node = work_.prefetch->preferred_node(wish); !node.empty())
@@ -219,6 +220,8 @@ void schedule_generic(Work& work, const Steer& steer) {
                              return work.placer->staying(group, records);
                          }};
     auto wanted = reconcile(input, work.seeded);
+    const auto restore_wait = hold_for_missing_nodes(work, wanted);
+    if (restore_wait.whole_job) return report_restore_wait(work, restore_wait);
     std::vector<IncompleteGang> incomplete;
     if (work.placer) {
         incomplete = recover_gangs(work, wanted);
@@ -232,6 +235,7 @@ void schedule_generic(Work& work, const Steer& steer) {
     for (const auto& record : wanted.reconnected) work.out.plan.add_reconnected(record->alloc->id());
     add_follow_ups(work, std::move(wanted.later));
     Placements(work, steer).run(std::move(wanted.place));
+    report_restore_wait(work, restore_wait);
     for (const auto& gang : incomplete) follow_up_gang(work, gang);
 }
 

@@ -5,6 +5,7 @@
 #include "model/volumes.h"
 #include "model/wire_fields.h"
 #include "server-lite/scheduler/reconcile.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
@@ -64,6 +65,26 @@ model::Handover::Predecessor describe_predecessor(const State& state, const Allo
     return out;
 }
 
+// Adds the disks that a restore left on nodes. `previous` is the allocation whose data they supersede, or
+// null.
+void add_offered_disks(const State& state, const AllocRecord& record, const AllocRecord* previous,
+                       model::Handover& out) {
+    if (!state.last_restore || record.brief.terminal() || !has_sticky_disk(record) ||
+        record.alloc.deployment_status().canary())
+        return;
+    for (const auto& disk : offered_disks(state, *record.job, record.brief.name, previous)) {
+        if (out.predecessors_size() >= kChainLengthMax) return;
+        if (model::runs_on_every_node(record.job->type()) && disk.node->id() != record.brief.node_id)
+            continue;
+        model::Allocation kept;
+        kept.set_id(disk.alloc->id());
+        kept.set_node_id(disk.node->id());
+        kept.set_client_status(std::string(model::kAllocClientComplete));
+        *out.add_predecessors() =
+            describe_predecessor(state, AllocRecord(packed_alloc(kept), nullptr, false), record);
+    }
+}
+
 // Follows the replacements of `record` and returns the newest, or `record` itself if it has none. Returns
 // null if any replacement has started a task.
 const AllocRecord* unstarted_chain_end(const State& state, const AllocRecord& record) {
@@ -90,7 +111,9 @@ bool expects_replacement(const State& state, const AllocRecord& record) {
 model::Handover handover_of(const State& state, const AllocRecord& record) {
     model::Handover out;
     auto previous = record.brief.client_terminal ? nullptr : linked_alloc(state, record, kPreviousLink);
+    if (!previous) add_offered_disks(state, record, nullptr, out);
     while (previous && out.predecessors_size() < kChainLengthMax) {
+        add_offered_disks(state, record, previous.get(), out);
         *out.add_predecessors() = describe_predecessor(state, *previous, record);
         previous = has_started_task(*previous) ? nullptr : linked_alloc(state, *previous, kPreviousLink);
     }

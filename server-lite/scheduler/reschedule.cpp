@@ -5,6 +5,7 @@
 #include "model/clock_skew.h"
 #include "model/status.h"
 #include "server-lite/scheduler/reconcile.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
@@ -37,7 +38,8 @@ bool lacks_successor(const model::Allocation& alloc) {
     const auto& description = alloc.desired_description();
     return description == why::kMigrating || description == why::kLost || description == why::kUpdating ||
            description == why::kRescheduled || description == why::kGangRequeued ||
-           description == why::kGangRestarted || alloc.desired_status() == model::kAllocDesiredEvict;
+           description == why::kGangRestarted || ended_since_snapshot(alloc) ||
+           alloc.desired_status() == model::kAllocDesiredEvict;
 }
 
 bool lacks_follow_up(const State& state, const model::Allocation& alloc, int64_t now) {

@@ -12,6 +12,7 @@
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/shortage.h"
 #include "server-lite/state/dependencies.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 
@@ -26,7 +27,7 @@ bool handles_trigger(std::string_view type, std::string_view trigger) {
                        model::kTriggerNodeDrain, model::kTriggerAllocStop, model::kTriggerQueuedAllocs,
                        model::kTriggerPreemption, model::kTriggerFailedFollowUp, model::kTriggerRollingUpdate,
                        model::kTriggerDeploymentWatcher, model::kTriggerScaling, model::kTriggerReconnect,
-                       model::kTriggerMaxDisconnectTimeout})
+                       model::kTriggerMaxDisconnectTimeout, kTriggerRestore})
         if (trigger == known) return true;
     return type == model::kJobTypeSysBatch && trigger == model::kTriggerPeriodicJob;
 }

@@ -15,6 +15,7 @@ drover_server_module(
     node_pools.cpp
     removals.cpp
     request_mix.cpp
+    restore.cpp
     scores.cpp
     state.cpp
     state_store.cpp

@@ -5,6 +5,7 @@
 #include "model/status.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/job_health.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
@@ -66,6 +67,8 @@ std::string exhaustion_text(const std::string& dimension) {
 }
 
 std::string placement_obstacles(const model::AllocationMetric& metric) {
+    if (!metric.shortages().empty() && metric.shortages(0).what() == kRestoreShortage)
+        return "waiting for the nodes that are missing since the restore";
     std::vector<std::string> reasons;
     for (const auto& limit : metric.quota_exhausted()) reasons.push_back("quota limit reached: " + limit);
     for (const auto& [dimension, nodes] : metric.dimension_exhausted())

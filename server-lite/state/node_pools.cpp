@@ -70,4 +70,12 @@ bool oversubscribes_memory(const State& state, const model::Job& job) {
                                                           : state.config().memory_oversubscription_enabled();
 }
 
+bool in_pool(const model::Job& job, const model::Node& node) {
+    const std::string_view pool =
+        job.node_pool().empty() ? model::kNodePoolDefault : std::string_view(job.node_pool());
+    const std::string_view of =
+        node.node_pool().empty() ? model::kNodePoolDefault : std::string_view(node.node_pool());
+    return pool == model::kNodePoolAll || pool == of;
+}
+
 }  // namespace drover::server

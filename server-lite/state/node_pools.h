@@ -28,4 +28,6 @@ std::set<std::string> node_pools_in_use(const State& state);
 bool uses_spread_algorithm(const State& state, const model::Job& job);
 bool oversubscribes_memory(const State& state, const model::Job& job);
 
+bool in_pool(const model::Job& job, const model::Node& node);
+
 }  // namespace drover::server

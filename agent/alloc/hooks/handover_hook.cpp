@@ -86,7 +86,8 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
             return watch().next(id, kPredecessorPollNs, [this](const auto& now) { await_predecessors(now); });
         }
         if (!has_sticky_disk(alloc)) return finish();
-        if (!alloc.previous_allocation().empty()) return take_disk(with_direct_predecessor(alloc));
+        if (!alloc.previous_allocation().empty() || !alloc.handover().predecessors().empty())
+            return take_disk(with_direct_predecessor(alloc));
         emit_event(alloc.deployment_status().canary()
                        ? "Begins with an empty disk: a canary runs beside the allocation that has the data"
                        : "Begins with an empty disk: this allocation replaces no other");

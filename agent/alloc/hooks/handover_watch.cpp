@@ -40,9 +40,9 @@ void HandoverWatch::next(const std::string& other, int64_t wait_ns, const Seen& 
             return seen(response->allocs(0));
         }
         // Retry, even if the servers no longer have the allocation: AllocRegistry then destroys the
-        // allocation, which ends this watch.
+        // allocation, which ends this watch, unless it is kept after a restore.
         self->index_ = 0;
-        self->retry_timer_.expires_after(kHandoverRetry);
+        self->retry_timer_.expires_after(response ? std::chrono::nanoseconds(wait_ns) : kHandoverRetry);
         self->retry_timer_.async_wait([=](const boost::system::error_code& aborted) {
             if (const auto again = weak.lock(); again && !aborted) again->next(other, wait_ns, seen);
         });

@@ -21,9 +21,16 @@ namespace {
 
 constexpr auto kVolumeRetry = std::chrono::seconds(2);
 
+// Volumes of the mkdir plugin are recorded apart, because they need not be recreated at startup.
+VolumePlugins mkdir_records(VolumePlugins plugins) {
+    plugins.state_dir += "/mkdir";
+    return plugins;
+}
+
 // Handles a volume that needs no external plugin. For a registered volume, checks that the directory exists.
 // For a volume of the built-in mkdir plugin, deletes the directory, or creates it and sets the volume's path.
-Status reconcile_builtin(const std::string& root, model::HostVolume& volume) {
+Status reconcile_builtin(const VolumePlugins& records, model::HostVolume& volume) {
+    const auto& root = records.volumes_dir;
     if (volume.plugin_id().empty()) {
         struct stat found {};
         if (::stat(volume.host_path().c_str(), &found) != 0) return Error::from_errno(volume.host_path());
@@ -36,13 +43,15 @@ Status reconcile_builtin(const std::string& root, model::HostVolume& volume) {
     const auto path = join_path(root, volume.id());
     if (volume.state() == model::kVolumeDeleted) {
         DROVER_CHECK(unmount_below(path));
-        return remove_tree(path);
+        DROVER_CHECK(remove_tree(path));
+        return remove_volume_record(records.state_dir, volume.id());
     }
     DROVER_TRY(const auto wanted, model::mkdir_parameters(volume));
     DROVER_CHECK(make_dirs(root, 0700));
     DROVER_CHECK(make_dirs(path, 0700));
     DROVER_TRY(const auto dir, Directory::open(path));
     volume.set_host_path(path);
+    DROVER_CHECK(write_volume_record(records.state_dir, volume));
     return set_volume_permissions(dir, {wanted.mode, Owner{wanted.uid, wanted.gid}});
 }
 
@@ -82,6 +91,25 @@ void HostVolumes::restore(const std::string& boot_id) {
     if (const auto written = rebooted ? write_file(boot_file, boot_id) : Status(); !written)
         log::warn("client", "cannot record that host volumes were restored",
                   {{"error", written.error().message()}});
+}
+
+std::vector<model::HostVolume> HostVolumes::created() const {
+    auto volumes = plugins_.recorded();
+    for (auto& volume : mkdir_records(plugins_).recorded()) volumes.push_back(std::move(volume));
+    // Older versions kept no record of mkdir volumes. Their namespace is unknown, so no job may use them.
+    for (const auto& id : list_dir(plugins_.volumes_dir).value_or(std::vector<std::string>())) {
+        if (!is_uuid(id) || std::ranges::count(volumes, id, &model::HostVolume::id) > 0) continue;
+        auto& volume = volumes.emplace_back();
+        volume.set_id(id);
+        volume.set_namespace_("default");
+        volume.set_name("unknown-" + short_id(id));
+        volume.set_host_path(join_path(plugins_.volumes_dir, id));
+        volume.set_error("found on the node after a restore: register its path to use it");
+    }
+    for (auto& volume : volumes)
+        volume.set_state(
+            std::string(volume.error().empty() ? model::kVolumeReady : model::kVolumeUnavailable));
+    return volumes;
 }
 
 void HostVolumes::sync() {
@@ -139,8 +167,8 @@ void HostVolumes::perform(cluster::VolumeWorkRequest request, std::function<void
             });
         };
         if (each.plugin_id().empty() || each.plugin_id() == model::kMkdirPlugin)
-            run_on(pool_, [root = plugins_.volumes_dir, volume = &each, on_done] {
-                on_done(reconcile_builtin(root, *volume));
+            run_on(pool_, [records = mkdir_records(plugins_), volume = &each, on_done] {
+                on_done(reconcile_builtin(records, *volume));
             });
         else
             calls_.run([this, volume = &each, on_done] { on_done(plugins_.reconcile(*volume)); });

@@ -38,6 +38,7 @@ class HostVolumes : public std::enable_shared_from_this<HostVolumes> {
     // not delayed.
     void restore(const std::string& boot_id);
     void sync();  // fetches pending operations from the servers; thread-safe
+    std::vector<model::HostVolume> created() const;  // the volumes on this node; blocking and thread-safe
 
  private:
     void send(cluster::VolumeWorkRequest request);

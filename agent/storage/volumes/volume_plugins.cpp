@@ -127,6 +127,10 @@ Status write_volume_record(const std::string& state_dir, const model::HostVolume
     return write_file_durable(join_path(volume_records(state_dir), volume.id()), volume.SerializeAsString());
 }
 
+Status remove_volume_record(const std::string& state_dir, const std::string& volume_id) {
+    return remove_tree(join_path(volume_records(state_dir), volume_id));
+}
+
 bool is_made_by_external_plugin(const std::string& state_dir, const std::string& volume_id) {
     return path_exists(join_path(volume_records(state_dir), volume_id));
 }

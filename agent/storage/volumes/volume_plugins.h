@@ -26,6 +26,7 @@ struct VolumePlugins {
 };
 
 Status write_volume_record(const std::string& state_dir, const model::HostVolume& volume);
+Status remove_volume_record(const std::string& state_dir, const std::string& volume_id);
 bool is_made_by_external_plugin(const std::string& state_dir, const std::string& volume_id);
 
 // Fails if the volume's plugin could not recreate it when the agent started. A task must not use such a

@@ -136,6 +136,20 @@ void add_clock_problem(const ProblemSubject& subject, int64_t time, int64_t lead
                             model::describe_skew(time - leader_time)));
 }
 
+void add_restore_problems(const model::Node& node, const ProblemSubject& subject) {
+    if (node.restore().awaited())
+        subject.add("node-missing", kSeverityCritical,
+                    "The node has not returned since the restore. If it is gone, run: drover operator "
+                    "snapshot finish",
+                    node.status_updated_at() * kSecond);
+    if (const auto disks = std::ranges::count_if(node.restore().kept(), &model::KeptAllocation::sticky_data))
+        subject.add(
+            "disk-kept", kSeverityWarning,
+            fmt::format("{} sticky disk(s) that the restored snapshot does not know are kept for a week. "
+                        "Run: drover operator snapshot status",
+                        disks));
+}
+
 void add_device_problems(const model::Node& node, const ProblemSubject& subject) {
     for (const auto& group : node.node_resources().devices())
         for (const auto& device : group.instances())
@@ -179,6 +193,7 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
                         node->status_updated_at() * kSecond);
             return;
         }
+        add_restore_problems(*node, subject);
         add_device_problems(*node, subject);
         const auto found = reports.find(node->id());
         if (found == reports.end()) return;

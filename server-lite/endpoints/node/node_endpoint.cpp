@@ -18,6 +18,7 @@
 #include "server-lite/leader/heartbeats.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/state/restore.h"
 #include "tls/join_token.h"
 
 namespace drover::server {
@@ -197,7 +198,7 @@ void node_update_allocs(Replica& replica, ClientUpdates& client_updates,
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
-    if (is_cut_off(node.get()))
+    if (is_cut_off(node.get()) || node->restore().awaited())
         return done(make_error(Code::FailedPrecondition,
                                "node {} is not allowed to update allocs while in status {}", node->id(),
                                node->status()));
@@ -442,6 +443,10 @@ void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_he
                                   "node not found");  // at once: the client must register again
             DROVER_CHECK(check_secret(*node, r.secret_id()));
             DROVER_CHECK(check_node_instance(*node, r.instance_id()));
+            if (owes_inventory(s, *node)) {
+                out.set_unreported_restore(s.restored);
+                return r.query().min_index() + 1;  // at once, whichever index the client has seen
+            }
             const uint64_t index = std::max({s.usage_of(r.node_id()).placed_index, node->create_index(),
                                              s.table(TableId::Volumes), s.table(TableId::Prefetches)});
             const bool leads = current_heartbeats() != nullptr;

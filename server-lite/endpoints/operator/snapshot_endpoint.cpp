@@ -4,7 +4,7 @@
 
 #include "base/files.h"
 #include "base/strings.h"
-#include "proto/cluster/operator.pb.h"
+#include "proto/cluster/restore.pb.h"
 #include "server-lite/backup/save_restore.h"
 #include "server-lite/backup/transfers.h"
 #include "server-lite/endpoints/common.h"
@@ -77,17 +77,19 @@ Status await_feature_level(const Replica& replica, const DutyRef<Leader>& curren
     return {};
 }
 
-Result<cluster::WriteMeta> restore_upload(Replica& replica, Keyring& keyring, KeyExchange* key_exchange,
-                                          const DutyRef<Leader>& current_leader, Transfers& files,
-                                          const cluster::RestoreRequest& request) {
+// Passes an uploaded snapshot to `use`, which restores or previews it.
+template <class T>
+Result<T> use_upload(Result<T> (*use)(const RestoreTarget&, int, const cluster::RestoreRequest&),
+                     Replica& replica, Keyring& keyring, KeyExchange* key_exchange,
+                     const DutyRef<Leader>& current_leader, Transfers& files,
+                     const cluster::RestoreRequest& request) {
     DROVER_TRY(const auto file, files.take(request.id(), request.size()));
     const auto term = current_leader();
     if (!term) return no_leader_error();
     const RestoreTarget target{replica, keyring, key_exchange, term->number(), [&](uint32_t level) {
                                    return await_feature_level(replica, current_leader, level);
                                }};
-    DROVER_TRY(const auto index, restore_snapshot(target, file.get(), request));
-    return written_meta(index);
+    return use(target, file.get(), request);
 }
 
 }  // namespace
@@ -124,11 +126,17 @@ void register_snapshot_endpoints(Endpoints& e, Keyring& keyring, KeyExchange* ke
             if (!written) return done(std::move(written).error());
             done(Empty());
         });
+    e.handle<RestoreRequest, RestorePreview>(
+        {"Restores.Preview", RunOn::ReadPool},
+        [&replica, &keyring, key_exchange, current_leader, files](auto r, auto done) {
+            done(use_upload(preview_snapshot, replica, keyring, key_exchange, current_leader, *files, *r));
+        });
     // Restoring a large snapshot is slow, so it runs on the read pool rather than delaying writes.
     e.write<RestoreRequest, WriteMeta>("Operator.Restore", [&replica, &read_pool, &keyring, key_exchange,
                                                             current_leader, files](auto r, auto done) {
         if (!read_pool.post([&replica, &keyring, key_exchange, current_leader, files, r, done] {
-                done(restore_upload(replica, keyring, key_exchange, current_leader, *files, *r));
+                reply_with_index(done)(
+                    use_upload(restore_snapshot, replica, keyring, key_exchange, current_leader, *files, *r));
             }))
             done(Error(Code::Cancelled, "the server is shutting down"));
     });

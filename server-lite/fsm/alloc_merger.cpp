@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/fsm/alloc_merger.h"
+
+#include "base/clock.h"
+#include "base/strings.h"
+#include "proto/raft/snapshot.pb.h"
+#include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/node_pools.h"
+#include "server-lite/state/pending_eval.h"
+#include "server-lite/state/restore.h"
+
+namespace drover::server {
+namespace {
+
+// Returns true if the task exited successfully by itself, or was stopped because the main tasks had ended.
+bool task_ran_to_end(const model::TaskState& task) {
+    bool succeeded = false;
+    for (const auto& event : task.events()) {
+        if (event.type() == "Leader Task Dead" || event.type() == "Main Tasks Dead") return true;
+        if (event.type() == "Killing") return false;
+        if (event.type() == "Terminated") succeeded = event.exit_code() == 0 && event.signal() == 0;
+    }
+    return succeeded;
+}
+
+// Returns true if the allocation's tasks ended without being told to. The status is not enough, because
+// clients also report an allocation that they stopped as complete.
+bool ended_by_itself(const model::Allocation& alloc) {
+    if (alloc.client_status() == model::kAllocClientFailed) return alloc.next_allocation().empty();
+    if (alloc.client_status() != model::kAllocClientComplete) return false;
+    if (!model::server_terminal(alloc)) return true;
+    for (const auto& [name, task] : alloc.task_states())
+        if (!task_ran_to_end(task)) return false;
+    return !alloc.task_states().empty();
+}
+
+// Returns true if the allocation still counts for its job: it runs, or it is finished batch work.
+bool fills_its_place(const model::Job& job, const model::Allocation& alloc) {
+    return !model::terminal(alloc) || (model::runs_to_completion(job.type()) && ended_by_itself(alloc));
+}
+
+}  // namespace
+
+void AllocMerger::merge(const model::Node& node, const model::HeldAllocation& held) {
+    const auto& seen = held.alloc();
+    if (seen.node_id() != node.id() || seen.create_index() == 0) return;
+    if (const auto record = w_.state().alloc(seen.id())) {
+        if (record->brief.node_id == node.id()) update(record, seen);
+        return;
+    }
+    // An adopted allocation gives its node access to the job's secrets. So a node is believed only about jobs
+    // of its pool, and only soon after the servers have lost their own records.
+    if (source_ == Source::Node && !node.restore().awaited() &&
+        w_.time() > w_.state().last_restore->adopt_until())
+        return;
+    const auto job = w_.state().job(seen.namespace_(), seen.job_id());
+    if (!job) return note_periodic_run(node, seen);
+    if (job->stop() || !in_pool(*job, node) || seen.deployment_status().canary()) return;
+    if (const auto version = adoptable_version(held))
+        adopt(node, seen, version);
+    else
+        end_predecessors(*job, seen);
+}
+
+void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) {
+    if (record->brief.client_terminal) return;
+    // A node's regular updates can overtake its inventory.
+    if (source_ == Source::Servers || model::client_terminal(seen) ||
+        record->alloc->client_description() == kAwaitsMissingNode)
+        change_alloc(w_, record, [&](model::Allocation& alloc) {
+            alloc.set_client_status(seen.client_status());
+            alloc.set_client_description(seen.client_description());
+            *alloc.mutable_task_states() = seen.task_states();
+            if (source_ == Source::Servers) *alloc.mutable_alloc_states() = seen.alloc_states();
+            if (seen.deployment_id() != alloc.deployment_id() || !seen.deployment_status().has_healthy())
+                return;
+            alloc.mutable_deployment_status()->set_healthy(seen.deployment_status().healthy());
+            alloc.mutable_deployment_status()->set_timestamp(seen.deployment_status().timestamp());
+        });
+    if (!fills_its_place(*record->job, seen))
+        stop(w_.state().alloc(seen.id()),
+             seen.next_allocation().empty() ? kStoppedSinceSnapshot : kReplacedSinceSnapshot);
+}
+
+void AllocMerger::mark_collected(const AllocPtr& record) {
+    stop(record, kReplacedSinceSnapshot, model::kAllocClientComplete);
+}
+
+JobPtr AllocMerger::adoptable_version(const model::HeldAllocation& held) const {
+    const auto& seen = held.alloc();
+    // The snapshot lacks the allocation's CSI claims, and only the servers' previous state has them.
+    if (source_ == Source::Node && !model::terminal(seen))
+        for (const auto& [name, volume] : seen.volumes())
+            if (!volume.csi_plugin().empty()) return nullptr;
+    for (const auto& version : w_.state().job_versions(seen.namespace_(), seen.job_id()))
+        if (version->job_modify_index() == held.job_modify_index() &&
+            version->job_modify_index() < w_.state().restored &&
+            version->submit_time() == held.job_submit_time() &&
+            model::find_group(*version, seen.task_group()) && fills_its_place(*version, seen))
+            return version;
+    return nullptr;
+}
+
+void AllocMerger::adopt(const model::Node& node, const model::Allocation& seen, const JobPtr& version) {
+    const auto& state = w_.state();
+    const uint64_t created = std::min(seen.create_index(), state.restored - 1);
+    auto& slot = slot_of(*version, seen);
+    for (const auto& id : slot) {
+        // The newer allocation keeps the place, unless it is repeating finished work.
+        const auto rival = state.alloc(id);
+        const bool repeats = seen.client_status() == model::kAllocClientComplete &&
+                             !rival->brief.terminal() &&
+                             rival->job->job_modify_index() == version->job_modify_index();
+        if (rival->brief.create_index >= created && !repeats) return;
+    }
+    for (const auto& id : std::exchange(slot, {})) {
+        stop(state.alloc(id), kReplacedSinceSnapshot);
+        change_alloc(w_, state.alloc(id),
+                     [&](model::Allocation& old) { old.set_next_allocation(seen.id()); });
+    }
+    slot.push_back(seen.id());
+
+    auto alloc = seen;
+    alloc.clear_job();
+    alloc.clear_handover();
+    alloc.clear_previous_disk();
+    alloc.clear_next_allocation();
+    alloc.clear_followup_eval_id();
+    alloc.clear_desired_description();
+    if (source_ == Source::Node) {  // these would let the node read other allocations and their disks
+        alloc.clear_previous_allocation();
+        alloc.clear_preempted_allocations();
+    }
+    if (const auto deployment = state.latest_deployment(seen.namespace_(), seen.job_id());
+        !deployment || deployment->id() != seen.deployment_id() ||
+        !model::deployment_active(deployment->status()))
+        alloc.clear_deployment_id();
+    for (const auto& [name, given] : seen.volumes()) {
+        const auto volume = state.volumes.get(given.id());
+        if (given.csi_plugin().empty() ? volume && volume->node_id() != node.id() : model::terminal(seen))
+            alloc.mutable_volumes()->erase(name);
+    }
+    alloc.set_desired_status(std::string(model::kAllocDesiredRun));
+    // Allocations are garbage-collected with their evaluation.
+    alloc.set_eval_id(evaluate(*state.job(seen.namespace_(), seen.job_id())));
+    alloc.set_create_index(created);
+    alloc.set_modify_index(w_.index());
+    alloc.set_alloc_modify_index(w_.index());
+    alloc.set_modify_time(w_.time());
+    claim_volumes(w_, alloc);
+    w_.put_alloc(alloc, version);
+}
+
+// The node stops `seen`. Its predecessors must be replaced now, even if their own nodes never report.
+void AllocMerger::end_predecessors(const model::Job& job, const model::Allocation& seen) {
+    if (model::runs_to_completion(job.type())) return;  // they may have finished
+    for (const auto& id : slot_of(job, seen)) {
+        const auto record = w_.state().alloc(id);
+        const auto node = w_.state().node(record->brief.node_id);
+        const bool missing = node && node->restore().awaited() && node->id() != seen.node_id();
+        if (record->brief.create_index < seen.create_index() && (missing || record->brief.client_terminal))
+            stop(record, kReplacedSinceSnapshot, model::kAllocClientComplete);
+    }
+}
+
+void AllocMerger::note_periodic_run(const model::Node& node, const model::Allocation& seen) {
+    constexpr std::string_view kInfix = "/periodic-";
+    const std::string_view id = seen.job_id();
+    const size_t infix = id.rfind(kInfix);
+    if (infix == std::string_view::npos || !ended_by_itself(seen)) return;
+    const auto parent = w_.state().job(seen.namespace_(), id.substr(0, infix));
+    if (!parent || !in_pool(*parent, node)) return;
+    const auto last = w_.state().periodic_launches.get(Jobs::key(*parent));
+    const int64_t second = parse_int(id.substr(infix + kInfix.size())).value_or(0);
+    if (!last || second <= last->at() / kSecond || second > w_.time() / kSecond) return;
+    const auto launch = std::make_shared<cmd::PeriodicLaunch>(*last);
+    launch->set_at(second * kSecond);
+    w_.put<PeriodicLaunches>(launch);
+}
+
+void AllocMerger::stop(const AllocPtr& record, std::string_view description, std::string_view client_status) {
+    change_alloc(w_, record, [&](model::Allocation& alloc) {
+        if (!client_status.empty() && !model::client_terminal(alloc)) {
+            alloc.set_client_status(std::string(client_status));
+            alloc.clear_client_description();
+            for (auto& [name, task] : *alloc.mutable_task_states())
+                task.set_state(std::string(model::kTaskStateDead));
+        }
+        if (model::server_terminal(alloc)) return;
+        // Of the ended allocations of a sysbatch job, the scheduler replaces only evicted ones.
+        const bool sysbatch = record->job->type() == model::kJobTypeSysBatch;
+        alloc.set_desired_status(
+            std::string(sysbatch ? model::kAllocDesiredEvict : model::kAllocDesiredStop));
+        alloc.set_desired_description(std::string(description));
+        alloc.set_alloc_modify_index(w_.index());
+    });
+}
+
+std::vector<std::string>& AllocMerger::slot_of(const model::Job& job, const model::Allocation& alloc) {
+    const auto place = [&](const model::Allocation& of) {
+        return model::runs_on_every_node(job.type()) ? pair_key(of.name(), of.node_id()) : of.name();
+    };
+    const auto [slots, fresh] = slots_.try_emplace(Jobs::key(job));
+    if (fresh)
+        for (const auto& record : w_.state().job_allocs(job.namespace_(), job.id()))
+            if (record->alloc->next_allocation().empty() && !record->alloc->deployment_status().canary())
+                slots->second[place(*record->alloc)].emplace_back(record->brief.id);
+    return slots->second[place(alloc)];
+}
+
+std::string AllocMerger::evaluate(const model::Job& job) {
+    auto id = derived_eval_id("restore", job, w_.index());
+    if (!w_.state().eval(id)) w_.put_eval(pending_eval(job, kTriggerRestore, id));
+    return id;
+}
+
+void AllocMerger::evaluate_if_active(const model::Job& job) {
+    const bool ended = job.status() == model::kJobStatusDead && job.modify_index() < w_.state().restored &&
+                       (job.stop() || model::runs_to_completion(job.type()));
+    if (!ended && !model::is_periodic(job) && !model::is_parameterized(job)) evaluate(job);
+}
+
+}  // namespace drover::server

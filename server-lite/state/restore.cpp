@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/state/restore.h"
+
+#include "base/strings.h"
+#include "model/next_launch.h"
+#include "proto/raft/snapshot.pb.h"
+#include "server-lite/state/node_pools.h"
+
+namespace drover::server {
+
+bool ended_since_snapshot(const model::Allocation& alloc) {
+    return alloc.desired_description() == kStoppedSinceSnapshot ||
+           alloc.desired_description() == kReplacedSinceSnapshot;
+}
+
+bool waits_for_nodes(const State& state) {
+    return state.last_restore && state.last_restore->waiting();
+}
+
+std::vector<NodePtr> missing_nodes(const State& state) {
+    return state.nodes.in(Nodes::ByAwaited, Nodes::kYes);
+}
+
+size_t count_missing_nodes(const State& state) {
+    return state.nodes.count_in(Nodes::ByAwaited, Nodes::kYes);
+}
+
+bool owes_inventory(const State& state, const model::Node& node) {
+    if (!state.last_restore || node.restore().reported_index() == state.restored) return false;
+    const auto level = node.attributes().find("drover.feature_level");
+    return level != node.attributes().end() && parse_uint(level->second).value_or(0) >= kRestoreProtocolLevel;
+}
+
+bool launch_waits_for_nodes(const State& state, const model::Job& job, int64_t now) {
+    if (!waits_for_nodes(state)) return false;
+    const auto next = model::next_launch(job.periodic(), std::min(now, state.last_restore->time()));
+    return next && (*next == 0 || *next > now);
+}
+
+std::vector<KeptOnNode> kept_allocs(const State& state, const model::Job& job, std::string_view name) {
+    std::vector<KeptOnNode> out;
+    state.nodes.each_in(Nodes::ByKeepsAllocs, Nodes::kYes, [&](const NodePtr& node) {
+        if (!in_pool(job, *node)) return;
+        for (const auto& kept : node->restore().kept())
+            if (kept.name() == name && kept.job_id() == job.id() && kept.namespace_() == job.namespace_())
+                out.push_back({node, &kept});
+    });
+    std::ranges::stable_sort(out, std::greater(),
+                             [](const KeptOnNode& one) { return one.alloc->create_index(); });
+    return out;
+}
+
+std::vector<KeptOnNode> offered_disks(const State& state, const model::Job& job, std::string_view name,
+                                      const AllocRecord* previous) {
+    if (!state.last_restore || (previous && !ended_since_snapshot(*previous->alloc))) return {};
+    auto disks = kept_allocs(state, job, name);
+    std::erase_if(disks, [&](const KeptOnNode& one) {
+        return !one.alloc->sticky_data() ||
+               (previous && one.alloc->create_index() <= previous->brief.create_index);
+    });
+    return disks;
+}
+
+}  // namespace drover::server

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads what the last restore of a snapshot left in the state. fsm/apply_restore.h writes it.
+#pragma once
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+inline constexpr uint32_t kRestoreProtocolLevel = 3;
+inline constexpr std::string_view kTriggerRestore = "snapshot-restore";
+// The shortage that an evaluation reports for placements that wait for missing nodes.
+inline constexpr std::string_view kRestoreShortage = "snapshot restore";
+
+// Desired descriptions of allocations that the snapshot wants, but that have ended since. With the second, a
+// later allocation may have taken their place.
+inline constexpr std::string_view kStoppedSinceSnapshot = "alloc was stopped after the restored snapshot";
+inline constexpr std::string_view kReplacedSinceSnapshot = "alloc was replaced after the restored snapshot";
+bool ended_since_snapshot(const model::Allocation& alloc);
+
+// Returns true from a restore until its wait for nodes has ended.
+bool waits_for_nodes(const State& state);
+std::vector<NodePtr> missing_nodes(const State& state);
+size_t count_missing_nodes(const State& state);
+// Returns true if the node's agent is new enough to send an inventory, and has not sent one for the last
+// restore.
+bool owes_inventory(const State& state, const model::Node& node);
+// Returns true if the periodic job's due launch is from before the restore, so a missing node may have run
+// it.
+bool launch_waits_for_nodes(const State& state, const model::Job& job, int64_t now);
+
+struct KeptOnNode {
+    NodePtr node;
+    const model::KeptAllocation* alloc;  // owned by `node`
+};
+// Returns the job's kept allocations of this name, newest first.
+std::vector<KeptOnNode> kept_allocs(const State& state, const model::Job& job, std::string_view name);
+// Returns those whose disks have newer data than `previous`, which is null if nothing is replaced.
+std::vector<KeptOnNode> offered_disks(const State& state, const model::Job& job, std::string_view name,
+                                      const AllocRecord* previous);
+
+}  // namespace drover::server
