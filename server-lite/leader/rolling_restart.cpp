@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "model/status.h"
+#include "model/template_restart.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/template_restarts.h"
 
@@ -46,8 +47,6 @@ std::string restart_group_key(const JobId& job, const std::string& group) {
 }  // namespace
 
 void RollingRestart::begin(const State& /*state*/) {
-    const std::lock_guard lock(mutex_);
-    term_start_ = replica_.runtime.unix_now();
     term_.post([this] { resume(); });
 }
 
@@ -97,18 +96,22 @@ bool RollingRestart::is_down(const State& state, const model::TaskGroup& group,
     // If the allocation was last modified before this leader took over, assume that it restarted at that
     // time. The modification may have been the previous leader granting a restart.
     const int64_t stable_for =
-        std::min(min_uptime(alloc, now), now - std::min(alloc.modify_time(), term_start_));
+        std::min(min_uptime(alloc, now), now - std::min(alloc.modify_time(), term_.steady_since()));
     const auto settling = settling_.find(alloc.id());
-    return (settling != settling_.end() && settling->second > now) || stable_for < settle_time(group) ||
-           !is_serving(state, group, alloc);
+    return (settling != settling_.end() && settling->second > replica_.runtime.mono_now()) ||
+           stable_for < settle_time(group) || !is_serving(state, group, alloc);
 }
 
 RollingRestart::RestartTimes RollingRestart::unrecovered(const State& state, const model::Job& job,
                                                          const model::TaskGroup& group, int64_t now) const {
-    auto restarts = unfinished_restarts(state, job, group, now);
-    std::erase_if(restarts, [&](const auto& restart) {
-        return !is_down(state, group, *state.alloc(restart.first)->alloc, now);
-    });
+    const int64_t deadline = model::template_deadline(group), steady = std::min(now, term_.steady_since());
+    RestartTimes restarts;
+    for (const auto& [id, stored] : unfinished_restarts(state, job, group)) {
+        // Restart the deadline if the stored time may come from a different clock.
+        const int64_t since = stored > now || steady - stored >= deadline ? steady : stored;
+        if (now - since < deadline && is_down(state, group, *state.alloc(id)->alloc, now))
+            restarts[id] = since;
+    }
     return restarts;
 }
 
@@ -141,7 +144,7 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     const auto job = state->job(alloc.namespace_(), alloc.job_id());
     const auto* spec = job ? model::find_group(*job, alloc.task_group()) : nullptr;
     const int64_t now = replica_.runtime.unix_now();
-    std::erase_if(settling_, [&](const auto& turn) { return turn.second <= now; });
+    std::erase_if(settling_, [&](const auto& turn) { return turn.second <= replica_.runtime.mono_now(); });
     Decision decision;
     if (const auto granting = granting_.find(group); granting != granting_.end())
         decision.held_by = granting->second;
@@ -166,7 +169,7 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
         {
             const std::lock_guard again(mutex_);
             granting_.erase(group);
-            if (index) settling_[alloc_id] = replica_.runtime.unix_now() + settle;
+            if (index) settling_[alloc_id] = replica_.runtime.mono_now() + settle;
         }
         if (!index) return done(index.error());
         cluster::TakeTurnResponse response;

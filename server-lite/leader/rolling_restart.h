@@ -45,8 +45,7 @@ class RollingRestart final : public Duty {
                     const model::Allocation& alloc, int64_t now) const;
 
     std::mutex mutex_;
-    int64_t term_start_ = INT64_MAX;  // Unix ns
-    // For each recently restarted allocation, by ID: the time until which it counts as unavailable.
+    // For each recently restarted allocation, by ID: the monotonic time until which it is unavailable.
     std::map<std::string, int64_t> settling_;
     // Task group -> allocation whose restart is granted but not yet committed.
     std::map<std::string, std::string> granting_;

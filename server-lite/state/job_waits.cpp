@@ -134,7 +134,7 @@ bool reports_held_restart(const AllocPtr& record) {
 OptionalWait held_template_change(const State& state, const model::Job& job, const model::TaskGroup& group,
                                   int64_t now) {
     if (!has_templates(group)) return {};
-    const auto restarts = unfinished_restarts(state, job, group, now);
+    const auto restarts = unfinished_restarts(state, job, group);
     if (std::ssize(restarts) < group.update().max_parallel()) return {};
     for (const auto& [id, since] : restarts) {
         const auto record = state.alloc(id);

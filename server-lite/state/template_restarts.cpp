@@ -2,7 +2,6 @@
 #include "server-lite/state/template_restarts.h"
 
 #include "model/status.h"
-#include "model/template_restart.h"
 #include "model/wire_fields.h"
 
 namespace drover::server {
@@ -95,13 +94,11 @@ bool has_templates(const model::TaskGroup& group) {
 }
 
 std::map<std::string, int64_t> unfinished_restarts(const State& state, const model::Job& job,
-                                                   const model::TaskGroup& group, int64_t now) {
+                                                   const model::TaskGroup& group) {
     std::map<std::string, int64_t> recorded, unfinished;
     state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
         const int64_t since = template_restart_time(*record);
-        // A leader with a wrong clock may have stored a time far in the future.
-        if (since != 0 && std::abs(now - since) < model::template_deadline(group))
-            recorded.emplace(latest_replacement(state, record)->alloc->id(), since);
+        if (since != 0) recorded.emplace(latest_replacement(state, record)->alloc->id(), since);
     });
     if (recorded.empty()) return unfinished;
     for (const auto& peer : restart_peers(state, job, group))

@@ -20,9 +20,8 @@ int64_t template_restart_time(const AllocRecord& record);
 bool has_templates(const model::TaskGroup& group);
 
 // Maps the ID of each peer that may hold a template change back to the time of its restart. These were
-// healthy until a change restarted them or an allocation that they replace, and are within the group's
-// deadline.
+// healthy until a change restarted them or an allocation that they replace.
 std::map<std::string, int64_t> unfinished_restarts(const State& state, const model::Job& job,
-                                                   const model::TaskGroup& group, int64_t now);
+                                                   const model::TaskGroup& group);
 
 }  // namespace drover::server
