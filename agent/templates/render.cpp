@@ -65,9 +65,14 @@ Result<bool> overwrite_mounted_file(const ConfinedPath& at, const TemplateTask& 
     for (const char* directory : {"local/", "secrets/", "tmp/"})
         if (file->path.starts_with(task_dir + directory)) return false;
     if (const auto old = file->read(text.size()); old && *old == text) return false;
-    const auto fd = file->open(O_WRONLY | O_TRUNC);
+    const auto fd = file->open(O_WRONLY);
     if (!fd) return false;  // a running executable, for example, can only be replaced
+    // Reserve the space first, so that a full disk leaves the old content.
+    const auto size = static_cast<off_t>(text.size());
+    if (::fallocate(fd->get(), FALLOC_FL_KEEP_SIZE, 0, size) != 0 && (errno == ENOSPC || errno == EDQUOT))
+        return Error::from_errno("reserve space");
     DROVER_CHECK(write_all(fd->get(), text));
+    if (::ftruncate(fd->get(), size) != 0) return Error::from_errno("truncate");
     return true;
 }
 

@@ -46,6 +46,12 @@ class ClockFaults(SharedClusterTest):
         self.cluster.wait_healthy()
         self.cluster.assert_intact()
 
+    def test_a_client_far_ahead_keeps_its_tasks(self) -> None:
+        client = self.cluster.clients[0]
+        self.cluster.faults[client].set_clock(30 * DAY)
+        wait_for("its clock is reported", lambda: client.name in self.skewed())
+        self.cluster.assert_intact()
+
     def test_work_from_the_future_continues(self) -> None:
         def launches() -> list[int]:
             return [int(one["ID"].rsplit("-", 1)[1]) for one in leader.get("/v1/jobs?prefix=cron/")]
