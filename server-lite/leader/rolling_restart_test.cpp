@@ -4,6 +4,7 @@
 
 #include "proto/cluster/health.pb.h"
 #include "proto/cluster/restart.pb.h"
+#include "server-lite/runtime/skewed_runtime.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
@@ -18,8 +19,13 @@ class RollingRestartTest : public ::testing::Test {
     void begin() {
         client_ = nullptr;
         server_ = nullptr;
-        server_ = start(
-            options(dir_.path, [](auto& config) { config.mutable_server()->set_heartbeat_grace(kHour); }));
+        auto settings =
+            options(dir_.path, [](auto& config) { config.mutable_server()->set_heartbeat_grace(kHour); });
+        settings.runtime = &clock_;
+        auto server = Server::start(std::move(settings));
+        ASSERT_TRUE(server) << server.error().message();
+        server_ = std::move(*server);
+        run_until_idle();
         client_ = std::make_unique<FakeClient>(server_->port());
         if (node_) client_->node = *node_;
         node_ = client_->node;
@@ -95,6 +101,7 @@ class RollingRestartTest : public ::testing::Test {
     }
 
     TempDir dir_;
+    SkewedRuntime clock_{simulation()};
     std::optional<int64_t> template_deadline_;
     std::unique_ptr<Server> server_;
     std::unique_ptr<FakeClient> client_;
@@ -218,6 +225,20 @@ TEST_F(RollingRestartTest, AHoldIsReportedAndEndsAtTheDeadline) {
     EXPECT_EQ(reported_holder(), "");
     EXPECT_EQ(request_restart(ids_[1]), "");
     EXPECT_EQ(request_restart(ids_[2]), ids_[1]) << "the rest still restart one at a time";
+}
+
+TEST_F(RollingRestartTest, AClockStepRestartsTheDeadline) {
+    template_deadline_ = kMinute;
+    run_healthy(2, 1);
+    ASSERT_EQ(request_restart(ids_[0]), "");
+    report_check(ids_[0], "critical");
+    for (const int64_t offset : {2 * kHour, -2 * kHour}) {
+        clock_.set_offset(offset);
+        advance(10 * kSecond);
+        EXPECT_EQ(request_restart(ids_[1]), ids_[0]);
+    }
+    advance(kMinute);
+    EXPECT_EQ(request_restart(ids_[1]), "");
 }
 
 TEST_F(RollingRestartTest, ADeadlineOfZeroTurnsWaitingOff) {
