@@ -253,9 +253,7 @@ void ClientAgent::Impl::start_threads() {
     end_pool_ = std::make_unique<boost::asio::thread_pool>(kBlockingThreads);
     removal_pool_ = std::make_unique<boost::asio::thread_pool>(
         static_cast<size_t>(std::clamp<int64_t>(client_.gc_parallel_destroys(), 1, kRemovalThreadsMax)));
-    for (int i = 0; i < kIoThreads; ++i) {
-        threads_.emplace_back([this] { io_.run(); });
-    }
+    for (int i = 0; i < kIoThreads; ++i) threads_.emplace_back([this] { io_.run(); });
 }
 
 Status ClientAgent::Impl::start_host() {

@@ -3,6 +3,7 @@
 
 #include "base/files.h"
 #include "model/feature_level.h"
+#include "server-lite/backup/save_restore.h"
 #include "server-lite/core.h"
 #include "server-lite/leader/leader.h"
 #include "server-lite/log/raft_io/raft_log.h"
@@ -218,6 +219,36 @@ void Servers::set_workers(size_t which, int count, const std::vector<std::string
     const auto& core = servers_[which]->core;
     const Status configured = core ? core->workers.configure(config) : Status();
     DROVER_ASSERT(configured.has_value());
+}
+
+Status Servers::restore(const State& saved) {
+    std::vector<std::string> records;
+    DROVER_CHECK(write_state(saved, [&](std::string_view record) -> Status {
+        records.emplace_back(record);
+        return {};
+    }));
+    const auto id = world_.new_uuid();
+    for (const auto step : {cmd::Restore::BEGIN, cmd::Restore::RECORDS, cmd::Restore::END}) {
+        const auto leader = std::ranges::find_if(servers_, [](const auto& one) { return one->leads(); });
+        if (leader == servers_.end()) return no_leader_error();
+        auto& replica = (*leader)->core->replica;
+        cmd::Command command;
+        auto& part = *command.mutable_restore();
+        part.set_id(id);
+        part.set_step(step);
+        if (step == cmd::Restore::RECORDS) part.mutable_records()->Assign(records.begin(), records.end());
+        if (step == cmd::Restore::END) {
+            part.set_before(records.size());
+            part.set_min_index(restore_min_index(replica.runtime.unix_now()));
+        }
+        std::optional<Status> applied;
+        replica.propose(std::move(command), [&applied](const Result<uint64_t>& index) {
+            applied = index ? Status() : Status(index.error());
+        });
+        while (!applied) world_.run_for(10 * kMillisecond);
+        if (!*applied) return *applied;
+    }
+    return {};
 }
 
 bool Servers::leads(size_t which) const {

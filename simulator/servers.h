@@ -45,6 +45,10 @@ class Servers final : public ports::ClusterPort {
     // is lost if the follower is killed or partitioned before it arrives.
     std::function<int64_t(size_t follower, const Message& request)> on_worker_rpc;
 
+    // Restores a snapshot of `saved` as `operator snapshot restore` does, but without its file and root keys.
+    // Advances simulated time. After an error, the restore may or may not take effect.
+    Status restore(const State& saved);
+
     bool leads(size_t which) const;
     std::vector<raft::Standing> standings() const;  // running servers only
     StatePtr state() const;                         // the newest leader's state; null if there is no leader

@@ -19,6 +19,8 @@ const KINDS = {
   'deployment-failed': 'Deployment failed',
   'promotion-required': 'Awaiting promotion',
   'node-down': 'Node down',
+  'node-missing': 'Node missing',
+  'disk-kept': 'Disk kept',
   'device-unhealthy': 'Device unhealthy',
   'clock-skew': 'Clock skew',
   'server-unhealthy': 'Server unhealthy',
