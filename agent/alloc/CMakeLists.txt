@@ -45,6 +45,7 @@ drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS
 )
 drover_test(NAME agent_alloc PCH FULL DEPS agent_wiring http_testing
   SRCS
+    alloc_registry_restore_test.cpp
     alloc_registry_test.cpp
     alloc_requests_test.cpp
     alloc_runner_test.cpp

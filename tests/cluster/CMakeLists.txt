@@ -10,6 +10,8 @@ drover_python_test(NAME cluster_scheduler_workers LABEL e2e SCRIPT scheduler_wor
 drover_python_test(NAME cluster_repair LABEL e2e SCRIPT repair_test.py TIMEOUT 900
   ARGS Repair DamagedStorage SingleServer AllServersLost)
 drover_python_test(NAME cluster_repair_long LABEL long SCRIPT repair_test.py ARGS RareOutages TIMEOUT 900)
+drover_python_test(NAME cluster_restore LABEL e2e SCRIPT restore_test.py ARGS WithRaft TIMEOUT 600)
+drover_python_test(NAME cluster_restore_long LABEL long SCRIPT restore_test.py ARGS RareRestores TIMEOUT 900)
 drover_python_test(NAME cluster_renewal LABEL e2e SCRIPT renewal_test.py ARGS Renewal TIMEOUT 600)
 drover_python_test(NAME cluster_renewal_long LABEL long SCRIPT renewal_test.py ARGS Outages TIMEOUT 900)
 drover_python_test(NAME cluster_machine_removal LABEL e2e SCRIPT machine_removal_test.py ARGS Running TIMEOUT 600)

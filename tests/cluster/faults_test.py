@@ -245,6 +245,25 @@ class Faults(unittest.TestCase):
                 self.node.wait_status("once", "complete", seconds=150)
             self.node.delete("/v1/job/once?purge=true")
 
+    def test_an_older_snapshot_is_restored(self) -> None:
+        """One server misses the restore, and the leader dies right after it. The clients start only then, because a
+        restore discards acknowledged writes."""
+        leader = agree(self.servers)
+        absent = self.rng.choice([server for server in self.servers if server is not leader])
+        leader.run_job(job("restored", [task(args=["3601"])]))
+        leader.wait_running("restored", 1)
+        saved = leader.get("/v1/operator/snapshot")
+        leader.run_job(job("restored", [task(args=["3602"])]))
+        self.node.wait_processes("^/bin/sleep 3602", 1)
+        with killed(absent):
+            leader.put("/v1/operator/snapshot", saved)
+            leader.kill9()
+        leader.start(ready=False)
+        with self.clients():
+            self.node.wait_processes("^/bin/sleep 3601", 1)
+            wait_for("the newer version ends", lambda: not self.node.find_processes("^/bin/sleep 3602"))
+        agree(self.servers).delete("/v1/job/restored?purge=true")
+
     def test_overlapping_faults(self) -> None:
         with self.clients():
             # Three faulty servers out of five can leave no quorum, so writes are not required to succeed during the

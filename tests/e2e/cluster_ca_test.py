@@ -105,6 +105,16 @@ class ClusterCa(unittest.TestCase):
         server = self.start(new_ca(days=300))
         wait_for("a second CA", lambda: len(server.get("/v1/cluster/ca")["Authorities"]) == 2)
 
+    def test_a_snapshot_with_another_ca_is_refused_once_machines_have_joined(self) -> None:
+        server, other = self.start(new_ca()), self.start(other_ca := new_ca())
+        snapshot(server, "save", saved := Path(server.dir, "saved.snap"))
+        machines = [new_machine(), new_machine()]
+        for machine in machines:
+            enroll(other, machine, create_token(other, "-role", "server"))
+        with self.assertRaisesRegex(AssertionError, "would lock out the 2 machines"):
+            snapshot(other, "restore", saved)
+        self.assertTrue(verifies(other, enroll(other, machines[1]), other_ca["Certificate"]))
+
     def test_restores_lock_nobody_out(self) -> None:
         server, early, late = self.start(ca := new_ca()), new_machine(), new_machine()
         enroll(server, early, create_token(server))

@@ -391,6 +391,9 @@ class Responses(unittest.TestCase):
             self.call("DELETE /v1/operator/keyring/key/{key_id}?force=true")
             self.call("PUT /v1/system/gc")
             self.call("PUT /v1/system/reconcile/summaries")
+            self.call("PUT /v1/operator/snapshot/preview", self.call("GET /v1/operator/snapshot"))
+            self.call("GET /v1/operator/snapshot/status")
+            self.call("PUT /v1/operator/snapshot/finish")
             self.call("PUT /v1/operator/snapshot?force=true", self.call("GET /v1/operator/snapshot"))
 
 

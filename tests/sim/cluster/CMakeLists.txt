@@ -10,6 +10,7 @@ drover_test(NAME cluster_sim LABEL sim PCH SERVER TIMEOUT 900 DEPS server-lite s
     gangs_test.cpp
     quota_sharing_test.cpp
     reservations_test.cpp
+    restores_test.cpp
     simulation_test.cpp
 )
 drover_test_entry(NAME cluster_sim_long LABEL long COMMAND $<TARGET_FILE:cluster_sim_test> PROCESSORS 2 TIMEOUT 7200

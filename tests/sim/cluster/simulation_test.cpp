@@ -102,10 +102,17 @@ class FaultSimulation {
                                         &FaultSimulation::fail_disk,
                                         &FaultSimulation::step_clock,
                                         &FaultSimulation::refuse_calls,
+                                        &FaultSimulation::restore,
                                         &FaultSimulation::kill_planner,
                                         &FaultSimulation::delay_planner};
         // Every run has these faults at least once, while no other fault can prevent them.
         pass(kMinute);
+        backup_ = servers_->state();
+        for (auto& job : jobs_) change(job);
+        pass(5 * kMinute);
+        restore();
+        pass(5 * kMinute);
+        expect_all_running();
         kill_planner();
         delay_planner();
         EXPECT_GT(killed_in_plan_, 0);
@@ -158,6 +165,7 @@ class FaultSimulation {
     void record_entry(size_t server, const raft::Entry& entry) {
         cmd::Command command;
         EXPECT_TRUE(command.ParseFromArray(entry.command.data(), static_cast<int>(entry.command.size())));
+        if (command.has_restore()) command.mutable_restore()->clear_records();  // in the wire format
         record(fmt::format("server {} applies {}: {}", server, entry.index, command.ShortDebugString()));
     }
     void note(const std::string& what) {
@@ -223,6 +231,19 @@ class FaultSimulation {
         world_.after(minutes(10), [this, which] { servers_->set_clock(which, 0); });
         update();  // stores times of the wrong clock
         fail_task();
+    }
+    // Restores the last backup, and usually takes a new one.
+    void restore() {
+        if (next_backup_) backup_ = std::exchange(next_backup_, nullptr);
+        note(fmt::format("the snapshot of index {} is restored", backup_->index));
+        while (healthy() && !servers_->restore(*backup_)) pass(10 * kSecond);
+        std::erase_if(finished_, [this](const auto& work) {
+            return !backup_->job("default", work.first.substr(0, work.first.find('.')));
+        });
+        if (pick(4) == 0) return;
+        world_.after(minutes(60), [this] {
+            if (auto state = servers_->state()) next_backup_ = std::move(state);
+        });
     }
     void refuse_calls() {
         const size_t which = pick(3);
@@ -343,6 +364,7 @@ class FaultSimulation {
     std::vector<model::Job> jobs_ = long_running_jobs();
     std::map<std::string, int> finished_;  // batch completions by allocation name
     int releases_ = 0, killed_in_plan_ = 0, returned_for_lag_ = 0;
+    StatePtr backup_, next_backup_;
     Checks checks_;
 };
 

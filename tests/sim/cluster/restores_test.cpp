@@ -1,0 +1,250 @@
+// SPDX-License-Identifier: Apache-2.0
+// The rules of a restore, on one simulated server. The test plays the nodes, whose inventories it takes from
+// the state of the servers that it then loses.
+#include "base/log.h"
+#include "model/status.h"
+#include "proto/cluster/restore.pb.h"
+#include "server-lite/fsm/apply_restore.h"
+#include "server-lite/state/restore.h"
+#include "server-lite/testing/server_fixture.h"
+#include "simulator/machine.h"
+#include "simulator/servers.h"
+
+namespace drover::server::sim {
+namespace {
+
+class RestoreRules : public ::testing::Test {
+ protected:
+    RestoreRules() {
+        log::set_level(log::Level::Off);
+        start_server();
+        for (auto* node : {&a_, &b_}) {
+            add_simulated_driver(*node, "mock");
+            (*node->mutable_attributes())["drover.feature_level"] = "3";
+        }
+        connect(a_);
+    }
+
+    void start_server() {
+        const auto patient = [](auto& config) {
+            config.mutable_server()->set_min_heartbeat_ttl(100 * kHour);
+        };
+        if (servers_) {
+            servers_->kill(0);
+            lost_servers_ = std::move(servers_);  // pending events refer to them
+        }
+        servers_ = Servers::start(world_, testing::options("", patient), 1).value();
+        world_.run_for(kMinute);
+    }
+    template <class Response, class Request>
+    void send(std::string_view method, const Request& request) {
+        const auto response = servers_->call_sync<Response>(method, request);
+        EXPECT_TRUE(response) << method << ": " << response.error().message();
+        world_.run_for(5 * kSecond);
+    }
+    void connect(const model::Node& node) {
+        cluster::NodeRegisterRequest request;
+        *request.mutable_node() = node;
+        send<cluster::NodeHeartbeatResponse>("Node.Register", request);
+    }
+    void submit(const model::Job& job) {
+        cluster::JobRegisterRequest request;
+        *request.mutable_job() = job;
+        send<cluster::JobRegisterResponse>("Job.Register", request);
+    }
+    // Reports `status` for the node's wanted allocations, and the others as complete.
+    void set_status(const model::Node& node, const std::string& status) {
+        cluster::NodeUpdateAllocsRequest request;
+        request.set_node_id(node.id());
+        request.set_secret_id(node.secret_id());
+        for (const auto& record : current()->node_allocs(node.id())) {
+            if (record->brief.client_terminal) continue;
+            auto& update = *request.add_allocs();
+            update.set_id(record->alloc->id());
+            update.set_client_status(record->brief.server_terminal ? "complete" : status);
+        }
+        send<cluster::NodeUpdateAllocsResponse>("Node.UpdateAllocs", request);
+    }
+    void purge(const model::Node& node) {
+        cluster::NodeDeregisterRequest request;
+        request.add_node_ids(node.id());
+        send<cluster::NodeUpdateResponse>("Node.Deregister", request);
+    }
+    // Runs the job on node a, saves a snapshot, and then drains the job to node b.
+    void save_and_move(const model::Job& job) {
+        submit(job);
+        set_status(a_, "running");
+        connect(b_);
+        saved_ = current();
+        cluster::NodeUpdateDrainRequest drain;
+        drain.set_node_id(a_.id());
+        drain.mutable_drain_spec()->set_deadline(-1);
+        send<cluster::NodeUpdateResponse>("Node.UpdateDrain", drain);
+        set_status(a_, "complete");
+        set_status(b_, "running");
+    }
+    void restore() {
+        EXPECT_TRUE(servers_->restore(*saved_));
+        world_.run_for(5 * kSecond);
+    }
+    void lose_servers_and_restore() {
+        lost_ = current();
+        start_server();
+        restore();
+    }
+    void come_back(const model::Node& node) {
+        connect(node);
+        cluster::InventoryRequest request;
+        request.set_secret_id(node.secret_id());
+        auto& inventory = *request.mutable_inventory();
+        inventory.set_node_id(node.id());
+        inventory.set_restore_index(current()->restored);
+        for (const auto& record : lost_->node_allocs(node.id())) {
+            auto& held = *inventory.add_allocs();
+            *held.mutable_alloc() = record->alloc.whole();
+            held.set_job_modify_index(record->job->job_modify_index());
+            held.set_job_submit_time(record->job->submit_time());
+            held.set_sticky_data(record->job->task_groups(0).ephemeral_disk().sticky());
+        }
+        send<cluster::WriteMeta>("Restores.Report", request);
+    }
+
+    StatePtr current() const { return servers_->state(); }
+    // Describes the allocations that have not ended.
+    std::string live() const {
+        std::string text;
+        current()->allocs.each([&](std::string_view, const AllocPtr& record) {
+            if (!record->brief.terminal())
+                text += fmt::format("{} on {};", record->brief.client_status, record->alloc->node_name());
+        });
+        return text;
+    }
+
+    SimulatedRuntime world_{1};
+    std::unique_ptr<Servers> lost_servers_, servers_;
+    model::Node a_ = simulated_node(world_, "a", 4, 1000, 4096),
+                b_ = simulated_node(world_, "b", 4, 1000, 4096);
+    model::Job web_ = testing::service_job("web", 1);
+    StatePtr saved_, lost_;
+};
+
+TEST_F(RestoreRules, MovedAllocationKeepsRunningOnALateNode) {
+    save_and_move(web_);
+    lose_servers_and_restore();
+    EXPECT_GT(current()->index, lost_->index);
+    EXPECT_EQ(live(), "pending on a;");
+    come_back(a_);
+    world_.run_for(50 * kMinute);
+    EXPECT_EQ(live(), "");
+    come_back(b_);
+    EXPECT_EQ(live(), "running on b;");
+    EXPECT_FALSE(waits_for_nodes(*current()));
+}
+
+TEST_F(RestoreRules, WaitEndsAnHourAfterTheLastReturn) {
+    save_and_move(web_);
+    lose_servers_and_restore();
+    world_.run_for(2 * kHour);
+    EXPECT_EQ(count_missing_nodes(*current()), 2u);
+    come_back(a_);
+    world_.run_for(kHour + kMinute);
+    EXPECT_EQ(current()->node(b_.id())->status(), "down");
+    EXPECT_EQ(live(), "pending on a;");
+    come_back(b_);
+    EXPECT_EQ(live(), "pending on a;");
+    EXPECT_EQ(current()->node(b_.id())->restore().kept_size(), 1);
+}
+
+TEST_F(RestoreRules, ReplacementFollowsTheDiskWithoutWaitingForOtherNodes) {
+    auto& group = *web_.mutable_task_groups(0);
+    group.mutable_ephemeral_disk()->set_sticky(true);
+    save_and_move(web_);
+    (*group.mutable_tasks(0)->mutable_env())["RELEASE"] = "2";
+    submit(web_);
+    set_status(b_, "running");
+    lose_servers_and_restore();
+    come_back(b_);
+    EXPECT_EQ(live(), "pending on b;");
+}
+
+TEST_F(RestoreRules, WorkThatAMissingNodeFinishedDoesNotRepeat) {
+    save_and_move(testing::batch_job("work", 1));
+    set_status(b_, "complete");
+    lose_servers_and_restore();
+    come_back(a_);
+    EXPECT_EQ(live(), "");
+    EXPECT_EQ(current()->job("default", "work")->status(), "pending");
+    come_back(b_);
+    EXPECT_EQ(live(), "");
+    EXPECT_EQ(current()->job("default", "work")->status(), "dead");
+}
+
+TEST_F(RestoreRules, PurgedNodeStaysRemovedAndItsWorkFinished) {
+    save_and_move(testing::batch_job("work", 1));
+    set_status(b_, "complete");
+    purge(b_);
+    restore();
+    EXPECT_FALSE(current()->node(b_.id()));
+    EXPECT_EQ(current()->job("default", "work")->status(), "dead");
+}
+
+TEST_F(RestoreRules, FinishedPeriodicRunIsNotLaunchedAgain) {
+    auto job = testing::batch_job("cron", 1);
+    job.mutable_periodic()->set_spec("0 * * * *");
+    submit(job);
+    saved_ = current();
+    ASSERT_TRUE(world_.run_until([&] { return !live().empty(); }, 2 * kHour));
+    set_status(a_, "complete");
+    const auto finished = current();
+    restore();
+    EXPECT_EQ(current()->jobs.size(), 1u);
+    lose_servers_and_restore();
+    lost_ = finished;
+    come_back(a_);
+    EXPECT_EQ(current()->jobs.size(), 1u);
+    EXPECT_TRUE(world_.run_until([&] { return !live().empty(); }, 2 * kHour));
+}
+
+TEST_F(RestoreRules, NodeOfAnotherPoolHasNothingAdopted) {
+    save_and_move(web_);
+    lose_servers_and_restore();
+    b_.set_node_pool("other");
+    come_back(b_);
+    EXPECT_TRUE(current()->node_allocs(b_.id()).empty());
+}
+
+TEST_F(RestoreRules, OlderClientReturnsWithoutAnInventory) {
+    (*a_.mutable_attributes())["drover.feature_level"] = "2";
+    submit(web_);
+    set_status(a_, "running");
+    saved_ = current();
+    lose_servers_and_restore();
+    connect(a_);
+    EXPECT_FALSE(waits_for_nodes(*current()));
+    set_status(a_, "complete");
+    EXPECT_EQ(live(), "pending on a;");
+}
+
+TEST_F(RestoreRules, NewerSnapshotAfterTheWrongOneWaitsForItsNodes) {
+    const auto older = current();
+    save_and_move(web_);
+    const auto newer = std::exchange(saved_, older);
+    lose_servers_and_restore();
+    saved_ = newer;
+    restore();
+    come_back(b_);
+    EXPECT_EQ(live(), "running on b;");
+}
+
+TEST_F(RestoreRules, RemovedMachinesAndJoinTokensDoNotReturn) {
+    State restored = *current();
+    restored.machines.put(std::make_shared<const cluster::Machine>());
+    restored.join_tokens.put(std::make_shared<const cluster::JoinToken>());
+    restored.restored = ++restored.index;
+    reconcile_restored(restored, *current(), current()->index, world_.unix_now());
+    EXPECT_TRUE(restored.machines.empty());
+    EXPECT_TRUE(restored.join_tokens.empty());
+}
+
+}  // namespace
+}  // namespace drover::server::sim
