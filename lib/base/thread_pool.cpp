@@ -2,7 +2,6 @@
 #include "base/thread_pool.h"
 
 #include <system_error>
-#include <thread>
 #include <utility>
 
 namespace drover {
@@ -47,13 +46,14 @@ bool ThreadPool::post(Job job) {
         mailbox->put(std::move(job));
         return true;
     }
-    if (threads_ < options_.threads_max) {
+    if (threads_.size() < options_.threads_max) {
+        const auto thread = threads_.emplace(threads_.end());
         try {
-            std::thread([this] { work(); }).detach();
-            ++threads_;
+            *thread = std::thread([this, thread] { work(thread); });
         } catch (const std::system_error&) {
-            if (threads_ == 0 && options_.queue_max) return false;
-            if (threads_ == 0) throw;
+            threads_.erase(thread);
+            if (threads_.empty() && options_.queue_max) return false;
+            if (threads_.empty()) throw;
         }
     }
     queue_.push_back(std::move(job));
@@ -67,12 +67,14 @@ void ThreadPool::stop(Queued queued) {
     stopping_ = true;
     if (queued == Queued::Drop) dropped.swap(queue_);
     for (const auto& mailbox : std::exchange(idle_, {})) mailbox->put(nullptr);
-    exited_.wait(lock, [this] { return threads_ == 0; });
+    exited_.wait(lock, [this] { return threads_.empty(); });
+    // Wait for thread-local destructors too. OpenSSL's must not run during the process's exit handlers.
+    if (last_exited_.joinable()) last_exited_.join();
 }
 
 size_t ThreadPool::threads() const {
     const std::lock_guard lock(mutex_);
-    return threads_;
+    return threads_.size();
 }
 
 // Waits for the next job, and returns it with `lock` released. Returns null if the pool is stopping or the
@@ -95,7 +97,7 @@ ThreadPool::Job ThreadPool::next_job(std::unique_lock<std::mutex>& lock,
     return chosen ? *mailbox->take(0) : nullptr;
 }
 
-void ThreadPool::work() {
+void ThreadPool::work(std::list<std::thread>::iterator self) {
     const auto mailbox = std::make_shared<Mailbox>();
     std::unique_lock lock(mutex_);
     while (!stopping_ || !queue_.empty()) {
@@ -108,15 +110,18 @@ void ThreadPool::work() {
             continue;
         }
         lock.lock();
-        if (threads_ == 1 && queue_.empty() && !stopping_ && options_.on_idle) {
+        if (threads_.size() == 1 && queue_.empty() && !stopping_ && options_.on_idle) {
             lock.unlock();
             options_.on_idle();
             lock.lock();
         }
         if (queue_.empty()) break;
     }
-    --threads_;
+    std::thread previous = std::exchange(last_exited_, std::move(*self));
+    threads_.erase(self);
     exited_.notify_all();
+    lock.unlock();
+    if (previous.joinable()) previous.join();
 }
 
 }  // namespace drover

@@ -7,9 +7,11 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <thread>
 #include <vector>
 
 namespace drover {
@@ -41,7 +43,7 @@ class ThreadPool {
 
  private:
     class Mailbox;
-    void work();
+    void work(std::list<std::thread>::iterator self);
     Job next_job(std::unique_lock<std::mutex>& lock, const std::shared_ptr<Mailbox>& mailbox);
 
     const Options options_;
@@ -51,8 +53,9 @@ class ThreadPool {
     // The mailboxes of idle threads, used as a stack: the most recently active thread gets the next job while
     // its caches are warm, and surplus threads stay idle until they time out.
     std::vector<std::shared_ptr<Mailbox>> idle_;
-    size_t threads_ = 0;
-    size_t unfinished_ = 0;  // jobs that are queued or running
+    std::list<std::thread> threads_;
+    std::thread last_exited_;  // joined by the next thread that exits, or by stop()
+    size_t unfinished_ = 0;    // jobs that are queued or running
     bool stopping_ = false;
 };
 

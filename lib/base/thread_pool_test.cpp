@@ -13,6 +13,21 @@
 namespace drover {
 namespace {
 
+TEST(ThreadPool, StopWaitsForThreadLocalDestructors) {
+    static std::atomic<int> alive = 0;
+    struct Local {
+        Local() { ++alive; }
+        ~Local() {
+            std::this_thread::sleep_for(std::chrono::milliseconds(50));
+            --alive;
+        }
+    };
+    ThreadPool pool({.threads_max = 3});
+    for (int i = 0; i < 3; ++i) pool.post([] { thread_local const Local local; });
+    pool.stop();
+    EXPECT_EQ(alive, 0);
+}
+
 TEST(ThreadPool, GrowsToItsLimitAndThenQueues) {
     std::latch gate(1);
     std::atomic<int> started = 0;
