@@ -19,10 +19,11 @@ WEBSOCKET_HEADERS = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSo
                      "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA=="}
 # The prefixes of the paths at which PUT and DELETE write nothing to the log.
 NO_WRITE = ("/v1/acl/identity/", "/v1/acl/oidc/auth-url", "/v1/agent/", "/v1/client/",
+            "/v1/operator/snapshot/preview",
             "/v1/jobs/parse", "/v1/operator/raft/transfer-leadership", "/v1/system/reconcile/", "/v1/validate/")
 # The suffixes of the paths that return an index although they may change nothing.
 MAY_NOT_WRITE = ("/migration/release", "/plan", "/search", "/search/fuzzy", "/statuses", "/system/gc",
-                 "/volumes/snapshot")
+                 "/snapshot/finish", "/volumes/snapshot")
 
 
 def strict(schema: Any) -> Any:
