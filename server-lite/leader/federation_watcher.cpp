@@ -11,7 +11,7 @@
 
 namespace drover::server {
 
-constexpr int64_t kRegionPollNs = 3 * kSecond;
+constexpr int64_t kFederationPollNs = 3 * kSecond;
 constexpr size_t kSharedRemovalsMax = 256;
 
 Result<cluster::FederatedRegion> describe_region(const Replica& replica, const Membership& membership) {
@@ -38,7 +38,7 @@ Result<cluster::FederatedRegion> describe_region(const Replica& replica, const M
 
 void FederationWatcher::begin(const State& state) {
     if (!state.cluster_ca.empty() && !std::exchange(started_, true))
-        term_.after(kRegionPollNs, [this] { poll_all(); });
+        term_.after(kFederationPollNs, [this] { poll_all(); });
 }
 
 std::map<std::string, std::string> FederationWatcher::errors() const {
@@ -62,7 +62,7 @@ void FederationWatcher::poll_all() {
     }
     if (auto* port = cluster_.load())
         for (const auto& region : regions) poll(*port, region);
-    term_.after(kRegionPollNs, [this] { poll_all(); });
+    term_.after(kFederationPollNs, [this] { poll_all(); });
 }
 
 void FederationWatcher::poll(ports::ClusterPort& port, const std::string& region) {

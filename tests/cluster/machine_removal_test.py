@@ -101,7 +101,8 @@ class Stopped(RemovalCase):
 
         self.remove(cluster, leader, through=follower)
         self.assert_excluded(cluster, leader)
-        self.assertIn("only server", follower.cli("cluster", "machine", "remove", machine_id(follower), ok=False).stderr)
+        self.assertIn("only server",
+                      follower.cli("cluster", "machine", "remove", machine_id(follower), ok=False).stderr)
 
     def test_with_etcd(self) -> None:
         cluster = self.enterContext(RecommendedCluster(3, 1))
@@ -112,7 +113,8 @@ class Stopped(RemovalCase):
             one["ServerID"] for one in leader.get("/v1/cluster/machines") if one["Role"] == "server"))
         dead.kill9()
         wait_for("the list shows the failure", lambda: re.search(
-            rf"{dead.name} +server +default +failed +{dead.rpc_address}", leader.cli("cluster", "machine", "list").stdout))
+            rf"{dead.name} +server +default +failed +{dead.rpc_address}",
+            leader.cli("cluster", "machine", "list").stdout))
         wait_for("the blocked rotation is reported", lambda: re.search(
             f"Rotation fails.*{dead.name}.*cluster machine remove", leader.cli("health", ok=False).stdout))
         self.remove(cluster, dead, through=follower)
