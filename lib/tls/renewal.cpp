@@ -41,10 +41,13 @@ Status check_replacement(const Identity& current, const Identity& next) {
 
 bool is_better_fallback(const Identity& current, const Identity& next) {
     if (!check_replacement(current, next)) return false;
-    if (usable_ns(current) == 0) return true;
     const auto own = own_chain(current).front();
     const auto offered = own_chain(next);
-    if (offered.front().issuer == own.issuer)
+    const bool same_ca = offered.front().issuer == own.issuer;
+    // Keep a trust bundle that is newer than the certificate, such as one that an operator has copied here.
+    if (same_ca && !current.check(next.pems()->certificate)) return false;
+    if (usable_ns(current) == 0) return true;
+    if (same_ca)
         return own.expires - unix_now() < kFallbackBeforeExpiryNs && offered.front().expires > own.expires;
     return std::any_of(offered.begin(), offered.end(),
                        [&](const auto& link) { return link.issuer == own.issuer; });

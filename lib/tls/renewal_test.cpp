@@ -72,5 +72,13 @@ TEST_F(Renewal, WithoutALeaderOnlyAnUnusableCertificateGoesBackToAnOlderCa) {
     EXPECT_TRUE(is_better_fallback(*issue(new_ca_, -9 * kHour), *issue(old_ca_)));
 }
 
+TEST_F(Renewal, SigningLocallyKeepsANewerTrustBundle) {
+    auto pems = *issue(old_ca_)->pems();
+    pems.ca = new_ca_.pems().pem;
+    const auto current = *Identity::create(pems);
+    EXPECT_FALSE(is_better_fallback(*current, *issue(old_ca_)));
+    EXPECT_TRUE(is_better_fallback(*current, *issue(new_ca_)));
+}
+
 }  // namespace
 }  // namespace drover::tls
