@@ -299,8 +299,9 @@ void ClientAgent::Impl::make_link() {
     };
     callbacks.registered = [this](const std::string& cluster_id) {
         if (cluster_id.empty() || cluster_id == identity_.cluster_id) return;  // empty: servers of an earlier version
-        // Empty servers may be about to restore a snapshot of the former cluster.
-        if (!options_.dev && !identity_.cluster_id.empty()) registry_->keep_all();
+        // Empty servers may be about to restore the former cluster. A node moved from Nomad has none.
+        if (!options_.dev && !identity_.cluster_id.empty() && identity_.cluster_id != identity_.node_id)
+            registry_->keep_all();
         identity_.cluster_id = cluster_id;
         if (auto saved = save_cluster_id(client_.state_dir(), cluster_id); !saved)
             log::warn(kComponent, "cannot write down the cluster's id", {{"error", saved.error().message()}});
