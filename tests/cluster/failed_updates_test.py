@@ -13,7 +13,8 @@ class FailedUpdates(SharedClusterTest):
         """Runs a version whose task records `build`. Only the build "good" becomes healthy."""
         script = f"echo {build} > $NOMAD_TASK_DIR/build; exec sleep 3600"
         update = {"MaxParallel": 1, "Canary": canary, "MinHealthyTime": 10**8 if build == "good" else 280 * 10**9}
-        self.cluster.leader().run_job(job(name, [task(command="/bin/sh", args=["-c", script])], kind, count, Update=update))
+        tasks = [task(command="/bin/sh", args=["-c", script])]
+        self.cluster.leader().run_job(job(name, tasks, kind, count, Update=update))
         if build == "good":
             wait_for("a stable version", lambda: self.cluster.leader().get(f"/v1/job/{name}")["Stable"])
 

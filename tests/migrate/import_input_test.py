@@ -175,7 +175,9 @@ class Snapshots(unittest.TestCase):
             (2, "drain_on_shutdown", b"", CLIENT % ("leave_on_interrupt = true", "drain_on_shutdown {}")),
             (2, "consul block", allocation(task(Services=[{"Name": "web"}])), CLIENT % ("", "")),
             (2, "nomad_retry", template, CLIENT % ("", "")),
-            (0, "is safe", template, CLIENT % ("", "template {\nnomad_retry { attempts = 0 }\n}")),
+            (2, "raw_exec is disabled", allocation(task()), CLIENT % ("", "")),
+            (0, "is safe", template, CLIENT % ('plugin "raw_exec" {\nconfig { enabled = true }\n}',
+                                               "template {\nnomad_retry { attempts = 0 }\n}")),
         ):
             with self.subTest(text):
                 self.expect(code, text, self.edited(records), "check", self.config(config))

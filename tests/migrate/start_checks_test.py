@@ -59,7 +59,7 @@ class StartChecks(MovingNode):
         self.assertEqual(report.returncode, 0, report)
         self.assertNotIn("could not start", report.stdout)
         self.migrate("node", "-dry-run")
-        no_runtime = self.node.job_file(f'plugin "exec" {{\nconfig {{\n{ALLOW}\nruntime = "gone"\n}}\n}}', "runtime.hcl")
+        no_runtime = self.node.job_file(f'plugin "exec" {{\nconfig {{\n{ALLOW}\nruntime = "gone"\n}}\n}}', "gone.hcl")
         self.assert_refused("gone is not installed", "node", "-dry-run", "-config", no_runtime)
 
         self.move_server()
