@@ -66,6 +66,7 @@ class RepairTest(unittest.TestCase):
             leader.run_job(job(name, [task(args=["3610"])]))
             leader.wait_running(name, 1)
         (self.cluster.servers[0].machine.root / "passphrase").write_text("correct horse battery staple")
+        (self.cluster.servers[0].machine.root / "backup.snap").unlink(missing_ok=True)
         self.snapshot("save")
         leader.run_job(job("updated", [task(args=["3611"])]))
         leader.delete("/v1/job/stopped")
