@@ -47,6 +47,14 @@ class ReleasedAgent(TokenAgent):
         return str(self.get("/v1/status/leader"))
 
 
+def changed_by_restore(running_alloc: str, blocked_eval: str) -> list[str]:
+    """Returns the fields that change when new servers evaluate all jobs and wait for the snapshot's nodes."""
+    return [rf"{running_alloc}.(ModifyIndex|AllocModifyIndex|ModifyTime|ClientStatus|ClientDescription)",
+            r"(jobs.\w+.JobSummary|job_\w+_summary).(ModifyIndex|Summary.\w+.(Running|Starting))",
+            r"(node|nodes.[\w-]+).(ModifyIndex|Status|StatusUpdatedAt|Attributes.unique.drover.instance)",
+            rf"{blocked_eval}.(ClassEligibility|FailedTGAllocs.*|Status|StatusDescription)"]
+
+
 class Cases(unittest.TestCase):
     """Refer to this class as recorded_cluster.Cases: unittest would run it if it were imported by name."""
     maxDiff = None

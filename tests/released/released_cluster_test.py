@@ -38,8 +38,11 @@ CHANGED_BY_SERVERS = [
     rf"{BLOCKED_EVAL}.(ModifyIndex|ModifyTime|SnapshotIndex|FailedTGAllocs.g.Shortages.0.Free)",
     r"job_web_versions.(LastContact|KnownLeader)",  # these describe the responding server
 ]
-# A snapshot restore raises the indexes of running allocations, so that clients fetch those allocations again.
-CHANGED_BY_RESTORE = [rf"{RUNNING_ALLOC}.(ModifyIndex|AllocModifyIndex)"]
+CHANGED_BY_RESTORE = [
+    *recorded_cluster.changed_by_restore(RUNNING_ALLOC, BLOCKED_EVAL),
+    "deployments.e1417eff-5fed-45f8-85fc-bce1de396667.(ModifyIndex|ModifyTime)",  # its deadline restarts
+    "job_web_versions.Index", "job_web_scale.TaskGroups.g.Running",
+]
 CHANGED_BY_CLIENT = [
     # Tasks restart and register their services again.
     rf"{RUNNING_ALLOC}.(ModifyIndex|ModifyTime|TaskStates.t.(LastRestart|Restarts|StartedAt))",

@@ -40,8 +40,12 @@ CHANGED_BY_SERVERS = [
     r"usage_\w+(.Rows.0)?.End",  # a report ends no later than the present
     r"operator_scheduler_configuration.(LastContact|KnownLeader)",  # these describe the responding server
 ]
-# A snapshot restore raises the indexes of running allocations, so that clients fetch those allocations again.
-CHANGED_BY_RESTORE = [rf"{RUNNING_ALLOC}.(ModifyIndex|AllocModifyIndex)"]
+CHANGED_BY_RESTORE = [
+    *recorded_cluster.changed_by_restore(RUNNING_ALLOC, BLOCKED_EVAL),
+    "operator_scheduler_configuration.Index",
+    # The lost servers are no longer enrolled.
+    *(f"cluster_machines.{one['ID']}" for one in RELEASE.response("cluster_machines") if one["Role"] == "server"),
+]
 CHANGED_BY_CLIENT = [
     # Tasks restart and register their services again.
     rf"{RUNNING_ALLOC}.(ModifyIndex|ModifyTime|TaskStates.t.(LastRestart|Restarts|StartedAt))",
@@ -115,8 +119,10 @@ class ReleasedEnrolledCluster(recorded_cluster.Cases):
         own, = server.get("/v1/cluster/machines")
         Path(server.dir, "passphrase").write_text(SECRETS["passphrase"])
         snapshot = shutil.copy(RELEASE.directory / "saved.snap", server.dir)
+        own_ca = server.trust_bundle()
         server.cli("operator", "snapshot", "restore", "-passphrase-file=passphrase", snapshot)
         cluster.use_token(SECRETS["management"])
+        wait_for("the server adopts the restored CA", lambda: server.trust_bundle() != own_ca and server.leader())
         self.assert_intact(server, [*CHANGED_BY_RESTORE, f"cluster_machines.{own['ID']}"])
         self.assert_credentials_work(server)
 
