@@ -35,6 +35,16 @@ bool is_unproven(const model::TaskGroup& group, const model::Allocation& alloc, 
     return started_after_failure(alloc) && min_uptime(alloc, now) < settle_time(group);
 }
 
+// Returns whether a slow client may still report the restart that was granted at `granted`. Until it does,
+// the allocation looks healthy without having recovered.
+bool awaits_restart_report(const AllocRecord& record, int64_t granted, int64_t now) {
+    constexpr int64_t kLateReportNs = kMinute;
+    constexpr int64_t kProposalNs = 100 * kMillisecond;  // the grant itself modifies the allocation
+    const int64_t age = now - granted;
+    return age >= 0 && age < kLateReportNs && !record.brief.terminal() &&
+           min_uptime(*record.alloc, now) + kProposalNs >= age;
+}
+
 // Older servers cannot store which allocations a template change has restarted.
 bool records_restarts(const State& of) {
     return state::feature_level(of) >= 3;
@@ -77,16 +87,19 @@ void RollingRestart::record_progress(const JobId& id, const std::string& name) {
     const auto job = state->job(id.first, id.second);
     const auto* group = job ? model::find_group(*job, name) : nullptr;
     if (!group) return;
-    const auto holders = unrecovered(*state, *job, *group, replica_.runtime.unix_now());
+    const int64_t now = replica_.runtime.unix_now();
+    auto kept = unrecovered(*state, *job, *group, now);
     cmd::Command command;
     auto& transitions = *command.mutable_alloc_transition()->mutable_transitions();
     for (const auto& record : state->job_allocs(id.first, id.second)) {
         if (record->alloc.task_group() != name) continue;
         const std::string alloc_id(record->brief.id);
-        const int64_t since = holders.contains(alloc_id) ? holders.at(alloc_id) : 0;
-        if (since != template_restart_time(*record)) transitions[alloc_id].set_template_restart_time(since);
+        const int64_t stored = template_restart_time(*record);
+        if (stored != 0 && awaits_restart_report(*record, stored, now)) kept.emplace(alloc_id, stored);
+        const int64_t since = kept.contains(alloc_id) ? kept.at(alloc_id) : 0;
+        if (since != stored) transitions[alloc_id].set_template_restart_time(since);
     }
-    if (!holders.empty() || !transitions.empty()) watch_group(id, name);
+    if (!kept.empty() || !transitions.empty()) watch_group(id, name);
     if (!transitions.empty())
         term_.propose_quietly(std::move(command), "record a rolling restart's progress");
 }

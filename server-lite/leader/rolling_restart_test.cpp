@@ -202,6 +202,7 @@ TEST_F(RollingRestartTest, AFailureAfterRecoveryHoldsNothingBack) {
     run_healthy(2, 1);
     ASSERT_EQ(request_restart(ids_[0]), "");
     begin();  // the next leader must notice the recovery
+    advance(kSecond);
     ASSERT_TRUE(report_event(ids_[0], "Started"));
     advance(5 * kSecond);
     report_check(ids_[0], "critical");
