@@ -11,7 +11,7 @@ from pathlib import Path
 from machines import Machine
 
 DATA_DIR = "/var/lib/drover"
-DISK_BYTES = 4 << 30
+DISK_BYTES = 1 << 40  # only a limit, but the scheduler counts ephemeral disks against it
 
 
 @functools.cache
