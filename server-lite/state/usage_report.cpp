@@ -88,10 +88,19 @@ void add_report_rows(const cmd::UsageAccount& account, const PeriodUsage& usage,
     }
 }
 
+// Subtracts as much of `amount` as `from` has, and returns the remainder.
+int64_t deduct_usage(int64_t& from, int64_t amount) {
+    const int64_t taken = std::min(from, amount);
+    from -= taken;
+    return amount - taken;
+}
+
 // Adds rows for each job, and then for the part of the namespace's total that no job's account has.
 void add_job_report_rows(const State& state, const cmd::UsageAccount& total, const ReportRange& range,
                          cluster::UsageReport& out) {
     auto rest = usage_in_range(total, range);
+    // After rewind_account(), a job and the total can have the same usage in different periods.
+    int64_t gpu_elsewhere = 0, cpu_elsewhere = 0;
     state.usage_accounts.scan_prefix(UsageAccounts::key(total),
                                      [&](std::string_view, const RowPtr<UsageAccounts>& job) {
                                          if (job->job_id().empty()) return true;
@@ -99,11 +108,15 @@ void add_job_report_rows(const State& state, const cmd::UsageAccount& total, con
                                          add_report_rows(*job, usage, range, out);
                                          for (const auto& [number, amounts] : usage) {
                                              auto& [gpu, cpu] = rest[number];
-                                             gpu -= std::min(gpu, amounts.first);
-                                             cpu -= std::min(cpu, amounts.second);
+                                             gpu_elsewhere += deduct_usage(gpu, amounts.first);
+                                             cpu_elsewhere += deduct_usage(cpu, amounts.second);
                                          }
                                          return out.rows_size() <= kUsageReportRowsMax;
                                      });
+    for (auto period = rest.rbegin(); period != rest.rend(); ++period) {
+        gpu_elsewhere = deduct_usage(period->second.first, gpu_elsewhere);
+        cpu_elsewhere = deduct_usage(period->second.second, cpu_elsewhere);
+    }
     add_report_rows(total, rest, range, out);
 }
 
