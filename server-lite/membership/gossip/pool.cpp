@@ -148,13 +148,15 @@ std::string Pool::join_refusal(const Member& member) {
 
 // Returns another live server with the same ID. A server that was only renamed keeps its address.
 const Member* Pool::live_duplicate(const Member& member) const {
-    const auto id = tag(member, "id");
+    const std::string id(tag(member, "id"));
     if (id.empty()) return nullptr;
-    for (const auto& [name, row] : rows_)
-        if (tag(row.member, "id") == id && is_up(row.member) && name != member.name() &&
-            address_of(row.member) != address_of(member) &&
-            tag(row.member, "region") == tag(member, "region"))
-            return &row.member;
+    const auto is_other = [&](const Member& known) {
+        return known.name() != member.name() && address_of(known) != address_of(member) &&
+               tag(known, "region") == tag(member, "region");
+    };
+    if (tag(self(), "id") == id && is_other(self())) return &self();
+    for (auto it = live_ids_.lower_bound({id, ""}); it != live_ids_.end() && it->first == id; ++it)
+        if (const auto* known = find(it->second); is_other(*known)) return known;
     return nullptr;
 }
 
@@ -280,6 +282,8 @@ void Pool::put(int64_t now, Member member) {
     const auto found = rows_.find(member.name());
     std::optional<Member> before;
     if (found != rows_.end()) before = found->second.member;
+    if (before) live_ids_.erase({std::string(tag(*before, "id")), member.name()});
+    if (is_up(member)) live_ids_.emplace(tag(member, "id"), member.name());
     Row& row = rows_[member.name()];
     const std::string accuser = member.accuser();
     row.since = now - (is_up(member) ? 0 : member.age_s() * kSecond);

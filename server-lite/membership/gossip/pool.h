@@ -159,8 +159,9 @@ class Pool {
     const Profile profile_;
     std::mt19937_64 random_;
     std::map<std::string, Row> rows_;
-    std::set<std::pair<int, std::string>> broadcasts_;  // queued updates, as (Row::transmits, name)
-    std::vector<std::string> round_;                    // members left to probe, taken from the back
+    std::set<std::pair<std::string, std::string>> live_ids_;  // (ID, name) of the other live members
+    std::set<std::pair<int, std::string>> broadcasts_;        // queued updates, as (Row::transmits, name)
+    std::vector<std::string> round_;                          // members left to probe, taken from the back
     std::optional<Probe> probe_;
     std::map<uint64_t, Relay> relays_;  // by the sequence number of our ping
     uint64_t last_number_ = 0;
