@@ -119,7 +119,9 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
         {
             const std::lock_guard lock(mutex_);
             if (closed_) return false;
-            if (waiting_.size() >= kWaitingMax || bytes_ + bytes > kWaitingBytesMax) {
+            // The peer is about to refuse a certificate with an earlier machine name, or with none.
+            if (tls_->machine_name() != machine_name_ || waiting_.size() >= kWaitingMax ||
+                bytes_ + bytes > kWaitingBytesMax) {
                 finish();
                 return false;
             }
@@ -165,6 +167,7 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
 
     const std::shared_ptr<const ports::ClusterTls> tls_;
     const std::string address_;
+    const std::string machine_name_ = tls_->machine_name();
     std::mutex mutex_;
     std::deque<raftwire::Envelope> waiting_;  // the front message is in flight
     size_t bytes_ = 0;
