@@ -29,7 +29,7 @@ bool runs_on_machine(const State& state, const model::AgentMember& member, const
         return named->id == machine.id();
     if (!machine.server_id().empty()) return machine.server_id() == member_tag(member, "id");
     // Without a machine in the certificate, assume the last one that joined under the member's name.
-    return member.name() == machine.name() + "." + member_tag(member, "region") &&
+    return !machine.named() && member.name() == machine.name() + "." + member_tag(member, "region") &&
            std::ranges::none_of(
                state.machines.in(Machines::ByRole, tls::kServerRole), [&](const auto& other) {
                    return other->name() == machine.name() && other->join_time() > machine.join_time();
