@@ -155,8 +155,11 @@ const Member* Pool::live_duplicate(const Member& member) const {
                tag(known, "region") == tag(member, "region");
     };
     if (tag(self(), "id") == id && is_other(self())) return &self();
-    for (auto it = live_ids_.lower_bound({id, ""}); it != live_ids_.end() && it->first == id; ++it)
-        if (const auto* known = find(it->second); is_other(*known)) return known;
+    for (auto it = live_ids_.lower_bound({id, ""}); it != live_ids_.end() && it->first == id; ++it) {
+        const auto* known = find(it->second);
+        if (is_other(*known)) return known;
+        if (address_of(*known) == address_of(member)) break;  // this address already holds the ID
+    }
     return nullptr;
 }
 
