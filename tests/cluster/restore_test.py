@@ -146,7 +146,8 @@ class RestoreCase(unittest.TestCase):
         self.restore_on_new_server(self.lose_servers())
         self.check_services()
         self.assertIn(("node-missing", missing.name), self.problems())
-        self.assertRegex(self.server.cli("operator", "snapshot", "status").stdout, f"Missing nodes\n.*\n.*{missing.name}")
+        self.assertRegex(self.server.cli("operator", "snapshot", "status").stdout,
+                         f"Missing nodes\n.*\n.*{missing.name}")
         self.assertEqual(sorted(one["ClientStatus"] for one in self.server.allocs("app")), ["pending", "running"])
         self.service("meanwhile", 1)
         self.server.cli("operator", "snapshot", "finish")
