@@ -227,7 +227,8 @@ Status Servers::restore(const State& saved) {
         records.emplace_back(record);
         return {};
     }));
-    const auto id = world_.new_uuid();
+    Runtime& runtime = world_;
+    const auto id = runtime.new_uuid();
     for (const auto step : {cmd::Restore::BEGIN, cmd::Restore::RECORDS, cmd::Restore::END}) {
         const auto leader = std::ranges::find_if(servers_, [](const auto& one) { return one->leads(); });
         if (leader == servers_.end()) return no_leader_error();
