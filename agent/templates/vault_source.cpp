@@ -76,12 +76,10 @@ void VaultSource::fetch(const Dependency& question, uint64_t index, Done done) {
     if (index > 0) return wait(question);
     const auto secrets = task_.tokens->secrets().of(task_.owner);
     const auto held = secrets.held().find(key_of(question));
-    if (held == secrets.held().end() || (task_.read_once && held->second.polled()))
+    if (held == secrets.held().end() || is_over(held->second.lease(), unix_now()) ||
+        (task_.read_once && held->second.polled()))
         return read(question, entry);
     entry.held = held->second;
-    // A clock step can make a lease seem expired, so try to renew it before replacing the secret.
-    if (is_over(entry.held.lease(), unix_now()))
-        return entry.index == 0 ? refresh(question, entry) : read(question, entry);
     entry.due_at = refresh_at(entry.held);
     run_on(strand_, [weak = weak_from_this(), question, serial = entry.serial = ++serials_] {
         const auto self = weak.lock();
@@ -141,14 +139,12 @@ void VaultSource::refresh(const Dependency& question, Entry& entry) {
 }
 
 void VaultSource::renewed(const Dependency& question, Entry& entry, const Result<client::Lease>& lease) {
-    const bool delivered = entry.index > 0;
-    if (!lease && delivered && !is_revoked(lease.error().code())) return retry(question, entry);
+    if (!lease && !is_revoked(lease.error().code())) return retry(question, entry);
     if (!lease || is_near_max_ttl(*lease, entry.held.first_length())) return read(question, entry);
     *entry.held.mutable_lease() = *lease;
     entry.due_at = refresh_at(entry.held);
     entry.backoff.reset();
     hold(question, entry);
-    if (!delivered) return end(entry, DependencyData{DependencyData::State::Present, entry.held.text()});
     wait(question);
 }
 

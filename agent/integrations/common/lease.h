@@ -5,7 +5,6 @@
 #include <cstdint>
 
 #include "base/clock.h"
-#include "model/clock_skew.h"
 #include "proto/client/secrets.pb.h"
 
 namespace drover::agent {
@@ -27,8 +26,6 @@ inline bool is_over(const client::Lease& lease, int64_t now) {
 // retries. Any other lease is replaced after 90% of its duration.
 inline int64_t renewal_time(const client::Lease& lease) {
     if (lease.length() == 0) return INT64_MAX;
-    // After the clock has gone back, the lease's age is unknown.
-    if (lease.renewable() && model::is_in_future(lease.since(), unix_now())) return 0;
     return lease.since() + (lease.renewable() ? lease.length() / 2 : lease.length() / 10 * 9);
 }
 

@@ -11,6 +11,8 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "base/sys/proc.h"
+#include "model/clock_skew.h"
 
 namespace drover::agent {
 namespace {
@@ -23,6 +25,28 @@ bool holds_nothing(const client::TaskSecrets& secrets) {
     return secrets.tokens().empty() && secrets.held().empty() && secrets.over().empty() &&
            secrets.identities().empty() && secrets.pending().empty() && !secrets.has_templates() &&
            !secrets.has_environment() && secrets.redacted().empty();
+}
+
+// Moves the leases along with any step of the wall clock since they were stored, so that they keep their age.
+void follow_clock(client::TaskSecrets& secrets) {
+    static const std::string boot_id =
+        read_file("/proc/sys/kernel/random/boot_id", kFileBytesMax).value_or("");
+    const int64_t boot_time_ns = unix_now() - sys::clock_ns(CLOCK_BOOTTIME);
+    const auto follow = [&](auto& credential) {
+        if (!credential.has_lease() || boot_id.empty()) return;
+        auto& lease = *credential.mutable_lease();
+        if (lease.boot_id() == boot_id) {
+            const int64_t step_ns = boot_time_ns - lease.boot_time_ns();
+            if (!model::is_skewed(step_ns)) return;
+            lease.set_since(lease.since() + step_ns);
+        }
+        lease.set_boot_id(boot_id);
+        lease.set_boot_time_ns(boot_time_ns);
+    };
+    for (auto& [name, token] : *secrets.mutable_tokens()) follow(token);
+    for (auto& [name, token] : *secrets.mutable_identities()) follow(token);
+    for (auto& [name, secret] : *secrets.mutable_held()) follow(secret);
+    for (auto& token : *secrets.mutable_over()) follow(token);
 }
 
 }  // namespace
@@ -52,7 +76,9 @@ SecretStore::SecretStore(std::string root, std::string inside)
 client::TaskSecrets SecretStore::of(const Owner& owner) const {
     const std::lock_guard lock(mutex_);
     const auto found = all_.find(owner);
-    return found == all_.end() ? client::TaskSecrets() : found->second;
+    if (found == all_.end()) return {};
+    follow_clock(found->second);
+    return found->second;
 }
 
 std::map<SecretStore::Owner, client::TaskSecrets> SecretStore::all() const {
@@ -74,7 +100,9 @@ void SecretStore::change(const Owner& owner, const std::function<void(client::Ta
     auto& secrets = all_[owner];
     secrets.set_alloc_id(owner.first);
     secrets.set_task(owner.second);
+    follow_clock(secrets);
     change(secrets);
+    follow_clock(secrets);  // records the clock of new leases
     redactor_->set(owner.first, owner.second, values_to_redact(secrets));
     if (holds_nothing(secrets)) {
         all_.erase(owner);

@@ -38,7 +38,7 @@ class SecretStore {
     const std::string root_, inside_;
     const std::shared_ptr<Redactor> redactor_ = std::make_shared<Redactor>();
     mutable std::mutex mutex_;
-    std::map<Owner, client::TaskSecrets> all_;
+    mutable std::map<Owner, client::TaskSecrets> all_;  // reading a record adjusts it to clock steps
     bool mounted_ = false;
 };
 

@@ -15,7 +15,6 @@
 #include "base/backoff.h"
 #include "base/clock.h"
 #include "base/strings.h"
-#include "model/clock_skew.h"
 #include "proto/client/state.pb.h"
 #include "proto/model/model.pb.h"
 
@@ -91,9 +90,7 @@ class IdentityHook final : public LifecycleHook, public std::enable_shared_from_
 
     void set_token(IdentityState& identity, const client::Token& token) {
         const int64_t life = token.lease().length();
-        const int64_t issued = token.lease().since(), now = unix_now();
-        // After the clock has gone back, the token's age is unknown, so it is due for renewal.
-        const int64_t since = mono_now() - (model::is_in_future(issued, now) ? life / 2 : now - issued);
+        const int64_t since = mono_now() - (unix_now() - token.lease().since());
         // Jitter spreads out the renewals of tasks that started together.
         std::uniform_int_distribution<int64_t> part(450, 500);
         identity.token = token.secret();
