@@ -67,6 +67,7 @@ void VaultClient::request_token(const Strand& strand, Request request, client::T
                                         vault_errors(response->body)));
              known.set_secret(auth.client_token());
              auto& lease = *known.mutable_lease();
+             lease.Clear();  // drops the clock of the previous lease
              lease.set_since(unix_now());
              lease.set_length(seconds(auth.lease_duration()));
              lease.set_renewable(auth.renewable());
