@@ -53,6 +53,7 @@ class SyncBatch {
         }
     }
     void add_directory(const Directory::Entry& base, const std::string& path) {
+        // trusted path: only "." and "..", and the directory is only synced
         keep(UniqueFd(::openat(base.fd.get(), path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)));
     }
     Status sync(const Directory& destination) const {
