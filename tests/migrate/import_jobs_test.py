@@ -30,7 +30,8 @@ NOMAD_REFUSES = {"durations", "empty-blocks", "everything", "services"}  # they 
 # Leaves out the fields that Nomad 1.11's community edition lacks.
 NOMAD_FIELDS = FIELDS | {name: FIELDS.get(name, {}) | omit(*fields) for name, fields in {
     "Job": ["ConsulNamespace", "VaultNamespace"], "RequestedDevice": ["Memory", "Otherwise"],
-    "ChangeScript": ["RunOnFirstRender"], "Vault": ["Namespace"]}.items()}
+    "ChangeScript": ["RunOnFirstRender"], "Service": ["PassingOnly"], "UpdateStrategy": ["TemplateDeadline"],
+    "Vault": ["Namespace"]}.items()}
 FILES = sorted(path for folder in ("examples", "tests/golden/nomad/job_output", "tests/migrate/jobs")
                for path in (ROOT / folder).glob("*.nomad.hcl"))
 RUNNING = """job "app" {
