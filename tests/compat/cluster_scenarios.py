@@ -202,7 +202,8 @@ autopilot { enable_redundancy_zones = true }
         self.wait_nodes(agent.start(ready=False), "a")
 
     def test_volumes_are_removed_with_their_node(self) -> None:
-        server = self.start("a", server='bootstrap_expect = 1, heartbeat_grace = "1s"')
+        # When all nodes fall silent together, drover also waits for failover_heartbeat_ttl.
+        server = self.start("a", server='bootstrap_expect = 1, heartbeat_grace = "1s", failover_heartbeat_ttl = "5s"')
         self.wait_nodes(server)
         clients = [self.start(name, client=f'servers = ["{server.ip}"], gc_volumes_on_node_gc = {name}')
                    for name in ("false", "true")]
