@@ -85,13 +85,13 @@ std::vector<std::string> JoinableServer::peer_addresses() {
     return server ? server->peer_addresses() : std::vector<std::string>();
 }
 
-cluster::GossipKeyring JoinableServer::gossip_keyring() {
+cluster::GossipKeySet JoinableServer::gossip_keyring() {
     const auto server = borrow();
     return server && server->gossip_pool() ? server->gossip_pool()->local_keyring()
-                                           : cluster::GossipKeyring();
+                                           : cluster::GossipKeySet();
 }
 
-Status JoinableServer::adopt_gossip_keyring(const cluster::GossipKeyring& offered) {
+Status JoinableServer::adopt_gossip_keyring(const cluster::GossipKeySet& offered) {
     const auto server = borrow();
     return server && server->gossip_pool() ? server->gossip_pool()->adopt_keyring(offered) : Status();
 }

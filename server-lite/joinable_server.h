@@ -13,7 +13,7 @@
 #include "server-lite/server.h"
 
 namespace drover::cluster {
-class GossipKeyring;
+class GossipKeySet;
 }
 
 namespace drover::server {
@@ -31,8 +31,8 @@ class JoinableServer final : private ports::ClusterPort, private ports::MembersP
     // For certificate renewal. They too must return before stop(), and return empty values without a Server.
     ClusterView cluster_view();
     std::vector<std::string> peer_addresses();
-    cluster::GossipKeyring gossip_keyring();
-    Status adopt_gossip_keyring(const cluster::GossipKeyring& offered);
+    cluster::GossipKeySet gossip_keyring();
+    Status adopt_gossip_keyring(const cluster::GossipKeySet& offered);
     void leave();
     void stop();
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Loads the protobuf schema with its comments and custom options."""
+import contextlib
 import subprocess
 import tempfile
 from pathlib import Path
@@ -67,12 +68,13 @@ class Schema:
         return options.Extensions[extension]
 
     def api_message(self, name: str) -> Any:
+        found = []
         for package in API_PACKAGES:
-            try:
-                return self.pool.FindMessageTypeByName(f"{package}.{name}")
-            except KeyError:
-                continue
-        raise SourceError(f"no message is named {name}")
+            with contextlib.suppress(KeyError):
+                found.append(self.pool.FindMessageTypeByName(f"{package}.{name}"))
+        if len(found) != 1:
+            raise SourceError(f"expected one message named {name}, found {[message.full_name for message in found]}")
+        return found[0]
 
     def rpc(self, name: str) -> Any:
         return self.pool.FindMethodByName("drover.cluster." + name)

@@ -303,11 +303,11 @@ std::string Gossip::primary_key() const {
     return impl_->on_thread([this] { return impl_->primary_key(); });
 }
 
-cluster::GossipKeyring Gossip::local_keyring() const {
+cluster::GossipKeySet Gossip::local_keyring() const {
     return impl_->on_thread([this] { return impl_->local_keys().to_keyring(); });
 }
 
-Status Gossip::adopt_keyring(const cluster::GossipKeyring& offered) {
+Status Gossip::adopt_keyring(const cluster::GossipKeySet& offered) {
     return impl_->on_thread([&] { return impl_->local_keys().adopt(offered); });
 }
 

@@ -13,7 +13,7 @@
 #include "proto/gossip/gossip.pb.h"
 
 namespace drover::cluster {
-class GossipKeyring;
+class GossipKeySet;
 }
 
 namespace drover::server::gossip {
@@ -53,8 +53,8 @@ class Gossip final : public ports::MembersPort {
     void leave();                     // announces the leave, and waits up to a few seconds for it to spread
 
     // These read and change the keys of this server only; see Keys::adopt().
-    cluster::GossipKeyring local_keyring() const;
-    Status adopt_keyring(const cluster::GossipKeyring& offered);
+    cluster::GossipKeySet local_keyring() const;
+    Status adopt_keyring(const cluster::GossipKeySet& offered);
 
     // Joins the servers at `addresses`, and returns how many joins succeeded. If all fail, the error is
     // `AlreadyExists` when a server of this region belongs to a different cluster, and otherwise

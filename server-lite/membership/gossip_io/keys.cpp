@@ -98,14 +98,14 @@ Status Keys::apply(const std::string& action, const std::string& text) {
     return store(std::move(next), version_ + 1);
 }
 
-cluster::GossipKeyring Keys::to_keyring() const {
-    cluster::GossipKeyring keyring;
+cluster::GossipKeySet Keys::to_keyring() const {
+    cluster::GossipKeySet keyring;
     for (auto& key : list()) keyring.add_keys(std::move(key));
     keyring.set_version(version_);
     return keyring;
 }
 
-Status Keys::adopt(const cluster::GossipKeyring& keyring) {
+Status Keys::adopt(const cluster::GossipKeySet& keyring) {
     const std::vector<std::string> texts(keyring.keys().begin(), keyring.keys().end());
     if (texts.empty() || keyring.version() < version_) return {};
     if (keyring.version() == version_ && texts == list()) return {};

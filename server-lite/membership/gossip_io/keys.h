@@ -11,7 +11,7 @@
 #include "crypto/aead.h"
 
 namespace drover::cluster {
-class GossipKeyring;
+class GossipKeySet;
 }
 
 namespace drover::server::gossip {
@@ -28,9 +28,9 @@ class Keys {
     // Applies a keyring action to `key`: "install", "use" or "remove". The change is stored before it takes
     // effect. The action "list" is accepted and changes nothing.
     Status apply(const std::string& action, const std::string& key);
-    cluster::GossipKeyring to_keyring() const;
+    cluster::GossipKeySet to_keyring() const;
     // Replaces the keys with those of another server, unless that has none or has seen fewer changes.
-    Status adopt(const cluster::GossipKeyring& keyring);
+    Status adopt(const cluster::GossipKeySet& keyring);
 
     Result<std::string> encrypt(std::string_view plain, std::string_view aad) const;
     Result<std::string> decrypt(std::string_view ciphertext, std::string_view aad) const;
