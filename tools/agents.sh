@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=sh
 # Runs agents from this checkout's release build (or that of $DROVER_PRESET), as root and in the background. Sourced by
 # drover-up and examples/cluster, after steps.sh. Each agent has NAME.pid and NAME.log in $state.
 preset=${DROVER_PRESET:-release}
@@ -8,6 +9,7 @@ for name in ADDR REGION NAMESPACE TOKEN HTTP_AUTH; do unset "NOMAD_$name" "DROVE
 if [ "$(id -u)" = 0 ]; then as_root=; else as_root=sudo; fi
 
 # The pid file may predate a reboot, so its pid may belong to another program.
+# shellcheck disable=SC2154  # the sourcing script sets $state
 alive() { # NAME
     [ -f "$state/$1.pid" ] || return 1
     case $($as_root readlink "/proc/$(cat "$state/$1.pid")/exe") in
@@ -22,6 +24,7 @@ launch() { # NAME ARGS...
     files=$state/$1
     shift
     [ -d "$state" ] || mkdir -m 0700 "$state"
+    # shellcheck disable=SC2016  # the inner shell expands its arguments
     $as_root setsid -w sh -c 'drover=$0 files=$1; shift; "$drover" agent "$@" >>"$files.log" 2>&1 </dev/null &
         echo $! >"$files.pid"' "$drover" "$files" "$@"
 }

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=sh
 # Sourced by drover-up and run-tests: numbered steps with their time, colour on terminals only.
 if [ -t 1 ]; then bold=$(printf '\033[1m'); green=$(printf '\033[32m'); red=$(printf '\033[31m'); off=$(printf '\033[0m')
 else bold=; green=; red=; off=; fi
@@ -33,6 +34,7 @@ configure() {
 # install files with an old modification time, so ninja would keep the precompiled header and the compiler refuse it.
 remove_stale_pch() {
     find "$1" -name '*.pch' -printf '%P\n' | while read -r pch; do
+        # shellcheck disable=SC2016  # the inner shell expands its arguments
         replaced=$(ninja -C "$1" -t deps "$pch" | sed -n 's|^ *\(/usr/\)|\1|p' |
             xargs -r sh -c 'find -H "$@" -cnewer "$0"' "$1/$pch" 2>&1) || :
         [ -z "$replaced" ] || rm "$1/$pch"
