@@ -136,7 +136,12 @@ Result<IssuedCredentials> CertificateRenewer::checked(Result<IssuedCredentials> 
 // Installs the best certificate that is available without a leader, so that the servers can elect one. Always
 // returns an error, because only the leader is sure to have the current CA.
 Status CertificateRenewer::fall_back(Offers offers) {
-    if (agent_.server && !removed_) offers.push_back(checked(sources_.sign_locally()));
+    if (agent_.server && !removed_) {
+        offers.push_back(checked(sources_.sign_locally()));
+        // The state can have a newer CA than the copy on disk. The other servers then get that one from this
+        // server, and stop trusting the older one.
+        if (auto offer = checked(sources_.sign_from_state())) offers.push_back(std::move(offer));
+    }
     std::vector<std::string> errors;
     cluster::EnrollResponse reachable;
     auto best = agent_.identity;

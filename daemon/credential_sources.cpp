@@ -80,12 +80,22 @@ Result<IssuedCredentials> CredentialSources::ask_own_server() const {
     DROVER_TRY(auto prepared, prepare_enrollment(agent_.config));
     // Only this request carries the keys, since a server at a remembered address may have been removed.
     *prepared.request.mutable_gossip_keyring() = agent_.server->gossip_keyring();
+    return call_own_server("Machines.Enroll", std::move(prepared));
+}
+
+Result<IssuedCredentials> CredentialSources::sign_from_state() const {
+    DROVER_TRY(auto prepared, prepare_enrollment(agent_.config));
+    return call_own_server("Machines.RenewWithoutLeader", std::move(prepared));
+}
+
+Result<IssuedCredentials> CredentialSources::call_own_server(std::string_view method,
+                                                             PreparedEnrollment prepared) const {
     const auto promise = std::make_shared<std::promise<Result<cluster::EnrollResponse>>>();
     auto future = promise->get_future();
     const auto cancel = std::make_shared<ports::CancelToken>();
     const int64_t deadline = mono_now() + timeout_ns();
     ports::call<cluster::EnrollResponse>(
-        agent_.server->port(), "Machines.Enroll", std::move(prepared.request),
+        agent_.server->port(), method, std::move(prepared.request),
         [promise](Result<cluster::EnrollResponse> response) { promise->set_value(std::move(response)); },
         cancel);
     while (future.wait_for(kRenewalCancelPoll) != std::future_status::ready) {

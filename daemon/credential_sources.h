@@ -36,11 +36,14 @@ class CredentialSources {
     void set_discovered(std::vector<std::string> found);
 
     Result<IssuedCredentials> ask(const std::string& address) const;
-    // These two need a server in this agent. The first goes through it to the leader.
+    // These three need a server in this agent. The first goes through it to the leader, the second uses the
+    // CA in its state, and the third its copy of the CA on disk.
     Result<IssuedCredentials> ask_own_server() const;
+    Result<IssuedCredentials> sign_from_state() const;
     Result<IssuedCredentials> sign_locally() const;
 
  private:
+    Result<IssuedCredentials> call_own_server(std::string_view method, PreparedEnrollment prepared) const;
     int64_t timeout_ns() const;
 
     const EnrolledAgent& agent_;

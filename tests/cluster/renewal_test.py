@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Certificate renewal on the recommended cluster, with wrong clocks, full disks and missed rotations."""
 import json
+import shutil
 import signal
 import unittest
 
@@ -13,6 +14,7 @@ from recommended_cluster import RecommendedCluster
 from rotations import SHORT_LIFETIME, retire_ca, rotate_gossip_key, wait_until_expired
 
 HOUR, MONTH = 3600, 30 * 86400
+CA_COPY = "server/cluster-ca.bin"
 
 
 def certificate(agent: MachineAgent) -> str:
@@ -69,7 +71,7 @@ class Renewal(RenewalTest):
     def test_a_server_that_missed_all_rotations_completes_a_majority(self) -> None:
         cluster = self.start(3, SHORT_LIFETIME)
         absent = cluster.followers()[0]
-        wait_for("its copy of the CA", (absent.machine.data / "server/cluster-ca.bin").exists)
+        wait_for("its copy of the CA", (absent.machine.data / CA_COPY).exists)
         absent.kill9()
         leader = cluster.leader()
         enrolled, removed, client = new_machine(), new_machine(), new_machine()
@@ -84,6 +86,13 @@ class Renewal(RenewalTest):
         cluster.leader().kill9()
         survivor, = cluster.running_servers()
         wait_for("there is no leader", lambda: not survivor.leader())
+        # Its copy of the CA is outdated, as after a crash or a full disk during the rotation.
+        shutil.copyfile(absent.machine.data / CA_COPY, survivor.machine.data / CA_COPY)
+        trusted = survivor.trust_bundle()
+        for _ in range(2):  # a renewal may be in progress
+            before = certificate(survivor)
+            wait_for("it renews its own certificate", lambda: certificate(survivor) != before)
+            self.assertEqual(survivor.trust_bundle(), trusted)
         path = "/v1/cluster/enroll?leaderless=true"
         issued = wait_for("a certificate", lambda: survivor.put(path, enrolled))
         self.assertTrue(issued["Stale"])
