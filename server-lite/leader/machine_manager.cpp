@@ -2,9 +2,11 @@
 #include "server-lite/leader/machine_manager.h"
 
 #include <algorithm>
+#include <future>
 
 #include "base/log.h"
 #include "model/status.h"
+#include "ports/cluster_port.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/membership/gossip_io/gossip.h"
 #include "server-lite/membership/known_servers.h"
@@ -19,6 +21,7 @@ namespace {
 
 constexpr int64_t kRecordServersNs = kSecond;
 constexpr int64_t kFirstProbesNs = 3 * kSecond;  // until a new leader has heard from the live servers
+constexpr int64_t kRemovalProbeTimeoutNs = 3 * kSecond;
 
 bool records_removals(const State& current) {
     return state::feature_level(current) >= kMachineIdentityLevel;
@@ -42,6 +45,25 @@ std::string absent_server_id(const model::ServerMembers& servers, const cluster:
     for (const auto& member : servers.members())
         if (member_tag(member, "id") == machine.server_id()) return "";
     return machine.server_id();
+}
+
+// Calls the server, and blocks until it responds or the call times out.
+bool responds_now(const Replica& replica, const std::string& address) {
+    const auto cancel = std::make_shared<ports::CancelToken>();
+    const auto timer = replica.timers.schedule(replica.runtime.mono_now() + kRemovalProbeTimeoutNs,
+                                               [cancel] { cancel->cancel(); });
+    const auto promise = std::make_shared<std::promise<bool>>();
+    auto future = promise->get_future();
+    const auto channel = replica.connect(address);
+    ports::call<cluster::ProgressResponse>(
+        *channel, "Operator.Progress", cluster::StatusRequest(),
+        [promise](const Result<cluster::ProgressResponse>& response) {
+            promise->set_value(response.has_value());
+        },
+        cancel);
+    const bool responded = future.get();
+    replica.timers.cancel(timer);
+    return responded;
 }
 
 }  // namespace
@@ -112,7 +134,9 @@ Status MachineManager::check_remaining_servers(const std::string& server_id) con
     for (const auto& peer : replica_.log().peers()) {
         if (!peer.voter || peer.id == server_id) continue;
         ++voters;
-        if (peer.id == own_id || reports.contains(peer.id)) ++responding;
+        // A report can be two seconds old, and the server may have failed since.
+        if (peer.id == own_id || (reports.contains(peer.id) && responds_now(replica_, peer.address)))
+            ++responding;
     }
     if (voters == 0)
         return Error(Code::FailedPrecondition,
