@@ -3,6 +3,7 @@
 
 #include <cstdlib>
 
+#include "agent/common/disk_usage.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "cli/doctor/checks.h"
@@ -17,6 +18,7 @@ namespace {
 
 constexpr const char* kDefaultConfigDir = "/etc/drover.d";
 constexpr const char* kDefaultDataDir = "/var/lib/drover";
+constexpr uint64_t kFreeBytesMin = 1u << 20;
 
 // Prepares the checks for a host that could still become a server or a client.
 Status assume_both_roles(Host& host) {
@@ -64,6 +66,17 @@ Status check_configuration(const std::vector<std::string>& paths, Host& host, Re
     return {};
 }
 
+void check_disk(const Host& host, Report& report) {
+    const auto& path = host.config.data_dir();
+    model::HostDiskStats disk;
+    if (!agent::read_disk_usage(path, disk) || disk.size() == 0) return;
+    if (disk.available() >= kFreeBytesMin && disk.inodes_used_percent() < 100)
+        return report.ok("disk", fmt::format("{} has {} MiB free", path, disk.available() >> 20));
+    report.problem(Severity::Error, "disk", fmt::format("the file system of {} is full", path),
+                   "Free space or inodes there. Until then the agent cannot store its state or a renewed "
+                   "certificate.");
+}
+
 void check_host(std::vector<std::string> paths, Report& report) {
     if (paths.empty() && path_exists(kDefaultConfigDir)) paths.emplace_back(kDefaultConfigDir);
     Host host;
@@ -75,9 +88,10 @@ void check_host(std::vector<std::string> paths, Report& report) {
     const auto agent = host.configured ? check_agent(host, report) : AgentState::Stopped;
     check_ports(host, agent, report);
     if (host.configured) {
+        check_disk(host, report);
         const auto tls = check_certificates(host, report);
         check_servers(host, agent, tls, report);
-        check_clock(host, agent, tls, report);
+        check_clock_and_enrollment(host, agent, report);
     }
     if (host.config.client().enabled()) check_client(host, report);
 }

@@ -23,6 +23,8 @@ namespace {
 
 constexpr int64_t kResponseTimeoutNs = 10 * kSecond;
 constexpr size_t kServersMax = 32;
+constexpr const char* kRemovedMachineFix =
+    "Stop this agent. To readmit the machine instead, run `drover cluster join` with a new token.";
 
 struct Listener {
     std::string key;  // the setting that chooses the port
@@ -82,14 +84,48 @@ Result<Response> ask_servers(const std::vector<std::string>& addresses, std::str
     return future.get();
 }
 
-// Returns how far this host's clock is at least ahead of a server's, if that server reports its time.
-std::optional<int64_t> measure_skew(const std::string& address, const std::shared_ptr<ports::ClusterTls>& tls,
-                                    const std::string& region) {
+// A server's reason for a refusal arrives only as text.
+bool says_removed(const Error& error) {
+    return error.message().find("was removed from the cluster") != std::string::npos;
+}
+
+bool says_peer_expired(const Error& error) {
+    return error.message().find("expired on") != std::string::npos &&
+           error.message().find("it refuses this agent") == std::string::npos;
+}
+
+// Returns how far this host's clock is at least ahead of a server's.
+Result<int64_t> measure_skew(const std::string& address, const std::shared_ptr<ports::ClusterTls>& tls,
+                             const std::string& region) {
     const int64_t sent = unix_now();
-    const auto progress = ask_servers<cluster::ProgressResponse>({address}, "Operator.Progress", tls, region);
-    if (!progress || progress->report().time() <= 0) return std::nullopt;
-    const int64_t theirs = progress->report().time();
+    DROVER_TRY(const auto progress,
+               ask_servers<cluster::ProgressResponse>({address}, "Operator.Progress", tls, region));
+    const int64_t theirs = progress.report().time();
+    if (theirs <= 0) return Error(Code::Unknown, "the server does not report its time");
     return std::max(sent, std::min(theirs, unix_now())) - theirs;
+}
+
+using Skews = std::map<std::string, Result<int64_t>>;  // by RPC address
+
+Skews measure_skews(const agentconfig::AgentConfig& config, AgentState agent) {
+    const bool server = config.server().enabled();
+    const auto known =
+        server ? std::vector<std::string>{config.advertise().rpc()} : daemon::join_plan(config).addresses;
+    // Tries even a certificate that looks expired, since the clock may be what is wrong.
+    const auto tls = ports::ClusterTls::create(config);
+    Skews skews;
+    if (!tls || known.empty() || (server && agent == AgentState::Stopped)) return skews;
+    const auto peers = ask_servers<cluster::PeersResponse>(known, "Cluster.Peers", *tls, config.region());
+    if (!peers) {
+        skews.emplace(known.front(), peers.error());
+        return skews;
+    }
+    std::map<std::string, std::future<Result<int64_t>>> pending;
+    for (const auto& address : peers->addresses())
+        if (pending.size() < kServersMax && !(server && address == known.front()))
+            pending[address] = std::async(std::launch::async, measure_skew, address, *tls, config.region());
+    for (auto& [address, skew] : pending) skews.emplace(address, skew.get());
+    return skews;
 }
 
 ServerResult probe_rpc(const std::string& address, const std::shared_ptr<ports::ClusterTls>& tls,
@@ -98,10 +134,11 @@ ServerResult probe_rpc(const std::string& address, const std::shared_ptr<ports::
         "Check the address, that the server runs, that firewalls allow this TCP port, and that both agents "
         "have the same region, CA and tls.rpc setting.";
     const auto leader = ask_servers<cluster::LeaderResponse>({address}, "Cluster.Leader", tls, region);
-    if (!leader) return {leader.error().message(), fix};
+    if (!leader) return {leader.error().message(), says_removed(leader.error()) ? kRemovedMachineFix : fix};
     if (leader->address().empty())
         return {"reachable, but it knows no leader",
-                "Start a majority of the servers (docs/operating/recovery.md)."};
+                "Run `drover doctor` on that server. If no server knows a leader, see "
+                "docs/operating/recovery.md."};
     return {"reachable; the leader is " + leader->address(), ""};
 }
 
@@ -246,34 +283,30 @@ void check_servers(const Host& host, AgentState agent, const std::shared_ptr<por
     }
 }
 
-void check_clock(const Host& host, AgentState agent, const std::shared_ptr<ports::ClusterTls>& tls,
-                 Report& report) {
-    const auto& config = host.config;
-    const bool server = config.server().enabled();
-    const auto known =
-        server ? std::vector<std::string>{config.advertise().rpc()} : daemon::join_plan(config).addresses;
-    std::map<std::string, std::future<std::optional<int64_t>>> skews;
-    if (tls && !known.empty() && !(server && agent == AgentState::Stopped)) {
-        const auto peers = ask_servers<cluster::PeersResponse>(known, "Cluster.Peers", tls, config.region())
-                               .value_or(cluster::PeersResponse());
-        for (const auto& address : peers.addresses())
-            if (skews.size() < kServersMax && !(server && address == known.front()))
-                skews[address] = std::async(std::launch::async, measure_skew, address, tls, config.region());
-    }
-    bool compared = false;
-    std::vector<std::string> differences;
-    for (auto& [address, pending] : skews) {
-        const auto skew = pending.get();
+void check_clock_and_enrollment(const Host& host, AgentState agent, Report& report) {
+    const std::string fix =
+        "Turn on time synchronization on the machine that is wrong (`timedatectl set-ntp true`).";
+    bool compared = false, removed = false;
+    std::vector<std::string> differences, expired;
+    for (const auto& [address, skew] : measure_skews(host.config, agent)) {
         compared |= skew.has_value();
         if (skew && model::is_skewed(*skew))
             differences.push_back(fmt::format("{} the server at {}", model::describe_skew(*skew), address));
+        if (!skew && says_peer_expired(skew.error())) expired.push_back(address);
+        removed |= !skew && says_removed(skew.error());
     }
-    if (!compared) return report.note("clock", "not compared, since no other server reported its time");
-    if (differences.empty())
+    if (removed)
+        report.problem(Severity::Error, "enrollment", "this machine was removed from the cluster",
+                       kRemovedMachineFix);
+    if (!differences.empty()) return report.problem(Severity::Warning, "clock", join(differences, "\n"), fix);
+    if (compared)
         return report.ok("clock", fmt::format("within {} of the servers' clocks",
                                               format_duration(model::kClockToleranceNs)));
-    report.problem(Severity::Warning, "clock", join(differences, "\n"),
-                   "Turn on time synchronization on the machine that is wrong (`timedatectl set-ntp true`).");
+    if (expired.empty()) return report.note("clock", "not compared, since no other server reported its time");
+    report.problem(Severity::Error, "clock",
+                   fmt::format("it is {} here, and by that time the certificates of {} have expired",
+                               format_rfc3339(unix_now() / kSecond * kSecond), join(expired, ", ")),
+                   fix + " If the time is right, run `drover doctor` on those servers.");
 }
 
 }  // namespace drover::cli::doctor

@@ -42,6 +42,7 @@ class ClockFaults(SharedClusterTest):
         leader = self.cluster.leader()
         self.cluster.faults[leader].set_clock(30 * DAY)
         self.wait_replaced(leader)
+        self.assertRegex(leader.cli("doctor", ok=False).stdout, r"error +clock +it is \S+ here")
         self.cluster.faults[leader].set_clock(0)
         self.cluster.wait_healthy()
         self.cluster.assert_intact()
@@ -50,6 +51,7 @@ class ClockFaults(SharedClusterTest):
         client = self.cluster.clients[0]
         self.cluster.faults[client].set_clock(30 * DAY)
         wait_for("its clock is reported", lambda: client.name in self.skewed())
+        self.assertRegex(client.cli("doctor", ok=False).stdout, r"warning +clock +\S+ ahead of the server at")
         self.cluster.assert_intact()
 
     def test_work_from_the_future_continues(self) -> None:

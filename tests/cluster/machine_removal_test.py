@@ -63,6 +63,13 @@ class Running(RemovalCase):
     def test_the_leader_and_a_client(self) -> None:
         cluster = self.enterContext(RecommendedCluster(3, 1)).start()
         removed, client = cluster.leader(), cluster.clients[0]
+        hanging, follower = cluster.followers()
+        hanging.process.send_signal(signal.SIGSTOP)
+        refusal = removed.cli("cluster", "machine", "remove", machine_id(follower), ok=False)
+        hanging.process.send_signal(signal.SIGCONT)
+        self.assertIn("remove the failed servers first", refusal.stderr)
+        wait_for("all servers are healthy", lambda: removed.get("/v1/operator/autopilot/health")["Healthy"])
+
         connections = rpc_connections(removed)
         self.remove(cluster, removed, through=removed)
         self.assert_excluded(cluster, removed)
@@ -72,6 +79,7 @@ class Running(RemovalCase):
         removed.clear_log()
         removed.launch()
         wait_for("the restarted server is refused", lambda: "was removed from the cluster" in removed.log())
+        self.assertRegex(removed.cli("doctor", ok=False).stdout, "error +enrollment +this machine was removed")
         self.assert_excluded(cluster, removed)
 
         cluster.join_servers([removed])

@@ -79,6 +79,14 @@ class Doctor(unittest.TestCase):
             udp.bind(("127.0.0.1", agent.serf))
             self.doctor(agent, 1, "error ports .*ports.rpc", "error ports .*ports.serf", "ok ports .*ports.http")
 
+    def test_a_full_disk_is_an_error(self) -> None:
+        agent = self.agent(client=False)
+        os.mkdir(agent.data_dir)
+        mount = f"mount -t tmpfs -o size=2m tmpfs {agent.data_dir}"
+        self.doctor(agent, 0, "ok disk .* 2 MiB free", prefix=with_mounts(mount))
+        self.doctor(agent, 1, "error disk .* is full",
+                    prefix=with_mounts(f"{mount}; fallocate -l 2m {agent.data_dir}/ballast"))
+
     def test_configured_servers_are_contacted(self) -> None:
         server = self.agent(client=False)
         up, down = f"127.0.0.1:{server.rpc}", f"127.0.0.1:{free_ports(1)[0]}"
