@@ -38,6 +38,8 @@ Result<T> delete_by_id_prefix(Invocation& in, api::Client& client, std::string_v
         return Error(Code::InvalidArgument,
                      "expected an ID from the `list` command, or at least its first two characters");
     DROVER_TRY(const auto found, get_list<T>(client, list_path, {{"prefix", prefix}}));
+    if (found.empty())
+        return make_error(Code::NotFound, "no ID begins with {:?}: see the `list` command", prefix);
     if (found.size() != 1)
         return make_error(Code::InvalidArgument, "{} IDs begin with {:?}, expected one", found.size(),
                           prefix);
@@ -129,6 +131,7 @@ int cluster_machine_remove(Invocation& in) {
         delete_by_id_prefix<cluster::Machine>(in, *client, kMachinesPath, "/v1/cluster/machine/");
     if (!machine) return fail(in, "Error removing machine: {}", machine.error().message());
     in.io.line(fmt::format("Removed {} {:?} ({})", machine->role(), machine->name(), machine->id()));
+    in.io.line("If the machine still runs, shut it down: removal does not stop any tasks on it.");
     return kExitOk;
 }
 

@@ -224,7 +224,8 @@ ProblemVector find_server_problems(const cluster::OperatorHealth& health,
         if (!server.healthy())
             subject.add(
                 "server-unhealthy", server.voter() ? kSeverityCritical : kSeverityWarning,
-                fmt::format("The server {}. The cluster's failure tolerance is {}",
+                fmt::format("The server {}. The cluster's failure tolerance is {}. To check its agent, clock "
+                            "and disk, run on it: drover doctor",
                             found == reports.end() ? "does not respond" : "fails autopilot's health check",
                             health.failure_tolerance()));
         if (found == reports.end()) continue;
@@ -247,7 +248,10 @@ void add_membership_problems(const State& current, const std::string& region,
             .add("key-rotation-blocked", kSeverityWarning, "Rotation fails: " + rotatable.error().message());
     for (const auto& [other, error] : region_errors)
         ProblemSubject(out, other)
-            .add("region-unreachable", kSeverityWarning, "Requests to the region fail: " + error);
+            .add("region-unreachable", kSeverityWarning,
+                 "Requests to the region fail. If its servers run and are reachable, repeat `drover cluster "
+                 "federate` on both regions. The error: " +
+                     error);
     if (state::feature_level(current) < kMachineIdentityLevel) return;
     for (const auto& machine : unnamed_servers(current))
         if (std::ranges::find(peers, machine->server_id(), &raft::Peer::id) == peers.end())
