@@ -87,8 +87,7 @@ std::vector<std::string> JoinableServer::peer_addresses() {
 
 cluster::GossipKeySet JoinableServer::gossip_keyring() {
     const auto server = borrow();
-    return server && server->gossip_pool() ? server->gossip_pool()->local_keyring()
-                                           : cluster::GossipKeySet();
+    return server && server->gossip_pool() ? server->gossip_pool()->local_keyring() : cluster::GossipKeySet();
 }
 
 Status JoinableServer::adopt_gossip_keyring(const cluster::GossipKeySet& offered) {
