@@ -49,7 +49,7 @@ struct Downloads::Transfer {
 struct Downloads::Version {
     const Directory& cache;
     std::string path, boot_id;
-    std::string text;  // ETag or Last-Modified
+    http::ContentVersion content;
     bool complete = false;
 
     static Version load(const Directory& cache, const std::string& file, const std::string& boot_id) {
@@ -59,7 +59,10 @@ struct Downloads::Version {
         // be lost.
         if (lines.size() < 3 || lines[0] != boot_id) return out;
         out.complete = lines[1] == "complete";
-        out.text = lines[2];
+        out.content.validator = lines[2];
+        if (lines.size() < 5) return out;  // written by an earlier release
+        out.content.weak_tag = lines[3];
+        out.content.size = parse_uint(lines[4]).value_or(0);
         return out;
     }
     // Returns whether the download completed at or after `unix_ns`. A file that completed after the task
@@ -69,7 +72,8 @@ struct Downloads::Version {
         return entry && entry->modified_ns >= unix_ns;
     }
     void save() const {
-        const auto lines = fmt::format("{}\n{}\n{}\n", boot_id, complete ? "complete" : "partial", text);
+        const auto lines = fmt::format("{}\n{}\n{}\n{}\n{}\n", boot_id, complete ? "complete" : "partial",
+                                       content.validator, content.weak_tag, content.size);
         const auto saved = cache.write(path, lines, {});
         if (saved) return;
         log::warn("client.artifacts", saved.error().message());
@@ -167,7 +171,7 @@ Result<Downloads::File> Downloads::fetch(Transfer& transfer) {
             DROVER_CHECK(cache.remove(transfer.key));
             DROVER_TRY(file, cache.create(transfer.key, {}));
             version.complete = false;
-            version.text.clear();
+            version.content = {};
         }
         DROVER_CHECK(resume(transfer, file, version));
     }
@@ -193,12 +197,13 @@ Result<Downloads::File> Downloads::finish(Transfer& transfer, UniqueFd file, Ver
 
 // Revalidates the cached file with a conditional request.
 bool Downloads::is_unchanged(Transfer& transfer, const Version& version) {
-    if (version.text.empty()) return false;
+    const auto& validator = version.content.validator;
+    if (validator.empty()) return false;
     auto request = transfer.wanted.request(*transfer.canceller);
     if (!request) return false;
     request->canceller = transfer.canceller.get();
-    const bool tag = starts_with(version.text, "\"");
-    request->headers.emplace_back(tag ? "If-None-Match" : "If-Modified-Since", version.text);
+    const bool tag = starts_with(validator, "\"");
+    request->headers.emplace_back(tag ? "If-None-Match" : "If-Modified-Since", validator);
     const auto response =
         client(transfer.wanted.insecure).begin(std::move(*request), mono_now() + kRevalidateTimeoutNs);
     return response && (*response)->status() == 304;
@@ -207,21 +212,21 @@ bool Downloads::is_unchanged(Transfer& transfer, const Version& version) {
 Status Downloads::resume(Transfer& transfer, const UniqueFd& file, Version& version) {
     const int64_t deadline = mono_now() + transfer.wanted.timeout_ns;
     for (int tries = 1;; ++tries) {
-        std::string saved = version.text;
+        auto saved = version.content;
         http::DownloadOptions options{
             .bytes_max = transfer.wanted.bytes_max, .deadline = deadline, .decode = transfer.wanted.decode};
         options.progress = [&](uint64_t received, uint64_t total) {
-            if (version.text != saved) version.save();
-            saved = version.text;
+            if (version.content != saved) version.save();
+            saved = version.content;
             tries = 0;
             report_progress(transfer, received, total);
         };
         DROVER_TRY(http::Request request, transfer.wanted.request(*transfer.canceller));
         request.canceller = transfer.canceller.get();
         Status got = http::download(client(transfer.wanted.insecure), std::move(request), file.get(),
-                                    version.text, options);
+                                    version.content, options);
         if (got) return {};
-        if (version.text != saved) version.save();
+        if (version.content != saved) version.save();
         if (got.error().retry() == Retry::No || tries >= kTriesMax || mono_now() > deadline) return got;
         for (int64_t ms = 0; ms < kRetryDelayMs && !transfer.canceller->cancelled(); ms += 50)
             sys::nap_ms(50);

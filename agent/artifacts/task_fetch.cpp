@@ -321,7 +321,7 @@ Status TaskFetch::stage_object(const Artifact& artifact, const BucketAccess& acc
     DROVER_TRY(const auto credentials, access.credentials.current(canceller_));
     http::Request request = access.bucket->get(key, credentials);
     request.canceller = &canceller_;
-    std::string version;
+    http::ContentVersion version;
     return http::download(agent_.downloads_->client(artifact.insecure), std::move(request), file.get(),
                           version, options)
         .context(visible(key));

@@ -30,11 +30,21 @@ Range parse_content_range(std::string_view text) {
 
 // Returns the validator for If-Range. A weak ETag is not usable, since it does not guarantee equal bytes.
 // Neither is a modification time in the current second, in which the file can change again.
-std::string version_of(const Exchange& response) {
+std::string validator_of(const Exchange& response) {
     const std::string_view tag = response.header("etag");
     if (!tag.empty() && !starts_with(tag, "W/")) return std::string(tag);
     const std::string_view modified = response.header("last-modified");
     return std::string(modified == response.header("date") ? "" : modified);
+}
+
+ContentVersion version_of(const Exchange& response, uint64_t size) {
+    const std::string_view tag = response.header("etag");
+    return {validator_of(response), std::string(starts_with(tag, "W/") ? tag : ""), size};
+}
+
+// Compares more than the validator, since files with fixed or copied modification times can share one.
+bool is_same_content(const ContentVersion& saved, const Exchange& response, uint64_t size) {
+    return saved == version_of(response, saved.size == 0 ? 0 : size);
 }
 
 Error refused(int status) {
@@ -77,15 +87,15 @@ Status receive(Exchange& response, int file, uint64_t received, uint64_t total,
 
 }  // namespace
 
-Status download(const Client& client, Request request, int file, std::string& version,
+Status download(const Client& client, Request request, int file, ContentVersion& version,
                 const DownloadOptions& options) {
-    const off_t end = version.empty() ? 0 : ::lseek(file, 0, SEEK_END);
+    const off_t end = version.validator.empty() ? 0 : ::lseek(file, 0, SEEK_END);
     if (end < 0) return Error::from_errno("seek in the download file");
     const auto received = static_cast<uint64_t>(end);
     Request rest = request;
     if (received > 0) {
         rest.headers.emplace_back("Range", fmt::format("bytes={}-", received));
-        rest.headers.emplace_back("If-Range", version);
+        rest.headers.emplace_back("If-Range", version.validator);
     }
     DROVER_TRY(
         const auto response,
@@ -95,25 +105,25 @@ Status download(const Client& client, Request request, int file, std::string& ve
     const bool decode = options.decode && (encoding == "gzip" || encoding == "x-gzip");
     if (received > 0 && (response->status() == 206 || response->status() == 416)) {
         // Some servers, such as S3 implementations, ignore If-Range. The response must prove its version.
-        if (version_of(*response) == version && !decode) {
+        if (is_same_content(version, *response, range.total) && !decode) {
             if (response->status() == 206 && range.first == received)
                 return receive(*response, file, received, range.total, options);
             if (response->status() == 416 && range.total == received) return {};  // already complete
         }
-        version.clear();
+        version = {};
         return download(client, std::move(request), file, version, options);
     }
     if (response->status() != 200) return refused(response->status());
     DROVER_CHECK(rewind(file));
-    version = version_of(*response);
     if (decode) {
-        version.clear();  // a partial file cannot resume, because ranges refer to the encoded bytes
+        version = {};  // a partial file cannot resume, because ranges refer to the encoded bytes
         GzipDecoder decoder;
         DROVER_CHECK(receive(*response, file, 0, 0, options, &decoder));
-        version = version_of(*response);
+        version = version_of(*response, 0);
         return {};
     }
-    return receive(*response, file, 0, parse_uint(response->header("content-length")).value_or(0), options);
+    version = version_of(*response, parse_uint(response->header("content-length")).value_or(0));
+    return receive(*response, file, 0, version.size, options);
 }
 
 }  // namespace drover::http

@@ -20,12 +20,20 @@ struct DownloadOptions {
     std::function<void(uint64_t received, uint64_t total)> progress;
 };
 
-// Downloads into the open descriptor `file`. `version` starts empty and receives the ETag or Last-Modified
-// value, even if the download then fails. Pass it again with the same file to resume; the download restarts
-// unless the server confirms that the content is unchanged.
+// What a server has reported about the content that a download began with.
+struct ContentVersion {
+    std::string validator;  // a strong ETag or the Last-Modified value; empty if the download cannot resume
+    std::string weak_tag;
+    uint64_t size = 0;  // 0 if unknown
+    bool operator==(const ContentVersion&) const = default;
+};
+
+// Downloads into the open descriptor `file`. `version` starts empty and is filled in even if the download
+// then fails. Pass it again with the same file to resume; the download restarts unless the server confirms
+// that the content is unchanged.
 // Returns ResourceExhausted above bytes_max or on a full disk. An HTTP error status becomes NotFound,
 // PermissionDenied or Unavailable ("bad response code: 404").
-Status download(const Client& client, Request request, int file, std::string& version,
+Status download(const Client& client, Request request, int file, ContentVersion& version,
                 const DownloadOptions& options);
 
 }  // namespace drover::http

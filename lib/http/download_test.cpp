@@ -31,7 +31,8 @@ class DownloadTest : public ::testing::Test {
     std::string content() { return *read_file(path_); }
 
     UniqueFd file_;
-    std::string path_, version_;
+    std::string path_;
+    ContentVersion version_;
 };
 
 TEST_F(DownloadTest, ResumesInterruptedDownload) {
@@ -49,7 +50,7 @@ TEST_F(DownloadTest, ResumesInterruptedDownload) {
         steps.push_back(fmt::format("{}/{}", received, total));
     }};
     EXPECT_EQ(fetch(server, options), "unexpected EOF");
-    EXPECT_EQ(version_, "\"v1\"");
+    EXPECT_EQ(version_.validator, "\"v1\"");
     EXPECT_EQ(fetch(server, options), "ok");
     EXPECT_EQ(content(), "0123456789");
     EXPECT_NE(second.find("Range: bytes=4-\r\nIf-Range: \"v1\"\r\n"), std::string::npos) << second;
@@ -58,7 +59,7 @@ TEST_F(DownloadTest, ResumesInterruptedDownload) {
 
 TEST_F(DownloadTest, RestartsIfContentChanged) {
     ASSERT_TRUE(write_all(file_.get(), "old and longer"));
-    version_ = "\"old\"";
+    version_ = {.validator = "\"old\""};
     Server changed([](Peer& peer) {
         while (!peer.read_request().empty()) peer.answer("new", "200 OK", "ETag: \"new\"\r\n");
     });
@@ -86,7 +87,7 @@ TEST_F(DownloadTest, RestartsIfServerIgnoresIfRange) {
         {"416 Range Not Satisfiable", "Content-Range: bytes */3\r\n"}};
     for (const auto& response : responses) {
         ASSERT_TRUE(write_file(path_, "old"));
-        version_ = "\"old\"";
+        version_ = {.validator = "\"old\""};
         Server server([&](Peer& peer) {
             for (std::string request; !(request = peer.read_request()).empty();) {
                 if (request.find("Range:") != request.npos)
@@ -100,9 +101,32 @@ TEST_F(DownloadTest, RestartsIfServerIgnoresIfRange) {
     }
 }
 
+TEST_F(DownloadTest, RestartsIfOnlySizeOrWeakTagChanged) {
+    const std::string modified = "Last-Modified: Thu, 01 Jan 2026 00:00:00 GMT\r\n";
+    for (const std::string changed : {"Content-Range: bytes 3-6/7\r\nETag: W/\"old\"\r\n",
+                                      "Content-Range: bytes 3-5/6\r\nETag: W/\"new\"\r\n"}) {
+        version_ = {};
+        Server interrupted([&](Peer& peer) {
+            peer.read_request();
+            peer.write("HTTP/1.1 200 OK\r\nContent-Length: 6\r\nETag: W/\"old\"\r\n" + modified + "\r\nold");
+        });
+        EXPECT_EQ(fetch(interrupted), "unexpected EOF");
+        Server server([&](Peer& peer) {
+            for (std::string request; !(request = peer.read_request()).empty();) {
+                if (request.find("Range:") != request.npos)
+                    peer.answer("new", "206 Partial Content", changed + modified);
+                else
+                    peer.answer("newnew");
+            }
+        });
+        EXPECT_EQ(fetch(server), "ok");
+        EXPECT_EQ(content(), "newnew") << changed;
+    }
+}
+
 TEST_F(DownloadTest, ShortRangeDoesNotCompleteTheFile) {
     ASSERT_TRUE(write_all(file_.get(), "01"));
-    version_ = "\"v\"";
+    version_.validator = "\"v\"";
     Server server([](Peer& peer) {
         peer.read_request();
         peer.answer("23", "206 Partial Content", "Content-Range: bytes 2-3/10\r\nETag: \"v\"\r\n");
@@ -118,12 +142,12 @@ TEST_F(DownloadTest, DoesNotTrustModificationTimeInCurrentSecond) {
                     fmt::format("Date: {0}\r\nLast-Modified: {0}\r\n", "Thu, 01 Jan 2026 00:00:00 GMT"));
     });
     EXPECT_EQ(fetch(server), "ok");
-    EXPECT_EQ(version_, "");
+    EXPECT_EQ(version_.validator, "");
 }
 
 TEST_F(DownloadTest, SkipsCompleteFile) {
     ASSERT_TRUE(write_all(file_.get(), "all"));
-    version_ = "\"v\"";
+    version_.validator = "\"v\"";
     Server server([](Peer& peer) {
         peer.read_request();
         peer.answer("", "416 Range Not Satisfiable", "Content-Range: bytes */3\r\nETag: \"v\"\r\n");
