@@ -8,6 +8,7 @@
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/enforce.h"
 #include "server-lite/replica/new_evals.h"
+#include "server-lite/scheduler/fallback.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/restore.h"
@@ -67,11 +68,28 @@ JobPtr stable_version(const State& state, const model::Deployment& deployment) {
     return nullptr;
 }
 
+// Returns true if the progress deadline counts for the group. It begins with the first placement, or before
+// that if the group has allocations to replace. A job that only waits for its first capacity must not fail.
+bool awaits_progress(const State& state, const model::Deployment& deployment, const std::string& name,
+                     const model::DeploymentState& group) {
+    if (group_done(state, deployment, name, group)) return false;
+    if (group.require_progress_by() > 0) return true;
+    if (group.progress_deadline() <= 0 || deployment.status() != model::kDeploymentRunning) return false;
+    const auto job = state.job(deployment.namespace_(), deployment.job_id());
+    if (!job || !Fallback(state, job).good_version(name)) return false;
+    return std::ranges::any_of(state.job_allocs(job->namespace_(), job->id()), [&](const AllocPtr& record) {
+        return record->alloc.task_group() == name &&
+               (!record->brief.terminal() || lacks_successor(*record->alloc));
+    });
+}
+
 // Until when the group must have made progress. What its last step became while the server was away or slept,
 // the clients are only about to tell, and the next step has the time that each has.
 int64_t deadline(const Term& term, int64_t awake, const model::Deployment& deployment,
                  const model::DeploymentState& group) {
-    const int64_t due = group.require_progress_by(), length = group.progress_deadline();
+    const int64_t length = group.progress_deadline();
+    const int64_t due =
+        group.require_progress_by() > 0 ? group.require_progress_by() : deployment.modify_time() + length;
     const int64_t now = term.replica().runtime.unix_now(), since = term.steady_since();
     const int64_t failover = term.replica().config.failover_heartbeat_ttl();
     if (const auto state = term.replica().store.snapshot();
@@ -160,7 +178,7 @@ void DeploymentWatcher::look(const std::string& deployment_id) {
 void DeploymentWatcher::arm(const State& state, const model::Deployment& deployment, Seen& seen) {
     int64_t due = INT64_MAX;
     for (const auto& [name, group] : deployment.task_groups())
-        if (group.require_progress_by() > 0 && !group_done(state, deployment, name, group))
+        if (awaits_progress(state, deployment, name, group))
             due = std::min(due, deadline(term_, awake_.since(), deployment, group));
     if (seen.timer != 0) term_.cancel(seen.timer);
     seen.timer = 0;
@@ -178,9 +196,8 @@ void DeploymentWatcher::overdue(const std::string& id) {
         !model::deployment_active(deployment->status()) || deployment->status() == model::kDeploymentPaused)
         return;
     for (const auto& [name, group] : deployment->task_groups())
-        if (group.require_progress_by() > 0 &&
-            deadline(term_, awake_.since(), *deployment, group) <= replica_.runtime.unix_now() &&
-            !group_done(*state, *deployment, name, group)) {
+        if (awaits_progress(*state, *deployment, name, group) &&
+            deadline(term_, awake_.since(), *deployment, group) <= replica_.runtime.unix_now()) {
             found->second.failing = true;
             return fail(*state, *deployment, "Failed due to progress deadline", name);
         }

@@ -204,6 +204,32 @@ TEST(Server, FailsARolloutAsSoonAsNothingWillReplaceWhatIsUnhealthy) {
               "Failed due to unhealthy allocations - rolling back to job version 0");
 }
 
+TEST(Server, ProgressDeadlineEndsAnUpdateThatFitsNowhere) {
+    auto server = start();
+    FakeClient client(server->port());
+    ASSERT_TRUE(client.register_node());
+    auto job = testing::service_job("web", 1);
+    auto& group = *job.mutable_task_groups(0);
+    group.mutable_update()->set_auto_revert(true);
+    group.mutable_update()->set_min_healthy_time(0);
+    group.mutable_update()->set_healthy_deadline(kSecond);
+    group.mutable_update()->set_progress_deadline(6 * kSecond);
+    run(*server, job);
+    ASSERT_TRUE(client.report_healthy(client.wait_for_allocs(1)));
+    ASSERT_TRUE(eventually([&] { return get_job(*server, "web").stable(); }));
+
+    job.clear_datacenters();
+    job.add_datacenters("elsewhere");
+    run(*server, job);
+    job.set_id("first");
+    run(*server, job);
+    advance(5 * kSecond);
+    EXPECT_EQ(latest_deployment(*server, "web").status(), "running");
+    advance(2 * kSecond);
+    EXPECT_EQ(get_job(*server, "web").version(), 2u) << latest_deployment(*server, "web").DebugString();
+    EXPECT_EQ(latest_deployment(*server, "first").status(), "running") << "a new job waits for capacity";
+}
+
 // What is left of a list after a collection is older than what went; its index moves all the same.
 TEST(Server, ListsMoveOnWhenSomethingIsRemovedFromThem) {
     auto server = start();
