@@ -14,9 +14,7 @@ namespace {
 class Reconciler {
  public:
     Reconciler(const ReconcileInput& in, Seeded& seeded)
-        : in_(in), rollout_(in.state, in.eval, in.job, in.deployment, seeded) {
-        batch_ = in.job && in.job->type() == model::kJobTypeBatch;
-    }
+        : in_(in), rollout_(in.state, in.eval, in.job, in.deployment, seeded) {}
 
     Reconciled run() {
         std::map<std::string, AllocSet> groups;
@@ -330,7 +328,9 @@ class Reconciler {
     // Returns the allocation's replacement. `trial`: the new version's canaries have not been promoted.
     PlaceWish successor(const model::TaskGroup& group, const AllocPtr& record, bool trial) const {
         PlaceWish wish{record->alloc->name(), &group, record, std::nullopt};
-        return trial && !runs_this_version(*record) ? fallback_.downgrade(wish) : fallback_.resolve(wish);
+        const bool unproven =
+            trial || (rollout_.only_unhealthy(group) && fallback_.good_version(group.name()));
+        return unproven && !runs_this_version(*record) ? fallback_.downgrade(wish) : fallback_.resolve(wish);
     }
 
     // Beside those that are to be replaced, `old` and what goes on elsewhere. None of them stops for a
@@ -484,7 +484,7 @@ class Reconciler {
     const ReconcileInput& in_;
     Rollout rollout_;
     const Fallback fallback_{in_.state, in_.job};
-    bool batch_ = false;
+    const bool batch_ = in_.job && in_.job->type() == model::kJobTypeBatch;
     std::map<std::string_view, std::vector<std::string_view>> finished_;  // names of array elements, by group
     Reconciled out_;
 };
