@@ -6,6 +6,7 @@
 #include "model/clock_skew.h"
 #include "model/status.h"
 #include "server-lite/keyring/key_exchange.h"
+#include "server-lite/scheduler/fallback.h"
 #include "server-lite/state/canaries.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/job_diagnosis.h"
@@ -82,7 +83,16 @@ bool needs_manual_promotion(const State& state, const model::Deployment& deploym
     return manual;
 }
 
-void add_job_problems(const State& state, const model::Job& job, ProblemVector& out) {
+// Returns the earlier version that the job's new allocations run, or null.
+JobPtr version_in_use(const State& state, const JobPtr& job) {
+    const Fallback fallback(state, job);
+    for (const auto& group : job->task_groups())
+        if (auto good = fallback.applies(group) ? fallback.good_version(group.name()) : nullptr) return good;
+    return nullptr;
+}
+
+void add_job_problems(const State& state, const JobPtr& current, ProblemVector& out) {
+    const auto& job = *current;
     const ProblemSubject subject(out, job);
     const auto before = out.size();
     add_health_problem(state, job, subject);
@@ -94,12 +104,14 @@ void add_job_problems(const State& state, const model::Job& job, ProblemVector& 
         subject.add("promotion-required", kSeverityWarning,
                     fmt::format("The canaries of version {} are healthy and await promotion", job.version()),
                     deployment->modify_time());
-    // A job can be healthy on its previous version.
-    if (deployment->status() != model::kDeploymentFailed || out.size() > before) return;
+    if (deployment->status() != model::kDeploymentFailed) return;
+    const auto good = version_in_use(state, current);
+    if (!good && out.size() > before) return;  // the other problem has the same cause
     auto diagnosis = diagnose_deployment(state, *deployment);
     diagnosis.time = deployment->modify_time();
     diagnosis.description =
-        fmt::format("Version {}: {}", job.version(),
+        fmt::format("Version {}{}: {}", job.version(),
+                    good ? fmt::format(" failed, so new allocations run version {}", good->version()) : "",
                     diagnosis.description.empty() ? deployment->status_description() : diagnosis.description);
     subject.add("deployment-failed", kSeverityWarning, diagnosis);
 }
@@ -170,7 +182,7 @@ ProblemVector find_job_problems(const State& state, int64_t now) {
         const bool finished_run = !job->parent_id().empty() && job->status() == model::kJobStatusDead &&
                                   state.job(job->namespace_(), job->parent_id());
         if (job->stop() || finished_run) return;
-        add_job_problems(state, *job, out);
+        add_job_problems(state, job, out);
         for (const auto& wait : job_waits(state, *job, now))
             ProblemSubject(out, *job).add(
                 wait.kind().c_str(), kSeverityWarning,
