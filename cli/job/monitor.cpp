@@ -33,7 +33,7 @@ class EvalMonitor {
     std::string id(std::string_view text) const { return quoted(limit_id(text, length_)); }
 
     bool poll(const std::string& eval_id, model::Evaluation& eval);
-    bool goes_on(const model::Evaluation& eval);
+    std::optional<model::Deployment> ended_deployment(const model::Evaluation& eval);
     void show_changes(const model::Evaluation& eval, const std::vector<model::AllocationListStub>& allocs);
     struct Change {
         const model::AllocationListStub* alloc;
@@ -154,14 +154,16 @@ void EvalMonitor::show_end(const model::Evaluation& eval) {
         for (const auto& line : queue_explanation(client_, blocked, in_.io.clock())) output(line);
 }
 
-// Whether there is a deployment to follow: not one that had ended before, nor that of a job that is stopped.
-bool EvalMonitor::goes_on(const model::Evaluation& eval) {
-    if (seen_.deployment.empty() || eval.triggered_by() == model::kTriggerJobDeregister) return false;
+// Returns the evaluation's deployment if it had ended before the evaluation was created.
+std::optional<model::Deployment> EvalMonitor::ended_deployment(const model::Evaluation& eval) {
     model::Deployment deployment;
     const auto read = retry_while_unavailable([&] {
         return client_.get_message("/v1/deployment/" + api::escape_segment(seen_.deployment), deployment);
     });
-    return !read || model::deployment_active(deployment.status()) || deployment.modify_index() >= eval.create_index();
+    if (!read || model::deployment_active(deployment.status()) ||
+        deployment.modify_index() >= eval.create_index())
+        return std::nullopt;
+    return deployment;
 }
 
 int EvalMonitor::run(std::string eval_id) {
@@ -180,7 +182,20 @@ int EvalMonitor::run(std::string eval_id) {
                                  format_duration(eval.wait())));
         eval_id = eval.next_eval();
     }
-    if (!goes_on(eval)) return seen_.not_placed ? kExitNotPlaced : kExitOk;
+    const int placed = seen_.not_placed ? kExitNotPlaced : kExitOk;
+    if (seen_.deployment.empty() || eval.triggered_by() == model::kTriggerJobDeregister) return placed;
+    if (const auto ended = ended_deployment(eval)) {
+        // Repeating a failed `job run`, as CI does, must not report success.
+        model::Job job;
+        if (in_.command().name != "job run" || ended->status() != model::kDeploymentFailed ||
+            !client_.get_message(job_path(eval.job_id(), ""), job, {{"namespace", eval.namespace_()}}) ||
+            job.version() != ended->job_version() || job.stable())
+            return placed;
+        return fail(in_,
+                    "The job is unchanged, and the deployment of its version {} has failed. Nothing was "
+                    "retried.\nRun a changed job, or go back with: drover job revert {} VERSION",
+                    job.version(), visible(job.id()));
+    }
     headline(fmt::format("Monitoring deployment {}", id(seen_.deployment)));
     auto status = monitor_deployment(in_, client_, seen_.deployment, "    ");
     if (!status) return fail(in_, "Error monitoring deployment: {}", status.error().message());

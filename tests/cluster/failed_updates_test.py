@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """After a failed update, new allocations run the last good version. tests/golden/scheduler has the rules in detail."""
+import json
 import unittest
 from pathlib import Path
 from typing import Any
@@ -44,6 +45,11 @@ class FailedUpdates(SharedClusterTest):
         self.submit("web", "bad", count=2)
         self.wait_builds("web", "good", "bad")
         self.reject("web")
+        current = json.dumps({"Job": leader.get("/v1/job/web")})
+        repeated = leader.cli("job", "run", "-json", "-", stdin=current, ok=False)
+        self.assertEqual(repeated.returncode, 1, repeated)
+        self.assertIn("version 1 has failed", repeated.stderr)
+        wait_for("the problem", lambda: "new allocations run version 0" in leader.cli("health", ok=False).stdout)
         old = next(alloc for alloc in self.live("web") if alloc["JobVersion"] == 0)
         self.assertEqual(self.replace(old)["Job"]["Version"], 0)
         leader.cli("job", "scale", "web", "3")
