@@ -124,13 +124,18 @@ int check_migration(Invocation& in) {
         configs.push_back(std::move(*config));
     }
     migrate::run_preflight(imported->state, configs, report);
-    if (const auto checked = migrate::check_job_starts(imported->state, client_setups(configs), report);
-        !checked)
+    const auto clients = client_setups(configs);
+    if (const auto checked = migrate::check_job_starts(imported->state, clients, report); !checked)
         return fail(in, "Error checking whether the tasks could start: {}", checked.error().message());
     print_import(in, *imported);
-    in.io.line(report.safe()
-                   ? "The move is safe. Next, run: drover migrate state"
-                   : "The move is not safe. Resolve the findings, save a new snapshot and check again.");
+    if (!report.safe())
+        in.io.line("The move is not safe. Resolve the findings, save a new snapshot and check again.");
+    else if (clients.empty())
+        in.io.line(
+            "The state is safe to import, but tasks may be unable to start again. To find out, repeat the "
+            "check with each kind of client's -config.");
+    else
+        in.io.line("The move is safe. Next, run: drover migrate state");
     return report.safe() ? kExitOk : kExitUnsafe;
 }
 

@@ -135,7 +135,7 @@ class Snapshots(unittest.TestCase):
                 self.assertFalse(self.target.exists())
 
     def test_lost_data_needs_force(self) -> None:
-        self.expect(0, "is safe", self.edited(record(99, Key="") + record(TOKEN, Future=0)), "check")
+        self.expect(0, "may be unable to start", self.edited(record(99, Key="") + record(TOKEN, Future=0)), "check")
         self.expect(2, "workload identities", self.edited(record(VAULT_ACCESSOR, Accessor=SECRET)), "check")
         snapshot = self.edited(allocation(task(Future=SECRET)))
         self.expect(2, "Task.Future", snapshot, "check")
