@@ -19,6 +19,7 @@ namespace drover::cli {
 namespace {
 
 constexpr std::string_view kSnapshot = "/v1/operator/snapshot";
+constexpr std::string_view kRestoreStatusPath = "/v1/operator/snapshot/status";
 
 using SnapshotHeaders = std::map<std::string, std::string>;
 
@@ -150,6 +151,20 @@ int snapshot_preview(Invocation& in, api::Client& client, int fd) {
     return kExitOk;
 }
 
+// Prints to stderr, because scripts expect only Nomad's line on stdout.
+void advise_after_restore(Invocation& in, api::Client& client) {
+    cluster::RestoreStatus status;
+    const auto got = client.get_message(kRestoreStatusPath, status);
+    if (!got && got.error().code() == Code::PermissionDenied) {
+        in.io.warn_line(
+            "Your ACL token is not in the snapshot. Set NOMAD_TOKEN to a management token that is.");
+        in.io.warn_line("If `drover cluster init` has just created this server, repeat that command next.");
+    } else if (got && !status.missing_nodes().empty()) {
+        in.io.warn_line(fmt::format("Waiting for {} node(s). Run: drover operator snapshot status",
+                                    status.missing_nodes_size()));
+    }
+}
+
 int snapshot_restore(Invocation& in) {
     const auto file = open_snapshot(in);
     if (!file) return kExitError;
@@ -159,36 +174,65 @@ int snapshot_restore(Invocation& in) {
     if (const auto restored = upload_snapshot(in, *client, file.get(), kSnapshot); !restored)
         return fail(in, "Failed to restore snapshot: {}", restored.error().message());
     in.io.line("Snapshot Restored");
+    advise_after_restore(in, *client);
     return kExitOk;
+}
+
+std::string missing_nodes_table(const cluster::RestoreStatus& status) {
+    std::vector<Row> nodes = {{"ID", "Name", "Address"}};
+    for (const auto& node : status.missing_nodes()) nodes.push_back({node.id(), node.name(), node.address()});
+    return "Missing nodes\n" + table(nodes, Empty::Keep);
 }
 
 int snapshot_status(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     cluster::RestoreStatus status;
-    if (const auto got = client->get_message("/v1/operator/snapshot/status", status); !got)
+    if (const auto got = client->get_message(kRestoreStatusPath, status); !got)
         return fail(in, "Error querying the restore: {}", got.error().message());
     if (wants_data(in)) return print_data(in, model::json::encode(status));
     in.io.line(status.time() == 0 ? "No restore is recorded."
                                   : "Last restore: " + format_time(status.time()));
-    std::vector<Row> nodes = {{"ID", "Name", "Address"}};
-    for (const auto& node : status.missing_nodes()) nodes.push_back({node.id(), node.name(), node.address()});
-    in.io.line(
-        status.missing_nodes().empty()
-            ? "No nodes are missing."
-            : fmt::format("\nMissing nodes\n{}\n\nIf they are gone, run: drover operator snapshot finish",
-                          table(nodes, Empty::Keep)));
+    if (status.missing_nodes().empty()) {
+        in.io.line("No nodes are missing.");
+    } else {
+        in.io.line("\n" + missing_nodes_table(status) + "\n");
+        in.io.line(
+            "If the servers have new addresses or another CA, repeat `drover cluster join` on each node;");
+        in.io.line(
+            "`drover cluster token create` prints the command. With your own CA, update `client.servers`.");
+        in.io.line("If the nodes are gone for good, run: drover operator snapshot finish");
+    }
+    if (status.kept_disks().empty()) return kExitOk;
+    auto& kept = *status.mutable_kept_disks();
+    std::stable_partition(kept.begin(), kept.end(), [](const auto& disk) { return disk.offered(); });
     std::vector<Row> disks = {{"Allocation", "Namespace", "Name", "Node", "Offered"}};
-    for (const auto& disk : status.kept_disks())
+    for (const auto& disk : kept)
         disks.push_back({disk.alloc_id(), disk.namespace_(), disk.alloc_name(), disk.node_name(),
                          disk.offered() ? "true" : "false"});
-    if (!status.kept_disks().empty()) in.io.line("\nKept disks\n" + table(disks, Empty::Keep));
+    in.io.line("\nKept disks\n" + table(disks, Empty::Keep));
+    in.io.line(
+        "\nTheir files stay in <data_dir>/alloc/ID for up to a week. An offered disk has sticky data,");
+    in.io.line("which goes to the next allocation of the same name.");
     return kExitOk;
 }
 
 int snapshot_finish(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
+    cluster::RestoreStatus status;
+    if (const auto got = client->get_message(kRestoreStatusPath, status); !got)
+        return fail(in, "Error querying the restore: {}", got.error().message());
+    if (status.missing_nodes().empty()) {
+        in.io.line("No nodes are missing.");
+        return kExitOk;
+    }
+    in.io.line(missing_nodes_table(status) + "\n");
+    if (!in.on("yes"))
+        if (const auto code =
+                refusal(in, "Mark these nodes down, and replace their tasks even if they still run?",
+                        "The cluster keeps waiting"))
+            return *code;
     if (const auto put = client->put("/v1/operator/snapshot/finish", ""); !put)
         return fail(in, "Error finishing the restore: {}", put.error().message());
     in.io.line("The cluster no longer waits for missing nodes");
@@ -306,6 +350,7 @@ std::vector<Command> snapshot_commands() {
          .description =
              "Marks the missing nodes down. Their allocations are replaced, even if the tasks still "
              "run, and batch work that only they know to have finished runs again.",
+         .flags = {kYes},
          .run = snapshot_finish},
         {.name = "operator snapshot verify",
          .synopsis = "Verifies offline that a snapshot can be fully restored",

@@ -17,7 +17,7 @@ class RestoreComparison {
     RestoreComparison(const State& current, const State& saved, const State& after)
         : current_(current), saved_(saved), after_(after) {}
 
-    cluster::RestorePreview run() {
+    cluster::RestorePreview run(const std::vector<std::string>& missing_keys) {
         current_.jobs.each([&](std::string_view key, const JobPtr& job) {
             if (after_.jobs.get(key)) return;
             add(is_active(job) ? "stop" : "remove", *job, "not in the snapshot");
@@ -32,6 +32,10 @@ class RestoreComparison {
                 add(old ? "change" : "remove", "variable", meta.namespace_(), meta.path(),
                     old ? "modified since the snapshot" : "not in the snapshot");
         });
+        for (const auto& id : missing_keys)
+            for (const auto& variable : after_.variables.in(Variables::ByRootKey, id))
+                add("remove", "variable", variable->meta().namespace_(), variable->meta().path(),
+                    "its root key is missing, so its items cannot be read");
         return std::move(out_);
     }
 
@@ -51,19 +55,75 @@ class RestoreComparison {
             if (!same && has_open_work(*job)) return add("may repeat", *job, "not known to have finished");
             if (!is_active(now)) return;
         }
-        if (!is_active(now))
-            return add("start", *job,
-                       fmt::format("version {}{}", job->version(),
-                                   waits_for_nodes(after_) ? ", unless nodes still run it" : ""));
-        const auto stopped = std::ranges::count_if(
-            current_.job_allocs(job->namespace_(), job->id()), [&](const AllocPtr& record) {
-                const auto kept = after_.alloc(record->brief.id);
-                return !record->brief.terminal() && (!kept || kept->brief.terminal());
+        if (!is_active(now)) {
+            const bool may_run =
+                waits_for_nodes(after_) && !after_.job_allocs(job->namespace_(), job->id()).empty();
+            return add(
+                "start", *job,
+                fmt::format("version {}{}", job->version(), may_run ? ", unless nodes still run it" : ""));
+        }
+        compare_running_job(*now, *job);
+    }
+
+    void compare_running_job(const model::Job& now, const model::Job& job) {
+        const bool changed = model::spec_changed(now, job);
+        const bool service = job.type() == model::kJobTypeService;
+        int64_t stops = 0, starts = 0;
+        std::map<std::string, int64_t> staying;  // by group
+        for (const auto& record : current_.job_allocs(job.namespace_(), job.id())) {
+            if (record->brief.terminal()) continue;
+            const auto kept = after_.alloc(record->brief.id);
+            const std::string group(record->alloc.task_group());
+            if (!kept || kept->brief.terminal() ||
+                (changed && model::group_update(*kept->job, job, group) == model::GroupUpdate::Destructive))
+                ++stops;
+            else
+                ++staying[group];
+        }
+        if (!changed && stops == 0) {
+            if (resumes_deployment(job))
+                add("change", job,
+                    fmt::format("the deployment of version {} returns to its saved state", job.version()));
+            return;
+        }
+        for (const auto& group : job.task_groups()) {
+            const int64_t lacking = service ? group.count() - staying[group.name()] : 0;
+            starts += std::max<int64_t>(lacking, 0);
+            if (changed) stops += std::max<int64_t>(-lacking, 0);
+        }
+        auto version = fmt::format("version {}", now.version());
+        if (now.create_index() != job.create_index())
+            version = "another job of this name";
+        else if (now.job_modify_index() != job.job_modify_index())
+            version += fmt::format(" to {}", job.version());
+        add("change", job,
+            fmt::format("{}, stops {}{} allocation(s)", version, stops,
+                        service ? fmt::format(" and starts {}", starts) : ""));
+    }
+
+    // Returns true if the job's saved deployment is unfinished, and has ended or been promoted since.
+    bool resumes_deployment(const model::Job& job) const {
+        const auto saved = after_.latest_deployment(job.namespace_(), job.id());
+        if (!saved || !model::deployment_active(saved->status())) return false;
+        const auto now = current_.deployments.get(saved->id());
+        if (now && now->status() == saved->status() && promoted_groups(*now) == promoted_groups(*saved))
+            return false;
+        // A deployment that only had to become healthy succeeds again without replacing anything.
+        return std::ranges::any_of(
+            after_.job_allocs(job.namespace_(), job.id()), [&](const AllocPtr& record) {
+                const auto old = saved_.alloc(record->brief.id);
+                return old && !old->brief.terminal() && old->job->version() != job.version();
             });
-        if (stopped > 0 || model::spec_changed(*now, *job))
-            add("change", *job,
-                fmt::format("version {} to {}, stops {} allocation(s)", now->version(), job->version(),
-                            stopped));
+    }
+
+    static int64_t promoted_groups(const model::Deployment& deployment) {
+        return std::ranges::count_if(deployment.task_groups(),
+                                     [](const auto& group) { return group.second.promoted(); });
+    }
+
+    static bool has_sticky_data(const AllocRecord& record) {
+        const auto* group = model::find_group(*record.job, record.alloc.task_group());
+        return group && (group->ephemeral_disk().sticky() || group->ephemeral_disk().migrate());
     }
 
     bool has_open_work(const model::Job& job) const {
@@ -86,7 +146,8 @@ class RestoreComparison {
             if (node->restore().awaited()) add("wait for", "node", "", node->name(), node->http_addr());
             const bool keeps = owes_inventory(after_, *node);
             for (const auto& record : current_.node_allocs(id))
-                if (!record->brief.terminal() && !after_.alloc(record->brief.id))
+                if (!record->brief.terminal() && !after_.alloc(record->brief.id) &&
+                    (!keeps || has_sticky_data(*record)))
                     add(keeps ? "keep" : "remove", "disk", record->alloc->namespace_(), record->alloc->name(),
                         fmt::format("allocation {} on {}{}", short_id(record->brief.id), node->name(),
                                     keeps ? "" : "; upgrade this node to keep it"));
@@ -117,12 +178,13 @@ class RestoreComparison {
 
 }  // namespace
 
-cluster::RestorePreview preview_effects(const State& current, const State& saved, int64_t now) {
+cluster::RestorePreview preview_effects(const State& current, const State& saved, int64_t now,
+                                        const std::vector<std::string>& missing_keys) {
     State after = saved;
     after.features = current.features;
     after.index = after.restored = std::max(current.index, saved.index) + 1;
     reconcile_restored(after, current, saved.index, now);
-    return RestoreComparison(current, saved, after).run();
+    return RestoreComparison(current, saved, after).run(missing_keys);
 }
 
 }  // namespace drover::server

@@ -6,6 +6,8 @@
 
 namespace drover::server {
 
-cluster::RestorePreview preview_effects(const State& current, const State& saved, int64_t now);
+// `missing_keys` are the root keys that a forced restore would go without.
+cluster::RestorePreview preview_effects(const State& current, const State& saved, int64_t now,
+                                        const std::vector<std::string>& missing_keys = {});
 
 }  // namespace drover::server

@@ -65,8 +65,8 @@ Status check_snapshot_ca(const State& current, State& saved) {
     return make_error(
         Code::InvalidArgument,
         "the snapshot has another cluster's CA, which would lock out the {} machines of this cluster. "
-        "Nothing was restored. Restore on a single new server, right after `drover cluster init`, "
-        "and join the other machines afterwards",
+        "Nothing was restored. If this cluster is new, remove all machines but one server with "
+        "`drover cluster machine remove`, restore, and set them up again afterwards",
         enrolled);
 }
 
@@ -145,13 +145,17 @@ Result<RestorePlan> check_restorable(const RestoreTarget& target, int fd,
     DROVER_CHECK(gather_root_keys(target, ids, keys));
     if (const auto checked = check_root_keys(saved, keys); !checked) {
         const auto& problem = checked.error().message();
+        const auto ca = saved.cluster_ca.get("");
         if (!request.force())
             return make_error(
-                Code::InvalidArgument, "{}. Nothing was restored. {}, or give up those variables with -force",
-                problem,
+                Code::InvalidArgument,
+                "{}. Nothing was restored. {}, or give up those variables with -force{}", problem,
                 has_keys ? "Decrypt the snapshot's keys with " + describe_wrapping(bundle.wrapped_key())
                          : "Copy the key files into <data_dir>/server/keystore on any running server (and "
-                           "restart it if Vault encrypts them)");
+                           "restart it if Vault encrypts them)",
+                ca && !keys.has(ca->root_key_id())
+                    ? ". That also gives up the CA, so every client must repeat `drover cluster join`"
+                    : "");
         log::warn("server.backup", "restoring a snapshot by force", {{"error", problem}});
     }
     std::erase_if(ids, [&](const std::string& id) { return !keys.has(id); });
@@ -251,7 +255,10 @@ Result<cluster::RestorePreview> preview_snapshot(const RestoreTarget& target, in
     DROVER_CHECK(target.await_feature_level(kRestoreProtocolLevel).context("preview a restore"));
     DROVER_TRY(const auto keys, Keyring::open(""));
     DROVER_TRY(const auto plan, check_restorable(target, fd, request, *keys));
-    return preview_effects(*target.replica.store.snapshot(), plan.saved, target.replica.runtime.unix_now());
+    auto missing_keys = root_key_ids(plan.saved);
+    std::erase_if(missing_keys, [&](const std::string& id) { return keys->has(id); });
+    return preview_effects(*target.replica.store.snapshot(), plan.saved, target.replica.runtime.unix_now(),
+                           missing_keys);
 }
 
 }  // namespace drover::server

@@ -39,6 +39,12 @@ bool fills_its_place(const model::Job& job, const model::Allocation& alloc) {
     return !model::terminal(alloc) || (model::runs_to_completion(job.type()) && ended_by_itself(alloc));
 }
 
+// Returns true if batch work was given up with its node, had in fact succeeded, and has no replacement yet.
+bool lost_but_finished(const AllocRecord& record, const model::Allocation& seen) {
+    return record.brief.client_status == model::kAllocClientLost && record.alloc->next_allocation().empty() &&
+           seen.client_status() == model::kAllocClientComplete && fills_its_place(*record.job, seen);
+}
+
 }  // namespace
 
 void AllocMerger::merge(const model::Node& node, const model::HeldAllocation& held) {
@@ -63,6 +69,14 @@ void AllocMerger::merge(const model::Node& node, const model::HeldAllocation& he
 }
 
 void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) {
+    if (lost_but_finished(*record, seen))
+        return change_alloc(w_, record, [&](model::Allocation& alloc) {
+            alloc.set_desired_status(std::string(model::kAllocDesiredRun));
+            alloc.clear_desired_description();
+            alloc.set_client_status(seen.client_status());
+            alloc.set_client_description(seen.client_description());
+            *alloc.mutable_task_states() = seen.task_states();
+        });
     if (record->brief.client_terminal) return;
     // A node's regular updates can overtake its inventory.
     if (source_ == Source::Servers || model::client_terminal(seen) ||

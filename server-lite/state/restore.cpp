@@ -3,6 +3,7 @@
 
 #include "base/strings.h"
 #include "model/next_launch.h"
+#include "model/status.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/state/node_pools.h"
 
@@ -52,7 +53,11 @@ std::vector<KeptOnNode> kept_allocs(const State& state, const model::Job& job, s
 
 std::vector<KeptOnNode> offered_disks(const State& state, const model::Job& job, std::string_view name,
                                       const AllocRecord* previous) {
-    if (!state.last_restore || (previous && !ended_since_snapshot(*previous->alloc))) return {};
+    if (!state.last_restore) return {};
+    // An allocation is lost if its node was still missing when the wait ended.
+    if (previous && !ended_since_snapshot(*previous->alloc) &&
+        previous->brief.client_status != model::kAllocClientLost)
+        return {};
     auto disks = kept_allocs(state, job, name);
     std::erase_if(disks, [&](const KeptOnNode& one) {
         return !one.alloc->sticky_data() ||

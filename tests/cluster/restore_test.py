@@ -94,7 +94,7 @@ class RestoreCase(unittest.TestCase):
         return token
 
     def restore_on_new_server(self, token: str) -> None:
-        self.snapshot("restore")
+        self.assertIn("token is not in the snapshot", self.snapshot("restore").stderr)
         self.cluster.use_token(token)
         self.cluster.init()
 
@@ -147,10 +147,11 @@ class RestoreCase(unittest.TestCase):
         self.check_services()
         self.assertIn(("node-missing", missing.name), self.problems())
         self.assertRegex(self.server.cli("operator", "snapshot", "status").stdout,
-                         f"Missing nodes\n.*\n.*{missing.name}")
+                         f"Missing nodes\n.*\n.*{missing.name}(?s:.*)drover cluster join")
+        self.assertIn(missing.name, self.server.cli("operator", "snapshot", "finish", stdin="n\n").stdout)
         self.assertEqual(sorted(one["ClientStatus"] for one in self.server.allocs("app")), ["pending", "running"])
         self.service("meanwhile", 1)
-        self.server.cli("operator", "snapshot", "finish")
+        self.server.cli("operator", "snapshot", "finish", "-yes")
         self.assertIn(("node-down", missing.name), self.problems())
         self.check_batch_and_later_changes()
 

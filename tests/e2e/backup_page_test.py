@@ -159,6 +159,8 @@ class NewCluster(PageTest):
         self.assertEqual(replace_root_key(cluster), key)
         self.assert_refused(f"root keys are missing: {key}", follower, "restore", self.file)
         cluster.assert_intact()
+        self.assertRegex(snapshot(follower, "restore", "-force", "-dry-run", self.file),
+                         f"{VARIABLE} +its root key is missing")
         snapshot(follower, "restore", "-force", self.file)
         follower.cli("operator", "root", "keyring", "rotate")
         follower.cli("var", "put", "-force", VARIABLE, f"value={cluster.value}")

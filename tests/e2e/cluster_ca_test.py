@@ -111,7 +111,7 @@ class ClusterCa(unittest.TestCase):
         machines = [new_machine(), new_machine()]
         for machine in machines:
             enroll(other, machine, create_token(other, "-role", "server"))
-        with self.assertRaisesRegex(AssertionError, "would lock out the 2 machines"):
+        with self.assertRaisesRegex(AssertionError, "would lock out the 2 machines.*cluster machine remove"):
             snapshot(other, "restore", saved)
         self.assertTrue(verifies(other, enroll(other, machines[1]), other_ca["Certificate"]))
 
@@ -133,7 +133,8 @@ class ClusterCa(unittest.TestCase):
         # A new cluster adopts the snapshot's CA, unless its root key is lost.
         other = self.start(other_ca := new_ca())
         enroll(other, late, create_token(other, "-role", "server"))
-        self.assertIn("the cluster CA", other.cli("operator", "snapshot", "restore", keyless, ok=False).stderr)
+        self.assertRegex(other.cli("operator", "snapshot", "restore", keyless, ok=False).stderr,
+                         "the cluster CA.*-force.*cluster join")
         other.cli("operator", "snapshot", "restore", "-force", keyless)
         self.assertTrue(verifies(other, enroll(other, late), other_ca["Certificate"]))
         snapshot(other, "restore", saved)

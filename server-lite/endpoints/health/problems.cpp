@@ -151,8 +151,7 @@ void add_clock_problem(const ProblemSubject& subject, int64_t time, int64_t lead
 void add_restore_problems(const model::Node& node, const ProblemSubject& subject) {
     if (node.restore().awaited())
         subject.add("node-missing", kSeverityCritical,
-                    "The node has not returned since the restore. If it is gone, run: drover operator "
-                    "snapshot finish",
+                    "The node has not returned since the restore. Run: drover operator snapshot status",
                     node.status_updated_at() * kSecond);
     if (const auto disks = std::ranges::count_if(node.restore().kept(), &model::KeptAllocation::sticky_data))
         subject.add(

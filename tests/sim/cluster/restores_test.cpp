@@ -4,7 +4,9 @@
 #include "base/log.h"
 #include "model/status.h"
 #include "proto/cluster/restore.pb.h"
+#include "server-lite/backup/preview.h"
 #include "server-lite/fsm/apply_restore.h"
+#include "server-lite/scheduler/handover.h"
 #include "server-lite/state/restore.h"
 #include "server-lite/testing/server_fixture.h"
 #include "simulator/machine.h"
@@ -109,6 +111,19 @@ class RestoreRules : public ::testing::Test {
         send<cluster::WriteMeta>("Restores.Report", request);
     }
 
+    void finish_wait() { send<cluster::WriteMeta>("Restores.Finish", cluster::RestoreFinishRequest()); }
+    static void set_release(model::Job& job, const std::string& release) {
+        (*job.mutable_task_groups(0)->mutable_tasks(0)->mutable_env())["RELEASE"] = release;
+    }
+
+    // Describes what restoring `saved_` would do.
+    std::string preview() {
+        std::string text;
+        const auto listed = preview_effects(*current(), *saved_, world_.unix_now());
+        for (const auto& one : listed.effects())
+            text += fmt::format("{} {}: {};", one.action(), one.name(), one.detail());
+        return text;
+    }
     StatePtr current() const { return servers_->state(); }
     // Describes the allocations that have not ended.
     std::string live() const {
@@ -156,10 +171,9 @@ TEST_F(RestoreRules, WaitEndsAnHourAfterTheLastReturn) {
 }
 
 TEST_F(RestoreRules, ReplacementFollowsTheDiskWithoutWaitingForOtherNodes) {
-    auto& group = *web_.mutable_task_groups(0);
-    group.mutable_ephemeral_disk()->set_sticky(true);
+    web_.mutable_task_groups(0)->mutable_ephemeral_disk()->set_sticky(true);
     save_and_move(web_);
-    (*group.mutable_tasks(0)->mutable_env())["RELEASE"] = "2";
+    set_release(web_, "2");
     submit(web_);
     set_status(b_, "running");
     lose_servers_and_restore();
@@ -177,6 +191,72 @@ TEST_F(RestoreRules, WorkThatAMissingNodeFinishedDoesNotRepeat) {
     come_back(b_);
     EXPECT_EQ(live(), "");
     EXPECT_EQ(current()->job("default", "work")->status(), "dead");
+}
+
+TEST_F(RestoreRules, NodeThatReturnsAfterTheWaitOffersItsDisk) {
+    web_.mutable_task_groups(0)->mutable_ephemeral_disk()->set_sticky(true);
+    submit(web_);
+    set_status(a_, "running");
+    saved_ = current();
+    set_release(web_, "2");
+    submit(web_);
+    set_status(a_, "running");
+    lose_servers_and_restore();
+    finish_wait();
+    come_back(a_);
+    ASSERT_EQ(live(), "pending on a;");
+    const auto kept = current()->node(a_.id())->restore().kept(0).id();
+    for (const auto& record : current()->node_allocs(a_.id())) {
+        if (record->brief.terminal()) continue;
+        EXPECT_EQ(handover_of(*current(), *record).predecessors(0).alloc_id(), kept);
+    }
+}
+
+TEST_F(RestoreRules, NodeThatReturnsAfterTheWaitDoesNotRepeatItsWork) {
+    submit(testing::batch_job("work", 1));
+    set_status(a_, "running");
+    saved_ = current();
+    set_status(a_, "complete");
+    lose_servers_and_restore();
+    finish_wait();
+    come_back(a_);
+    EXPECT_EQ(live(), "");
+    EXPECT_EQ(current()->job("default", "work")->status(), "dead");
+}
+
+TEST_F(RestoreRules, PreviewCountsAllocationsInBothDirections) {
+    web_.mutable_task_groups(0)->mutable_update()->set_max_parallel(3);
+    submit(web_);
+    set_status(a_, "running");
+    saved_ = current();
+    set_release(web_, "2");
+    web_.mutable_task_groups(0)->set_count(2);
+    submit(web_);
+    set_status(a_, "running");
+    EXPECT_EQ(preview(), "change web: version 1 to 0, stops 2 and starts 1 allocation(s);");
+    const auto newer = current();
+    restore();
+    set_status(a_, "running");
+    saved_ = newer;
+    EXPECT_EQ(preview(), "change web: version 0 to 1, stops 1 and starts 2 allocation(s);");
+}
+
+TEST_F(RestoreRules, PreviewNamesAPromotionThatItUndoes) {
+    web_.mutable_task_groups(0)->mutable_update()->set_max_parallel(1);
+    web_.mutable_task_groups(0)->mutable_update()->set_canary(1);
+    submit(web_);
+    set_status(a_, "running");
+    set_release(web_, "2");
+    submit(web_);
+    saved_ = current();
+    EXPECT_EQ(preview(), "");
+    auto promoted = *current()->latest_deployment("default", "web");
+    promoted.mutable_task_groups()->begin()->second.set_promoted(true);
+    State later = *current();
+    later.deployments.put(std::make_shared<const model::Deployment>(promoted));
+    const auto listed = preview_effects(later, *saved_, world_.unix_now());
+    ASSERT_EQ(listed.effects_size(), 1);
+    EXPECT_EQ(listed.effects(0).detail(), "the deployment of version 1 returns to its saved state");
 }
 
 TEST_F(RestoreRules, PurgedNodeStaysRemovedAndItsWorkFinished) {
