@@ -165,6 +165,8 @@ class ManualCluster(SecureCluster[SecureServer, SecureAgent]):
 
     def finish_restore(self, token: str) -> None:
         self.use_token(token)
+        # Allocations are pending until their node has reported them.
+        wait_for("no node is missing", lambda: not self.leader().get("/v1/operator/snapshot/status")["MissingNodes"])
 
 
 @contextlib.contextmanager
