@@ -35,8 +35,9 @@ class FailedUpdates(SharedClusterTest):
 
     def replace(self, alloc: Any) -> Any:
         leader = self.cluster.leader()
-        leader.put(f"/v1/allocation/{alloc['ID']}/stop", {})
-        successor = wait_for("the replacement", lambda: leader.get(f"/v1/allocation/{alloc['ID']}")["NextAllocation"])
+        path = f"/v1/allocation/{alloc['ID']}"
+        leader.put(f"{path}/stop", {})
+        successor = wait_for("the replacement", lambda: leader.get(path).get("NextAllocation"))
         return leader.get(f"/v1/allocation/{successor}")
 
     def test_service_is_replaced_and_scaled_with_the_good_version(self) -> None:
