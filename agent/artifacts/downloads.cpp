@@ -63,6 +63,7 @@ struct Downloads::Version {
         if (lines.size() < 5) return out;  // written by an earlier release
         out.content.weak_tag = lines[3];
         out.content.size = parse_uint(lines[4]).value_or(0);
+        if (lines.size() > 5) out.content.location = parse_uint(lines[5]).value_or(0);
         return out;
     }
     // Returns whether the download completed at or after `unix_ns`. A file that completed after the task
@@ -72,8 +73,8 @@ struct Downloads::Version {
         return entry && entry->modified_ns >= unix_ns;
     }
     void save() const {
-        const auto lines = fmt::format("{}\n{}\n{}\n{}\n{}\n", boot_id, complete ? "complete" : "partial",
-                                       content.validator, content.weak_tag, content.size);
+        const auto lines = fmt::format("{}\n{}\n{}\n{}\n{}\n{}\n", boot_id, complete ? "complete" : "partial",
+                                       content.validator, content.weak_tag, content.size, content.location);
         const auto saved = cache.write(path, lines, {});
         if (saved) return;
         log::warn("client.artifacts", saved.error().message());
@@ -206,7 +207,8 @@ bool Downloads::is_unchanged(Transfer& transfer, const Version& version) {
     request->headers.emplace_back(tag ? "If-None-Match" : "If-Modified-Since", validator);
     const auto response =
         client(transfer.wanted.insecure).begin(std::move(*request), mono_now() + kRevalidateTimeoutNs);
-    return response && (*response)->status() == 304;
+    return response && (*response)->status() == 304 &&
+           http::location_of(**response, validator) == version.content.location;
 }
 
 Status Downloads::resume(Transfer& transfer, const UniqueFd& file, Version& version) {

@@ -58,6 +58,9 @@ const Headers& Exchange::headers() const {
 std::string_view Exchange::header(std::string_view name) const {
     return find_header(machine_->headers(), name);
 }
+std::string_view Exchange::redirect_target() const {
+    return machine_->redirect_target();
+}
 int Exchange::fd() const {
     return machine_->fd();
 }

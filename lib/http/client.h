@@ -88,6 +88,7 @@ class Exchange {
     int status() const;
     const Headers& headers() const;
     std::string_view header(std::string_view name) const;  // case-insensitive; empty if absent
+    std::string_view redirect_target() const;  // the path and query of the last redirect; empty without one
 
     // Returns the next part of the body, or an empty string at its end.
     Result<std::string> read(int64_t deadline);

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/hash.h"
 #include "base/strings.h"
 #include "http/gzip_decoder.h"
 
@@ -39,7 +40,9 @@ std::string validator_of(const Exchange& response) {
 
 ContentVersion version_of(const Exchange& response, uint64_t size) {
     const std::string_view tag = response.header("etag");
-    return {validator_of(response), std::string(starts_with(tag, "W/") ? tag : ""), size};
+    const std::string validator = validator_of(response);
+    return {validator, std::string(starts_with(tag, "W/") ? tag : ""), size,
+            location_of(response, validator)};
 }
 
 // Compares more than the validator, since files with fixed or copied modification times can share one.
@@ -86,6 +89,14 @@ Status receive(Exchange& response, int file, uint64_t received, uint64_t total,
 }
 
 }  // namespace
+
+uint64_t location_of(const Exchange& response, std::string_view validator) {
+    std::string_view target = response.redirect_target();
+    if (target.empty()) return 0;
+    // A signed URL has another query each time. Only a modification time is too weak to ignore it.
+    if (starts_with(validator, "\"")) target = target.substr(0, target.find('?'));
+    return fnv64(target.data(), target.size());
+}
 
 Status download(const Client& client, Request request, int file, ContentVersion& version,
                 const DownloadOptions& options) {

@@ -24,9 +24,14 @@ struct DownloadOptions {
 struct ContentVersion {
     std::string validator;  // a strong ETag or the Last-Modified value; empty if the download cannot resume
     std::string weak_tag;
-    uint64_t size = 0;  // 0 if unknown
+    uint64_t size = 0;      // 0 if unknown
+    uint64_t location = 0;  // see location_of()
     bool operator==(const ContentVersion&) const = default;
 };
+
+// Returns a hash of the file that redirects led to, or 0 without redirects. A validator only distinguishes
+// the versions of one file.
+uint64_t location_of(const Exchange& response, std::string_view validator);
 
 // Downloads into the open descriptor `file`. `version` starts empty and is filled in even if the download
 // then fails. Pass it again with the same file to resume; the download restarts unless the server confirms

@@ -124,6 +124,38 @@ TEST_F(DownloadTest, RestartsIfOnlySizeOrWeakTagChanged) {
     }
 }
 
+TEST_F(DownloadTest, ResumesOnlyIfRedirectsLeadToTheSameFile) {
+    const std::string modified = "Last-Modified: Thu, 01 Jan 2026 00:00:00 GMT\r\n", tag = "ETag: \"1\"\r\n";
+    struct Case {
+        std::string validator, location, expected;
+    };
+    for (const Case& one :
+         {Case{modified, "/v1?a", "oldnew"}, Case{modified, "/v2?a", "newnew"},
+          Case{modified, "/v1?b", "newnew"}, Case{tag, "/v1?b", "oldnew"}, Case{tag, "/v2?a", "newnew"}}) {
+        version_ = {};
+        const auto fetch_from = [&](const std::string& location, bool interrupt) {
+            const Server server([&](Peer& peer) {
+                for (std::string request; !(request = peer.read_request()).empty();) {
+                    if (!starts_with(request, "GET /v"))
+                        peer.answer("", "302 Found", "Location: " + location + "\r\n");
+                    else if (interrupt)
+                        return peer.write("HTTP/1.1 200 OK\r\nContent-Length: 6\r\n" + one.validator +
+                                          "\r\nold");
+                    else if (request.find("Range:") != request.npos)
+                        peer.answer("new", "206 Partial Content",
+                                    "Content-Range: bytes 3-5/6\r\n" + one.validator);
+                    else
+                        peer.answer("newnew");
+                }
+            });
+            return download(Client(), {.url = server.url(), .redirects_max = 1}, file_.get(), version_, {});
+        };
+        EXPECT_FALSE(fetch_from("/v1?a", true));
+        EXPECT_TRUE(fetch_from(one.location, false));
+        EXPECT_EQ(content(), one.expected) << one.validator << one.location;
+    }
+}
+
 TEST_F(DownloadTest, ShortRangeDoesNotCompleteTheFile) {
     ASSERT_TRUE(write_all(file_.get(), "01"));
     version_.validator = "\"v\"";

@@ -22,6 +22,7 @@ class ExchangeMachine {
     Step advance();
     int status() const { return reader_.status(); }
     const Headers& headers() const { return reader_.headers(); }
+    std::string_view redirect_target() const { return redirects_ > 0 ? url_.target : std::string_view(); }
 
     // Call this after advance() has completed. Returns the next part of the body, or "" at its end. Returns
     // nullopt if no data is available yet: wait for the event from input() and call again.
