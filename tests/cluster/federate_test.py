@@ -94,11 +94,13 @@ class ThreeRegions(unittest.TestCase):
         create_region(north, "north")
         east2.set_up(create_region(east, "east").join_server)
         west.cli("operator", "snapshot", "save", "before.snap")
+        outdated = invitation(east)
         federate(west, east)
         east2.token = west.token
         assert_replicates(west, east2, "first")
+        self.assertIn('run this against region "west"', east.cli("cluster", "federate", ok=False).stderr)
         self.assertIn("create the token in that region",
-                      north.cli("cluster", "federate", "-yes", *invitation(east), ok=False).stderr)
+                      north.cli("cluster", "federate", "-yes", *outdated, ok=False).stderr)
         federate(west, north)
         wait_for("north reaches east", lambda: "first" in namespaces(north, "east"))
         federate(west, east)

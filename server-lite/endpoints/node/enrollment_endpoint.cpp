@@ -90,6 +90,11 @@ Result<cluster::CreateJoinTokenResponse> new_join_token(const Replica& replica,
     if (r.role() == tls::kRegionRole && !names_machines(*state))
         return make_error(Code::FailedPrecondition, "federation needs feature level {}: upgrade all servers",
                           kMachineIdentityLevel);
+    if (const auto authoritative = replica.authoritative_region();
+        r.role() == tls::kRegionRole && !authoritative.empty() && authoritative != replica.region)
+        return make_error(Code::FailedPrecondition,
+                          "only the authoritative region can admit another: run this against region {:?}",
+                          authoritative);
     if (r.role() != tls::kServerRole && r.role() != tls::kClientRole && r.role() != tls::kRegionRole)
         return make_error(Code::InvalidArgument,
                           "the role is {:?}, expected \"server\", \"client\" or \"region\"",
