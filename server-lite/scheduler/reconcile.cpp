@@ -329,7 +329,7 @@ class Reconciler {
     PlaceWish successor(const model::TaskGroup& group, const AllocPtr& record, bool trial) const {
         PlaceWish wish{record->alloc->name(), &group, record, std::nullopt};
         const bool unproven =
-            trial || (rollout_.only_unhealthy(group) && fallback_.good_version(group.name()));
+            trial || (rollout_.all_allocs_unhealthy(group) && fallback_.good_version(group.name()));
         return unproven && !runs_this_version(*record) ? fallback_.downgrade(wish) : fallback_.resolve(wish);
     }
 

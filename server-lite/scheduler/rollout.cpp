@@ -116,7 +116,7 @@ bool Rollout::promoted(const std::string& group) const {
     return part && part->promoted();
 }
 
-bool Rollout::only_unhealthy(const model::TaskGroup& group) const {
+bool Rollout::all_allocs_unhealthy(const model::TaskGroup& group) const {
     const auto* part = part_of(group.name());
     return part && !held() && part->unhealthy_allocs() > 0 && part->healthy_allocs() == 0;
 }

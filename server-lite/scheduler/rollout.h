@@ -54,7 +54,7 @@ class Rollout {
     int64_t previous_count(const model::TaskGroup& group, const AllocSet& allocs) const;
     bool promoted(const std::string& group) const;  // its canaries, in a deployment that goes on
     // Returns true if the running deployment has had unhealthy allocations of the group, and no healthy one.
-    bool only_unhealthy(const model::TaskGroup& group) const;
+    bool all_allocs_unhealthy(const model::TaskGroup& group) const;
     // How many allocations may be replaced now; `kept`: those that stay as they are.
     int64_t room(const model::TaskGroup& group, const AllocSet& kept) const;
     // Whether enough of them are healthy.
