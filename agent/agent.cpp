@@ -12,6 +12,7 @@
 #include "agent/allocdir/user_pool.h"
 #include "agent/artifacts/artifacts.h"
 #include "agent/cgroup_parent.h"
+#include "agent/client_stats.h"
 #include "agent/common/client_config.h"
 #include "agent/common/host_id.h"
 #include "agent/common/strand.h"
@@ -24,6 +25,7 @@
 #include "agent/link/remote_cluster.h"
 #include "agent/link/server_link.h"
 #include "agent/logs/logd_client.h"
+#include "agent/metrics/full_disk_probe.h"
 #include "agent/metrics/host_stats.h"
 #include "agent/metrics/node_metrics.h"
 #include "agent/metrics/usage_reporter.h"
@@ -135,6 +137,7 @@ class ClientAgent::Impl {
     std::unique_ptr<NodeMetrics> metrics_;
     std::unique_ptr<NodeService> service_;
     boost::asio::steady_timer gc_timer_;
+    std::optional<FullDiskProbe> disks_;
     bool stopped_ = false;
     std::mutex stop_mutex_;
 };
@@ -145,6 +148,7 @@ Status ClientAgent::Impl::start() {
     complete_directories(client_, options_.data_dir);
     DROVER_CHECK(check_dev_directories(options_, client_));
     DROVER_CHECK(make_directories(client_, options_.data_dir));
+    disks_.emplace(std::vector{client_.state_dir(), client_.alloc_dir()});
     if (!options_.lock) {
         DROVER_TRY(auto lock, lock_directory(client_.state_dir()));
         options_.lock = std::make_shared<UniqueFd>(std::move(lock));
@@ -322,6 +326,7 @@ void ClientAgent::Impl::make_link() {
     restores_ = std::make_unique<RestoreReporter>(io_, *pool_, cluster_, identity_, *registry_, *volumes_,
                                                   callbacks.known);
     callbacks.restored = [this](uint64_t index) { restores_->report(index); };
+    if (!options_.dev) callbacks.highest_index = [this] { return registry_->highest_index(); };
     prefetcher_ = std::make_unique<Prefetcher>(*runner_deps_, *registry_, cluster_);
     callbacks.prefetches = [this](auto requests) { prefetcher_->sync(std::move(requests)); };
     if (auto* remote = dynamic_cast<RemoteCluster*>(&cluster_))
@@ -331,6 +336,7 @@ void ClientAgent::Impl::make_link() {
     callbacks.report = [this, usage = std::make_shared<UsageReporter>(core_mhz(*node()))](auto& report) {
         restores_->refresh();
         report = usage->sample(devices_->stats(), mono_now());
+        report.set_full_disk(disks_->full_directory());
         if (options_.report_certificates) options_.report_certificates(report);
     };
     callbacks.credentials = credentials_.get();
@@ -404,6 +410,7 @@ void ClientAgent::Impl::look_around_later() {
     gc_timer_.async_wait([this](const boost::system::error_code& ec) {
         if (ec) return;
         run_on(*pool_, [this] { registry_->collect_by_rules(); });
+        run_on(*pool_, [this] { disks_->check(); });
         if (auto seen = *node(); fingerprint::refresh(*options_.config, seen))
             change_node([this](model::Node& node) { fingerprint::refresh(*options_.config, node); });
         look_around_later();
@@ -411,17 +418,7 @@ void ClientAgent::Impl::look_around_later() {
 }
 
 std::map<std::string, std::map<std::string, std::string>> ClientAgent::Impl::stats() const {
-    const auto figures = link_->figures();
-    std::map<std::string, std::map<std::string, std::string>> out;
-    auto& client = out["client"];
-    client["node_id"] = identity_.node_id;
-    client["known_servers"] = join(figures.servers, ",");
-    client["num_allocations"] = fmt::format("{}", registry_->all().size());
-    client["heartbeat_ttl"] = format_duration(figures.heartbeat_ttl_ns);
-    client["last_heartbeat"] = figures.last_heartbeat_mono_ns == 0
-                                   ? "never"
-                                   : format_duration(mono_now() - figures.last_heartbeat_mono_ns);
-    return out;
+    return {{"client", client_stats(identity_.node_id, *link_, registry_->all().size())}};
 }
 
 // ---- stop

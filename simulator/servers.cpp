@@ -9,6 +9,7 @@
 #include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/runtime/skewed_runtime.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server::sim {
 namespace {

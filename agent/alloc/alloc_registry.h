@@ -54,6 +54,7 @@ class AllocRegistry {
     // ---- after a restore of the servers' state (alloc_registry_restore.cpp)
     void keep_all();  // keeps the directories of the allocations that the next list lacks; blocking
     bool has_kept() const { return has_kept_; }  // whether this process has kept any
+    uint64_t highest_index() const;  // the highest AllocModifyIndex that this cluster's servers have sent
     enum class Scope { All, Kept };
     Status describe(Scope scope, model::NodeInventory& out) const;  // blocking
 

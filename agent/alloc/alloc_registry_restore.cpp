@@ -73,6 +73,15 @@ void AllocRegistry::keep_all() {
     save_kept();
 }
 
+uint64_t AllocRegistry::highest_index() const {
+    const Lock lock(mutex_);
+    uint64_t highest = 0;
+    // Kept allocations, and those of a node on hold, can be from other servers.
+    for (const auto& [id, entry] : entries_)
+        if (!on_hold_ && !kept_.contains(id)) highest = std::max(highest, entry.index);
+    return highest;
+}
+
 // Ages are counted on the monotonic clock, so that a wrong wall clock deletes nothing.
 void AllocRegistry::stop_kept() {
     const int64_t elapsed_ns = mono_now() - kept_aged_at_ns_;

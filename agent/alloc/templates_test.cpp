@@ -30,6 +30,7 @@ class FakeCluster : public ports::ClusterPort {
         } else {
             EXPECT_EQ(method.full_name(), "drover.cluster.Service.Instances");
             const auto& query = static_cast<const cluster::ServiceInstancesRequest&>(*request).query();
+            ++service_queries_;
             services_.wait(query.min_index(), std::move(done), std::move(cancel));
         }
     }
@@ -40,9 +41,21 @@ class FakeCluster : public ports::ClusterPort {
             auto& service = *services_.response.add_services();
             service.set_address("10.0.0.1");
             service.set_port(port);
+            service.set_node_id("n1");
         }
         services_.changed();
     }
+    // Omits all instances, as servers do that wait for the instances' node after a restore.
+    void set_node_awaited(bool awaited) {
+        const std::lock_guard lock(mutex_);
+        services_.response.clear_awaited_nodes();
+        if (awaited) {
+            services_.response.clear_services();
+            services_.response.add_awaited_nodes("n1");
+        }
+        services_.changed();
+    }
+    int service_queries() const { return service_queries_; }
     // Sets the allocation that blocks a rolling restart; "" unblocks it.
     void set_blocker(const std::string& alloc) {
         const std::lock_guard lock(mutex_);
@@ -101,6 +114,7 @@ class FakeCluster : public ports::ClusterPort {
 
     std::mutex mutex_;
     std::string blocker_;
+    std::atomic<int> service_queries_ = 0;
     Table<cluster::ServiceInstancesResponse> services_;
     Table<cluster::TaskVariablesResponse> variables_;
 };
@@ -177,6 +191,21 @@ TEST_F(Templates, SimultaneousChangesCauseOneRestart) {
     }));
     EXPECT_EQ(text("local/a"), "10.0.0.1:80 10.0.0.1:81 ");
     EXPECT_EQ(text("local/b"), "b 10.0.0.1:80 10.0.0.1:81 ");
+}
+
+TEST_F(Templates, KeepTheInstancesOfANodeThatARestoreWaitsFor) {
+    add("local/a", "{{ with nomadVar \"nomad/jobs/web\" }}{{ .password }}{{ end }} " + std::string(kServers),
+        "noop");
+    cluster_.set_password("one");
+    start();
+    const auto answered = cluster_.service_queries();
+    cluster_.set_node_awaited(true);
+    ASSERT_TRUE(test_support::eventually([&] { return cluster_.service_queries() > answered; }));
+    cluster_.set_password("two");
+    ASSERT_TRUE(test_support::eventually([&] { return text("local/a").starts_with("two"); }));
+    EXPECT_EQ(text("local/a"), "two 10.0.0.1:80 ");
+    cluster_.set_node_awaited(false);
+    EXPECT_TRUE(test_support::eventually([&] { return text("local/a") == "two "; }));
 }
 
 TEST_F(Templates, ARollingRestartSurvivesAnAgentRestart) {

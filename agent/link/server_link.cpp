@@ -205,6 +205,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         request.set_secret_id(secret_id);
         request.mutable_query()->set_min_index(index);
         request.set_changes_will_do(index > 0);
+        if (index == 0) request.set_highest_index(callbacks.highest_index());
         request.mutable_query()->set_allow_stale(index > 0);
         request.mutable_query()->set_max_wait_ns(timing.poll_wait_ns);
         call<cluster::NodeClientAllocsResponse>(

@@ -58,6 +58,7 @@ class ServerLink {
         std::function<void(std::vector<model::Prefetch>)> prefetches = {};  // with each list of allocations
         // Called instead of `apply`, repeatedly, until the servers have the node's inventory.
         std::function<void(uint64_t restore_index)> restored = [](uint64_t) {};
+        std::function<uint64_t()> highest_index = [] { return uint64_t{0}; };  // see NodeClientAllocsRequest
     };
     struct Timing {
         int64_t retry_min_ns = 250'000'000;

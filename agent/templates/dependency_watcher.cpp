@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/json/json.h"
+#include "model/service_lookup.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
 #include "proto/model/model.pb.h"
@@ -140,6 +141,8 @@ void DependencyWatcher::follow(const Dependency& question) {
 }
 
 void DependencyWatcher::forget(const Dependency& question) {
+    instances_.erase(question);
+    service_names_.erase(question);
     const auto found = watches_.find(question);
     if (found == watches_.end()) return;
     const auto cancel = std::move(found->second.cancel);
@@ -147,22 +150,26 @@ void DependencyWatcher::forget(const Dependency& question) {
     if (cancel) cancel->cancel();
 }
 
+// `convert` runs on the strand, and only if the watch is still current.
 template <class Response, class Request, class Convert>
 void DependencyWatcher::call(const Dependency& question, const char* method, Request request, uint64_t index,
                              Convert convert) {
     auto& watch = watches_[question];
     watch.cancel = std::make_shared<ports::CancelToken>();
-    *request.mutable_query() = query_of(question, index, task_.job_namespace);
+    request.mutable_query()->MergeFrom(query_of(question, index, task_.job_namespace));
     request.mutable_query()->set_auth_token(task_.node_secret);
     std::function<void(Result<Response>)> done = [weak = weak_from_this(), way = way_back_, question, convert,
                                                   serial = watch.serial](Result<Response> response) {
-        Result<DependencyData> answer =
-            response ? Result<DependencyData>(convert(*response)) : Result<DependencyData>(response.error());
-        if (!response && is_transient(response.error().code()))
-            answer = Error(response.error()).with_retry(Retry::Yes);
-        const uint64_t seen = response ? response->meta().index() : 0;
-        way->run([weak, question, serial, seen, answer = std::move(answer)] {
-            if (const auto self = weak.lock()) self->on_response(question, serial, seen, answer);
+        way->run([weak, question, serial, convert, response = std::move(response)]() mutable {
+            const auto self = weak.lock();
+            if (!self || !self->is_current(question, serial)) return;
+            if (response) {
+                const uint64_t seen = response->meta().index();
+                return self->on_response(question, serial, seen, convert(std::move(*response)));
+            }
+            Error error = std::move(response).error();
+            if (is_transient(error.code())) error = std::move(error).with_retry(Retry::Yes);
+            self->on_response(question, serial, 0, std::move(error));
         });
     };
     ports::call<Response>(*sources_.cluster, method, std::move(request), std::move(done), watch.cancel);
@@ -190,6 +197,37 @@ void DependencyWatcher::fetch_variables(const Dependency& question, uint64_t ind
     call<cluster::TaskVariablesResponse>(
         question, "Variable.OfTask", request, index,
         [question, own](const auto& response) { return pick_variable(question, own, response); });
+}
+
+void DependencyWatcher::fetch_instances(const Dependency& question, uint64_t index) {
+    cluster::ServiceInstancesRequest request;
+    request.set_service_name(question.name);
+    request.set_choose(question.choose);
+    if (const auto& previous = instances_[question]) model::continue_lookup(*previous, request);
+    call<cluster::ServiceInstancesResponse>(
+        question, "Service.Instances", request, index, [this, question](auto response) {
+            auto& last = instances_[question];
+            if (last) model::keep_awaited_instances(*last, question.choose, response);
+            last = std::make_shared<const cluster::ServiceInstancesResponse>(std::move(response));
+            return here(question.kind == Dependency::Kind::Service
+                            ? model::json::encode_list(last->services())
+                            : as_health(*last));
+        });
+}
+
+void DependencyWatcher::fetch_service_names(const Dependency& question, uint64_t index) {
+    cluster::ListRequest request;
+    if (const auto& previous = service_names_[question]; previous && previous->incomplete())
+        request.mutable_query()->set_max_wait_ns(model::kAwaitedNodesPollNs);
+    call<cluster::ServiceListResponse>(
+        question, "Service.List", request, index, [this, question](auto response) {
+            auto& last = service_names_[question];
+            if (last) model::keep_awaited_services(*last, response);
+            last = std::make_shared<const cluster::ServiceListResponse>(std::move(response));
+            return here(question.kind == Dependency::Kind::Services
+                            ? model::json::encode_list(last->namespaces())
+                            : as_catalog(*last));
+        });
 }
 
 void DependencyWatcher::fetch_from_vault(const Dependency& question, uint64_t index) {
@@ -227,25 +265,11 @@ void DependencyWatcher::fetch(const Dependency& question, uint64_t index) {
     switch (question.kind) {
         case Kind::Service:
         case Kind::ConsulHealth:
-        case Kind::ConsulConnect: {
-            cluster::ServiceInstancesRequest request;
-            request.set_service_name(question.name);
-            request.set_choose(question.choose);
-            return call<cluster::ServiceInstancesResponse>(
-                question, "Service.Instances", request, index, [kind = question.kind](const auto& response) {
-                    return here(kind == Kind::Service ? model::json::encode_list(response.services())
-                                                      : as_health(response));
-                });
-        }
+        case Kind::ConsulConnect:
+            return fetch_instances(question, index);
         case Kind::Services:
-        case Kind::ConsulServices: {
-            cluster::ListRequest request;
-            return call<cluster::ServiceListResponse>(
-                question, "Service.List", request, index, [kind = question.kind](const auto& response) {
-                    return here(kind == Kind::Services ? model::json::encode_list(response.namespaces())
-                                                       : as_catalog(response));
-                });
-        }
+        case Kind::ConsulServices:
+            return fetch_service_names(question, index);
         case Kind::Variable:
         case Kind::Variables:
             return fetch_variables(question, index);
@@ -262,10 +286,15 @@ void DependencyWatcher::fetch(const Dependency& question, uint64_t index) {
     }
 }
 
+bool DependencyWatcher::is_current(const Dependency& question, uint64_t serial) const {
+    const auto found = watches_.find(question);
+    return found != watches_.end() && found->second.serial == serial;
+}
+
 void DependencyWatcher::on_response(const Dependency& question, uint64_t serial, uint64_t index,
                                     Result<DependencyData> answer) {
+    if (!is_current(question, serial)) return;
     const auto found = watches_.find(question);
-    if (found == watches_.end() || found->second.serial != serial) return;
     if (!answer) {
         watches_.erase(found);
         return on_result_(question, std::move(answer));

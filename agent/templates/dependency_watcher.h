@@ -18,6 +18,10 @@
 namespace boost::asio {
 class thread_pool;
 }
+namespace drover::cluster {
+class ServiceInstancesResponse;
+class ServiceListResponse;
+}  // namespace drover::cluster
 namespace drover::ports {
 class CancelToken;
 class ClusterPort;
@@ -75,7 +79,10 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
     void fetch(const templates::Dependency& question, uint64_t index);
     void refuse(const templates::Dependency& question, Error why);
     void fetch_from_vault(const templates::Dependency& question, uint64_t index);
+    void fetch_instances(const templates::Dependency& question, uint64_t index);
+    void fetch_service_names(const templates::Dependency& question, uint64_t index);
     void fetch_variables(const templates::Dependency& question, uint64_t index);
+    bool is_current(const templates::Dependency& question, uint64_t serial) const;
     void on_response(const templates::Dependency& question, uint64_t serial, uint64_t index,
                      Result<templates::DependencyData> answer);
     template <class Response, class Request, class Convert>
@@ -92,6 +99,9 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
     const FileVersion file_version_;
     const OnResult on_result_;
     std::map<templates::Dependency, Watch> watches_;
+    // The last responses to service lookups. Unlike a watch, they outlast errors (model/service_lookup.h).
+    std::map<templates::Dependency, std::shared_ptr<const cluster::ServiceInstancesResponse>> instances_;
+    std::map<templates::Dependency, std::shared_ptr<const cluster::ServiceListResponse>> service_names_;
     uint64_t serials_ = 0;
     boost::asio::steady_timer timer_;  // polls files
     bool polling_ = false;

@@ -24,7 +24,8 @@ Node node_of(const model::NodeListStub& stub) {
     node.datacenter = stub.datacenter();
     if (!stub.node_class().empty()) node.meta["node_class"] = stub.node_class();
     if (!stub.node_pool().empty()) node.meta["node_pool"] = stub.node_pool();
-    node.ready = stub.status() == model::kNodeStatusReady;
+    // The tasks of an initializing node keep running: its agent has restarted, or a snapshot was restored.
+    node.ready = stub.status() == model::kNodeStatusReady || stub.status() == model::kNodeStatusInit;
     node.create_index = stub.create_index();
     return node;
 }

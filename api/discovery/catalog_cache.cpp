@@ -8,6 +8,7 @@
 
 #include "api/discovery/limits.h"
 #include "base/log.h"
+#include "model/service_lookup.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
 
@@ -49,8 +50,8 @@ class CatalogCache::Impl {
         explicit Source(const Strand& strand) : pause(strand) {}
         using RequestType = Request;
         using ResponseType = Response;
-        static constexpr const char* kMethod =
-            std::is_same_v<Request, cluster::NodeListRequest> ? "Node.List" : "Service.Instances";
+        static constexpr bool kOfServices = std::is_same_v<Request, cluster::ServiceInstancesRequest>;
+        static constexpr const char* kMethod = kOfServices ? "Service.Instances" : "Node.List";
         uint64_t min_index = 0;  // 0 reads without blocking
         std::shared_ptr<const Response> latest;
         std::shared_ptr<ports::CancelToken> cancel;
@@ -97,6 +98,8 @@ void CatalogCache::Impl::read(S& source) {
     request.mutable_query()->set_auth_token(token_);
     request.mutable_query()->set_min_index(source.min_index);
     request.mutable_query()->set_per_page(kRowsMax);
+    if constexpr (S::kOfServices)
+        if (source.latest) model::continue_lookup(*source.latest, request);
     source.cancel = std::make_shared<ports::CancelToken>();
     {
         std::lock_guard lock(mutex_);
@@ -128,9 +131,15 @@ void CatalogCache::Impl::on_response(S& source, Result<typename S::ResponseType>
     }
     if (std::exchange(unreachable_, false)) log::info("discovery", "catalog updates have resumed");
     const uint64_t index = std::max<uint64_t>(1, response->meta().index());
+    bool index_suffices = source.min_index != 0;  // an equal index then means an equal response
+    if constexpr (S::kOfServices)
+        if (source.latest) {
+            model::keep_awaited_instances(*source.latest, "", *response);
+            index_suffices &= source.latest->awaited_nodes().empty() && response->awaited_nodes().empty();
+        }
     const bool known =
         source.latest && source.latest->meta().index() == response->meta().index() &&
-        (source.min_index != 0 || source.latest->SerializeAsString() == response->SerializeAsString());
+        (index_suffices || source.latest->SerializeAsString() == response->SerializeAsString());
     source.min_index = index;
     if (!known) {
         if (!response->meta().next_token().empty())

@@ -168,6 +168,17 @@ TEST_F(DiscoveryTest, ServesFromTheCacheDuringAnOutage) {
     EXPECT_EQ(body(fmt::format("/v1/catalog/services?index={}", index)), R"({"web":[]})");
 }
 
+TEST_F(DiscoveryTest, KeepsTheInstancesOfANodeThatARestoreWaitsFor) {
+    auto missing = node("n1", "worker-1", "198.51.100.7");
+    missing.set_status(std::string(model::kNodeStatusInit));
+    cluster_.set_nodes({missing});
+    serve();
+    const auto index = index_of(get("/v1/catalog/nodes"));
+    cluster_.await_node("n1");
+    ASSERT_GT(index_of(get(fmt::format("/v1/catalog/nodes?index={}", index))), index);
+    EXPECT_HAS(body("/v1/health/service/db?passing"), R"("Port":5432)");
+}
+
 TEST_F(DiscoveryTest, ShutdownFailsBlockedQueries) {
     serve();
     Wire waiting(discovery_->consul_port());

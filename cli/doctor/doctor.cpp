@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "agent/common/disk_usage.h"
+#include "base/disk_space.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "cli/doctor/checks.h"
@@ -18,7 +19,6 @@ namespace {
 
 constexpr const char* kDefaultConfigDir = "/etc/drover.d";
 constexpr const char* kDefaultDataDir = "/var/lib/drover";
-constexpr uint64_t kFreeBytesMin = 1u << 20;
 
 // Prepares the checks for a host that could still become a server or a client.
 Status assume_both_roles(Host& host) {
@@ -70,7 +70,7 @@ void check_disk(const Host& host, Report& report) {
     const auto& path = host.config.data_dir();
     model::HostDiskStats disk;
     if (!agent::read_disk_usage(path, disk) || disk.size() == 0) return;
-    if (disk.available() >= kFreeBytesMin && disk.inodes_used_percent() < 100)
+    if (!is_disk_full(path))
         return report.ok("disk", fmt::format("{} has {} MiB free", path, disk.available() >> 20));
     report.problem(Severity::Error, "disk", fmt::format("the file system of {} is full", path),
                    "Free space or inodes there. Until then the agent cannot store its state or a renewed "

@@ -29,6 +29,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     resources.cpp
     run_schedule.cpp
     server_fields.cpp
+    service_lookup.cpp
     status.cpp
     template_restart.cpp
     time_zone.cpp

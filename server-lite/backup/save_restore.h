@@ -42,11 +42,4 @@ Result<uint64_t> restore_snapshot(const RestoreTarget& target, int fd,
 Result<cluster::RestorePreview> preview_snapshot(const RestoreTarget& target, int fd,
                                                  const cluster::RestoreRequest& request);
 
-// Returns the lowest index for a state that is restored at the Unix time `now`. The clock advances it faster
-// than any cluster writes, so it exceeds the indexes that clients have from lost servers. It is exact as a
-// JSON number.
-constexpr uint64_t restore_min_index(int64_t now) {
-    return static_cast<uint64_t>(now) / 10'000 + 1;
-}
-
 }  // namespace drover::server

@@ -33,7 +33,7 @@ void register_login_endpoints(Endpoints&, Keyring&, IdentityProviders&, const Du
                               const DutyRef<Signer>&);
 void register_migration_endpoints(Endpoints&, const DutyRef<Heartbeats>&);
 void register_namespace_endpoints(Endpoints&, const Membership&);
-void register_node_endpoints(Endpoints&, const DutyRef<Heartbeats>&);
+void register_node_endpoints(Endpoints&, const DutyRef<Heartbeats>&, const DutyRef<RestoreWatcher>&);
 void register_node_eval_endpoints(Endpoints&);
 void register_prefetch_endpoints(Endpoints&);
 void register_node_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
@@ -80,7 +80,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_login_endpoints(e, deps.keyring, deps.providers, duty(&Leader::keys), duty(&Leader::signer));
     register_migration_endpoints(e, duty(&Leader::heartbeats));
     register_namespace_endpoints(e, deps.membership);
-    register_node_endpoints(e, duty(&Leader::heartbeats));
+    register_node_endpoints(e, duty(&Leader::heartbeats), duty(&Leader::restores));
     register_node_eval_endpoints(e);
     register_prefetch_endpoints(e);
     register_node_identity_endpoints(e, duty(&Leader::signer));

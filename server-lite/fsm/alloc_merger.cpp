@@ -35,14 +35,14 @@ bool ended_by_itself(const model::Allocation& alloc) {
 }
 
 // Returns true if the allocation still counts for its job: it runs, or it is finished batch work.
-bool fills_its_place(const model::Job& job, const model::Allocation& alloc) {
+bool counts_for_job(const model::Job& job, const model::Allocation& alloc) {
     return !model::terminal(alloc) || (model::runs_to_completion(job.type()) && ended_by_itself(alloc));
 }
 
 // Returns true if batch work was given up with its node, had in fact succeeded, and has no replacement yet.
 bool lost_but_finished(const AllocRecord& record, const model::Allocation& seen) {
     return record.brief.client_status == model::kAllocClientLost && record.alloc->next_allocation().empty() &&
-           seen.client_status() == model::kAllocClientComplete && fills_its_place(*record.job, seen);
+           seen.client_status() == model::kAllocClientComplete && counts_for_job(*record.job, seen);
 }
 
 }  // namespace
@@ -91,7 +91,7 @@ void AllocMerger::update(const AllocPtr& record, const model::Allocation& seen) 
             alloc.mutable_deployment_status()->set_healthy(seen.deployment_status().healthy());
             alloc.mutable_deployment_status()->set_timestamp(seen.deployment_status().timestamp());
         });
-    if (!fills_its_place(*record->job, seen))
+    if (!counts_for_job(*record->job, seen))
         stop(w_.state().alloc(seen.id()),
              seen.next_allocation().empty() ? kStoppedSinceSnapshot : kReplacedSinceSnapshot);
 }
@@ -110,7 +110,7 @@ JobPtr AllocMerger::adoptable_version(const model::HeldAllocation& held) const {
         if (version->job_modify_index() == held.job_modify_index() &&
             version->job_modify_index() < w_.state().restored &&
             version->submit_time() == held.job_submit_time() &&
-            model::find_group(*version, seen.task_group()) && fills_its_place(*version, seen))
+            model::find_group(*version, seen.task_group()) && counts_for_job(*version, seen))
             return version;
     return nullptr;
 }

@@ -255,6 +255,7 @@ Status node_inventory(StateWriter& w, const model::NodeInventory& inventory) {
     if (first) {
         merge_inventory(w, node, inventory);
         node.mutable_restore()->set_awaited(false);
+        node.mutable_restore()->set_owes_services(true);
         node.mutable_restore()->set_reported_index(state.restored);
         if (node.status() == model::kNodeStatusInit) node.set_status(std::string(model::kNodeStatusReady));
     }
@@ -283,6 +284,7 @@ void track_node_return(const State& state, model::Node& node) {
     const bool was_ready = stored && stored->status() == model::kNodeStatusReady;
     if (node.status() == model::kNodeStatusReady && !was_ready && owes_inventory(state, node))
         node.set_status(std::string(model::kNodeStatusInit));
+    if (node.restore().owes_services() && is_cut_off(&node)) node.mutable_restore()->clear_owes_services();
     if (node.restore().awaited() && node.status() != model::kNodeStatusInit)
         node.mutable_restore()->set_awaited(false);
 }

@@ -48,9 +48,14 @@ Status service_update(StateWriter& w, const cmd::ServiceUpdate& command) {
         service.set_modify_index(w.index());
         w.put<ServiceRegistrations>(std::make_shared<const model::ServiceRegistration>(std::move(service)));
     }
-    if (command.all())
-        for (const auto& service : services.in(ServiceRegistrations::ByNode, node_id))
-            if (!given.contains(service->id())) w.remove<ServiceRegistrations>(service->id());
+    if (!command.all()) return {};
+    for (const auto& service : services.in(ServiceRegistrations::ByNode, node_id))
+        if (!given.contains(service->id())) w.remove<ServiceRegistrations>(service->id());
+    if (node->restore().owes_services()) {
+        auto synced = *node;
+        synced.mutable_restore()->clear_owes_services();
+        w.put_node(std::move(synced));
+    }
     return {};
 }
 

@@ -63,6 +63,12 @@ Status Fsm::apply_restore(Batch& batch, uint64_t entry, cmd::Command command) {
     }
     if (const auto before = batch.state->done_at(command.request_id()))
         return make_error(Code::AlreadyExists, "log entry {} has done this request", *before);
+    if (step.rolled_back()) {
+        incoming_ = Incoming{step.id(), 0, StateReader()};
+        DROVER_CHECK(write_state(*batch.state, [this](std::string_view record) {
+            return incoming_->reader.add(ParsedRecord(record));
+        }));
+    }
     if (!incoming_ || incoming_->id != step.id())
         return make_error(Code::Aborted, "another restore has begun since");
     if (incoming_->records != step.before())
@@ -72,10 +78,11 @@ Status Fsm::apply_restore(Batch& batch, uint64_t entry, cmd::Command command) {
         return {};
     }
     publish(batch);
-    const StatePtr previous = batch.state;
+    // After a rollback, only the nodes know what has happened since this state.
+    const StatePtr previous = step.rolled_back() ? std::make_shared<State>() : batch.state;
     const uint64_t saved_index = incoming_->reader.index(), min_index = step.min_index();
     const int64_t time = command.time();
-    const auto index = std::max({previous->index, saved_index + 1, min_index});
+    const auto index = std::max({batch.state->index, saved_index + 1, min_index});
     auto features = batch.state->features;  // they describe these servers, not those that saved the snapshot
     batch = {std::make_shared<State>(incoming_->reader.take(index)), {}};
     incoming_.reset();

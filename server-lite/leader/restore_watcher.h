@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Ends a restore's wait when all nodes have returned, or when none has for an hour. A new leader starts the
-// hour again, so no clock that was wrong can shorten it.
+// hour again, so no clock that was wrong can shorten it. Also turns a rollback of the servers' storage into a
+// restore.
 #pragma once
+#include <atomic>
+
 #include "server-lite/leader/duty.h"
 
 namespace drover::server {
@@ -10,10 +13,16 @@ class RestoreWatcher final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& state) override;
+    // Returns true if a node's highest index shows that `state`, the leader's current one, was rolled back.
+    // The nodes are then reconciled as after a restore. Thread-safe.
+    bool detect_rollback(const State& state, const std::string& node_id, uint64_t highest_index);
 
  private:
     // `missing` is the number of missing nodes, unchanged for `idle_ns`.
     void check(size_t missing, int64_t idle_ns);
+
+    const int64_t elected_ = replica_.runtime.mono_now();
+    std::atomic<bool> reconciling_ = false;
 };
 
 }  // namespace drover::server

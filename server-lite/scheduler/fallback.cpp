@@ -69,6 +69,12 @@ JobPtr Fallback::good_version(const std::string& group) const {
     return found == good_->end() ? nullptr : found->second;
 }
 
+JobPtr Fallback::version_in_use() const {
+    for (const auto& group : job_->task_groups())
+        if (auto good = applies(group) ? good_version(group.name()) : nullptr) return good;
+    return nullptr;
+}
+
 PlaceWish Fallback::resolve(PlaceWish wish) const {
     if (!applies(*wish.group)) return wish;
     return downgrade(std::move(wish));
@@ -85,6 +91,26 @@ PlaceWish Fallback::downgrade(PlaceWish wish) const {
         wish.earlier = std::move(version);
     }
     return wish;
+}
+
+std::optional<model::JobWait> held_update(const State& state, const JobPtr& job) {
+    const auto latest = state.latest_deployment(job->namespace_(), job->id());
+    if (job->stop() || !latest || latest->job_create_index() != job->create_index() ||
+        latest->job_version() != job->version())
+        return std::nullopt;
+    const bool paused = latest->status() == model::kDeploymentPaused;
+    if (!paused && latest->status() != model::kDeploymentFailed) return std::nullopt;
+    const auto good = Fallback(state, job).version_in_use();
+    if (!paused && !good) return std::nullopt;
+    model::JobWait wait;
+    wait.set_kind(paused ? "deployment-paused" : "deployment-failed");
+    wait.set_description(
+        fmt::format("The deployment of version {} {}{}. {}", job->version(), paused ? "is paused" : "failed",
+                    good ? fmt::format(", so new allocations run version {}", good->version()) : "",
+                    paused ? fmt::format("Run: drover deployment resume {:.8}", latest->id())
+                           : "Submit a corrected job, or run: drover job revert"));
+    wait.set_time(latest->modify_time());
+    return wait;
 }
 
 std::optional<model::Deployment> inherited_failure(const State& state, const JobPtr& job,

@@ -27,6 +27,8 @@ class Fallback {
     // Returns the newest earlier version of the group that is stable or needed no deployment. Failing that,
     // the newest one that has had a healthy allocation, or null.
     JobPtr good_version(const std::string& group) const;
+    // Returns the earlier version that new allocations of some group run, or null.
+    JobPtr version_in_use() const;
     // Returns the wish with an earlier version, if applies() and there is one.
     PlaceWish resolve(PlaceWish wish) const;
     // Returns the wish with an earlier version, if there is one.
@@ -43,6 +45,9 @@ class Fallback {
     std::set<uint64_t> withheld_;
     mutable std::optional<VersionByGroup> good_;  // found on first use
 };
+
+// Explains that the current version's deployment is paused, or that it failed and an earlier version is used.
+std::optional<model::JobWait> held_update(const State& state, const JobPtr& job);
 
 // Scaling creates a job version, whose deployment would roll out a failed update again. Returns the failed
 // deployment, without an ID, that this version gets instead, or nothing if it can be deployed.

@@ -32,6 +32,18 @@ bool owes_inventory(const State& state, const model::Node& node) {
     return level != node.attributes().end() && parse_uint(level->second).value_or(0) >= kRestoreProtocolLevel;
 }
 
+bool awaits_services(const State& state, std::string_view node_id) {
+    if (!state.last_restore) return false;
+    const auto node = state.node(node_id);
+    if (!node) return waits_for_nodes(state);  // it may have joined after the snapshot
+    return !is_cut_off(node.get()) &&
+           (node->restore().awaited() || node->restore().owes_services() || owes_inventory(state, *node));
+}
+
+bool awaits_any_services(const State& state) {
+    return waits_for_nodes(state) || state.nodes.count_in(Nodes::ByOwesServices, Nodes::kYes) > 0;
+}
+
 bool launch_waits_for_nodes(const State& state, const model::Job& job, int64_t now) {
     if (!waits_for_nodes(state)) return false;
     const auto next = model::next_launch(job.periodic(), std::min(now, state.last_restore->time()));

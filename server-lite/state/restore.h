@@ -16,6 +16,13 @@ inline constexpr std::string_view kStoppedSinceSnapshot = "alloc was stopped aft
 inline constexpr std::string_view kReplacedSinceSnapshot = "alloc was replaced after the restored snapshot";
 bool ended_since_snapshot(const model::Allocation& alloc);
 
+// Returns the lowest index for a state that is restored at the Unix time `now`. The clock advances it faster
+// than any cluster writes, so it exceeds the indexes that clients have from lost servers. It is exact as a
+// JSON number.
+constexpr uint64_t restore_min_index(int64_t now) {
+    return static_cast<uint64_t>(now) / 10'000 + 1;
+}
+
 // Returns true from a restore until its wait for nodes has ended.
 bool waits_for_nodes(const State& state);
 std::vector<NodePtr> missing_nodes(const State& state);
@@ -23,6 +30,9 @@ size_t count_missing_nodes(const State& state);
 // Returns true if the node's agent is new enough to send an inventory, and has not sent one for the last
 // restore.
 bool owes_inventory(const State& state, const model::Node& node);
+// Returns true if the state may be out of date about the node's services, because of the last restore.
+bool awaits_services(const State& state, std::string_view node_id);
+bool awaits_any_services(const State& state);
 // Returns true if the periodic job's due launch is from before the restore, so a missing node may have run
 // it.
 bool launch_waits_for_nodes(const State& state, const model::Job& job, int64_t now);

@@ -138,11 +138,11 @@ struct Evals : TableOf<model::Evaluation, TableId::Evals> {
 
 struct Nodes : TableOf<model::Node, TableId::Nodes> {
     static std::string key(const Row& node) { return node.id(); }
-    enum Group : size_t { BySecret, ByAwaited, ByKeepsAllocs };
-    static constexpr char kYes[] = "yes";  // the only value in the last two; see restore.h
-    static std::array<std::string, 3> groups(const Row& node) {
+    enum Group : size_t { BySecret, ByAwaited, ByKeepsAllocs, ByOwesServices };
+    static constexpr char kYes[] = "yes";  // the only value in the last three; see restore.h
+    static std::array<std::string, 4> groups(const Row& node) {
         return {node.secret_id(), node.restore().awaited() ? kYes : "",
-                node.restore().kept().empty() ? "" : kYes};
+                node.restore().kept().empty() ? "" : kYes, node.restore().owes_services() ? kYes : ""};
     }
     static constexpr std::string_view kTopic = "Node";
     static constexpr bool kEmitsRemoval = true;

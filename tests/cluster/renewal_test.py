@@ -3,6 +3,7 @@
 import json
 import shutil
 import signal
+import time
 import unittest
 
 from drover import wait_for
@@ -112,6 +113,9 @@ class Outages(RenewalTest):
             faults.fill_disk()
         for agent in cluster.agents:
             wait_until_expired(agent.machine)
+            wait_for(f"health names the disk of {agent.name}", every=1, seconds=150, condition=lambda: any(
+                (problem["Kind"], problem["Subject"].removesuffix(".global")) == ("disk-full", agent.name)
+                for problem in cluster.servers[0].get("/v1/problems")["Problems"]))
         for agent in cluster.agents:
             agent.process.send_signal(signal.SIGHUP)
             wait_for(f"{agent.name} serves and calls with a valid certificate", lambda: agent.get("/v1/jobs?stale"))
@@ -119,6 +123,19 @@ class Outages(RenewalTest):
             expired = certificate(agent)
             faults.free_disk()
             wait_for(f"{agent.name} stores its certificate", lambda: certificate(agent) != expired)
+        cluster.assert_intact()
+
+    def test_a_leader_with_an_invalid_certificate_marks_no_node_down(self) -> None:
+        cluster = self.enterContext(RecommendedCluster(1, 1, faults=True))
+        cluster.start('min_heartbeat_ttl = "1s"\nheartbeat_grace = "5s"\nfailover_heartbeat_ttl = "20s"')
+        server, client = cluster.agents
+        cluster.faults[server].set_clock(-MONTH)  # before the CA was created, so no certificate is valid
+        client.kill9()
+        overdue = time.monotonic() + 45  # the clock's step alone extends the TTL by failover_heartbeat_ttl
+        wait_for("the heartbeat is overdue", lambda: time.monotonic() > overdue, seconds=60, every=1)
+        self.assertNotIn("node TTL expired", server.log())
+        cluster.faults[server].set_clock(0)
+        client.launch()
         cluster.assert_intact()
 
     def test_servers_elect_a_leader_after_all_clocks_were_ahead(self) -> None:

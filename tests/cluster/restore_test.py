@@ -4,7 +4,7 @@
 import json
 import unittest
 from pathlib import Path
-from typing import Any
+from typing import Any, Callable, Optional
 
 from drover import job, task, wait_for
 from etcd_server import Etcd
@@ -56,7 +56,7 @@ class RestoreCase(unittest.TestCase):
         listed = json.loads(self.server.cli("health", "-json", ok=False).stdout)["Problems"]
         return {(one["Kind"], one["Subject"]) for one in listed}
 
-    def save_and_change(self) -> None:
+    def save_and_change(self, save: Optional[Callable[[], object]] = None) -> None:
         for name in SERVICES:
             self.service(name, 1)
         self.submit("array", f"until [ -e {self.dir}/go ]; do sleep 0.2; done; echo ran >>{self.dir}/runs",
@@ -64,7 +64,7 @@ class RestoreCase(unittest.TestCase):
         self.submit("killed", "sleep 3000; : killed-v1", kind="batch")
         for name in (*SERVICES, "array", "killed"):
             self.server.wait_running(name, 1)
-        self.snapshot("save")
+        (save or (lambda: self.snapshot("save")))()
 
         saved_value = self.cluster.value
         self.cluster.write_variable("after the snapshot")
@@ -174,6 +174,16 @@ class RareRestores(RestoreCase):
     def test_new_servers_learn_from_the_nodes_with_etcd(self) -> None:
         self.start(clients=2, etcd=True)
         self.check_lost_servers()
+
+    def test_a_rollback_of_etcd_is_treated_as_a_restore(self) -> None:
+        self.start(clients=1, etcd=True)
+        assert self.etcd
+        etcd, backup = self.etcd, f"{self.etcd.dir}/backup"
+        self.save_and_change(lambda: etcd.control("snapshot", "save", backup))
+        etcd.restore(backup)
+        self.cluster.wait_rendered()
+        self.check_services()
+        self.check_batch_and_later_changes()
 
     def test_a_stopped_client_follows_repeated_losses(self) -> None:
         self.start(clients=1)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Job health (state/job_health.h), as the job list and the list of problems report it.
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "proto/cluster/health.pb.h"
@@ -31,6 +32,10 @@ class JobHealthTest : public ::testing::Test {
     }
     ProblemList problems() {
         return ask<ProblemsResponse>(server_->port(), "ClusterHealth.Problems", ListRequest()).list();
+    }
+    std::string only_wait() {
+        const auto waits = list().jobs(0).health().waits();
+        return waits.size() == 1 ? waits[0].description() : fmt::format("{} waits", waits.size());
     }
     std::string health() {
         const auto found = list().jobs(0).health();
@@ -119,6 +124,21 @@ TEST_F(JobHealthTest, FailedCanaryIsAProblemThoughTheOldVersionRuns) {
     ASSERT_EQ(found.total(), 1);
     EXPECT_EQ(found.problems(0).kind(), "deployment-failed");
     EXPECT_EQ(found.problems(0).alloc_id(), canaries.front().id());
+    EXPECT_THAT(only_wait(), ::testing::HasSubstr("version 1 failed, so new allocations run version 0"));
+}
+
+TEST_F(JobHealthTest, PausedDeploymentIsAProblem) {
+    auto job = service_job("web", 1);
+    job.mutable_task_groups(0)->mutable_update()->set_canary(1);
+    ASSERT_TRUE(client_.report_healthy(submit(job)));
+    DeploymentPauseRequest request;
+    request.set_deployment_id(submit(job, 1).front().deployment_id());
+    request.set_pause(true);
+    ASSERT_TRUE(call_rpc<DeploymentUpdateResponse>(server_->port(), "Rollouts.Pause", request));
+    const auto found = problems();
+    ASSERT_EQ(found.total(), 1);
+    EXPECT_EQ(found.problems(0).kind(), "deployment-paused");
+    EXPECT_THAT(only_wait(), ::testing::HasSubstr("version 1 is paused, so new allocations run version 0"));
 }
 
 TEST_F(JobHealthTest, ManyBlockedJobsDoNotHideAFailedOne) {

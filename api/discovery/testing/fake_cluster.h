@@ -61,6 +61,14 @@ class FakeCluster final : public ports::ClusterPort {
             services_.mutable_meta()->set_index(index_);
         });
     }
+    // Omits all instances, as servers do that wait for the instances' node after a restore.
+    void await_node(const std::string& id) {
+        change([&] {
+            services_.clear_services();
+            services_.add_awaited_nodes(id);
+            services_.mutable_meta()->set_index(++index_);
+        });
+    }
     void set_nodes(std::vector<model::NodeListStub> nodes) {
         change([&] {
             nodes_.mutable_nodes()->Assign(nodes.begin(), nodes.end());

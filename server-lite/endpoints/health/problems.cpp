@@ -13,6 +13,7 @@
 #include "server-lite/state/job_health.h"
 #include "server-lite/state/job_waits.h"
 #include "server-lite/state/removals.h"
+#include "server-lite/state/restore.h"
 #include "tls/expiry.h"
 
 namespace drover::server {
@@ -83,14 +84,6 @@ bool needs_manual_promotion(const State& state, const model::Deployment& deploym
     return manual;
 }
 
-// Returns the earlier version that the job's new allocations run, or null.
-JobPtr version_in_use(const State& state, const JobPtr& job) {
-    const Fallback fallback(state, job);
-    for (const auto& group : job->task_groups())
-        if (auto good = fallback.applies(group) ? fallback.good_version(group.name()) : nullptr) return good;
-    return nullptr;
-}
-
 void add_job_problems(const State& state, const JobPtr& current, ProblemVector& out) {
     const auto& job = *current;
     const ProblemSubject subject(out, job);
@@ -104,8 +97,11 @@ void add_job_problems(const State& state, const JobPtr& current, ProblemVector& 
         subject.add("promotion-required", kSeverityWarning,
                     fmt::format("The canaries of version {} are healthy and await promotion", job.version()),
                     deployment->modify_time());
+    if (deployment->status() == model::kDeploymentPaused)
+        subject.add("deployment-paused", kSeverityWarning, held_update(state, current)->description(),
+                    deployment->modify_time());
     if (deployment->status() != model::kDeploymentFailed) return;
-    const auto good = version_in_use(state, current);
+    const auto good = Fallback(state, current).version_in_use();
     if (!good && out.size() > before) return;  // the other problem has the same cause
     auto diagnosis = diagnose_deployment(state, *deployment);
     diagnosis.time = deployment->modify_time();
@@ -148,7 +144,18 @@ void add_clock_problem(const ProblemSubject& subject, int64_t time, int64_t lead
                             model::describe_skew(time - leader_time)));
 }
 
-void add_restore_problems(const model::Node& node, const ProblemSubject& subject) {
+void add_disk_problem(const ProblemSubject& subject, const std::string& directory) {
+    if (directory.empty()) return;
+    subject.add("disk-full", kSeverityCritical,
+                fmt::format("The file system of {} is full. Free space or inodes there.", directory));
+}
+
+void add_restore_problems(const State& state, const model::Node& node, const ProblemSubject& subject) {
+    if (node.has_drain_strategy() && waits_for_nodes(state))
+        subject.add(
+            "drain-paused", kSeverityWarning,
+            "The drain has no deadline, and cannot move allocations that wait for others, while nodes are "
+            "missing since the restore. Run: drover operator snapshot status");
     if (node.restore().awaited())
         subject.add("node-missing", kSeverityCritical,
                     "The node has not returned since the restore. Run: drover operator snapshot status",
@@ -204,11 +211,12 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
                         node->status_updated_at() * kSecond);
             return;
         }
-        add_restore_problems(*node, subject);
+        add_restore_problems(state, *node, subject);
         add_device_problems(*node, subject);
         const auto found = reports.find(node->id());
         if (found == reports.end()) return;
         add_clock_problem(subject, found->second->report.time(), found->second->time);
+        add_disk_problem(subject, found->second->report.full_disk());
         for (const auto& certificate : found->second->report.certificates())
             certificates.add(subject, certificate);
     });
@@ -241,6 +249,7 @@ ProblemVector find_server_problems(const cluster::OperatorHealth& health,
                             health.failure_tolerance()));
         if (found == reports.end()) continue;
         add_clock_problem(subject, found->second.time(), now);
+        add_disk_problem(subject, found->second.full_disk());
         for (const auto& certificate : found->second.certificates()) certificates.add(subject, certificate);
         if (const auto since = found->second.backup_overdue_since(); since != 0)
             subject.add("backup-overdue", kSeverityWarning,

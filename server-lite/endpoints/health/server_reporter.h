@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reports what only this server knows: its certificates, backups, clock and link to the leader. Thread-safe.
+// Reports what only this server knows: its certificates, backups, clock, disk and link to the leader.
+// Thread-safe.
 #pragma once
+#include "base/disk_space.h"
 #include "rpc/certificate_watch.h"
 #include "rpc/cluster_tls.h"
 #include "server-lite/backup/schedule.h"
@@ -24,6 +26,7 @@ class ServerReporter {
             out.set_backup_overdue_since(last);
         out.set_time(replica_.runtime.unix_now());
         out.set_leader_unreachable(leader_probe_.poll());
+        if (const auto& dir = replica_.options.data_dir; is_disk_full(dir)) out.set_full_disk(dir);
         return out;
     }
 

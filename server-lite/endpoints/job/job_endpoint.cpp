@@ -16,6 +16,7 @@
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/leader/evaluations.h"
+#include "server-lite/scheduler/fallback.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/job_health.h"
 #include "server-lite/state/job_waits.h"
@@ -302,6 +303,7 @@ Status job_list_with_health(const cluster::ListRequest& request, const State& st
         health.set_alloc_id(diagnosis.alloc_id);
         health.set_task(diagnosis.task);
         for (auto& wait : job_and_run_waits(state, *job, now)) *health.add_waits() = std::move(wait);
+        if (auto wait = held_update(state, job)) *health.add_waits() = std::move(*wait);
     }
     return {};
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The service catalog: registration by nodes, queries and deletion.
-#include "base/hash.h"
-#include "base/strings.h"
+#include "model/service_lookup.h"
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
@@ -123,29 +123,7 @@ Status list_services(const cluster::ListRequest& r, const State& s, const ListFi
             stub.set_failing(instances.failing);
         }
     }
-    return {};
-}
-
-// Implements `choose=N|KEY` by rendezvous hashing: keeps the N instances with the lowest hash of key and ID.
-// A key's selection therefore changes little when instances come and go.
-Status choose(const std::string& text, std::vector<ServicePtr>& services) {
-    const auto bar = text.find('|');
-    const auto count = parse_uint(std::string_view(text).substr(0, bar));
-    if (!count || bar == std::string::npos || bar + 1 == text.size())
-        return make_error(Code::InvalidArgument, "choose \"{}\": a number, \"|\" and a key are expected",
-                          text);
-    const auto key = std::string_view(text).substr(bar + 1);
-    std::vector<std::pair<uint64_t, ServicePtr>> by_rank;
-    for (auto& service : services) {
-        const auto& id = service->id();
-        by_rank.emplace_back(fnv64(id.data(), id.size(), fnv64(key.data(), key.size())), std::move(service));
-    }
-    std::sort(by_rank.begin(), by_rank.end(), [](const auto& a, const auto& b) {
-        return std::tie(a.first, a.second->id()) < std::tie(b.first, b.second->id());
-    });
-    services.clear();
-    for (auto& [rank, service] : by_rank)
-        if (services.size() < *count) services.push_back(std::move(service));
+    out.set_incomplete(awaits_any_services(s));
     return {};
 }
 
@@ -212,16 +190,22 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
                            cluster::ServiceInstancesResponse& out) {
     static const Filter::View kViews[] = {{ServiceRegistration::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
-    std::vector<ServicePtr> found;
+    std::set<std::string_view> awaited;
+    for (const auto& node_id : r.previous_nodes())
+        if (awaits_services(s, node_id)) awaited.insert(node_id);
+    std::vector<const ServiceRegistration*> found;  // owned by the state
     each_instance(r, s, [&](const ServicePtr& service) {
-        if (scope.includes(service->namespace_()) && matches_request(r, *service) &&
-            page.accepts([&](size_t) { return service; }, [&] { return page_token(*service); }))
-            found.push_back(service);
+        if (!scope.includes(service->namespace_()) || !matches_request(r, *service)) return true;
+        if (r.has_previous() && awaits_services(s, service->node_id()))
+            awaited.insert(service->node_id());
+        else if (page.accepts([&](size_t) { return service; }, [&] { return page_token(*service); }))
+            found.push_back(service.get());
         return !page.full();
     });
     DROVER_CHECK(page.status());
-    if (!r.choose().empty()) DROVER_CHECK(choose(r.choose(), found));
-    for (const auto& service : found) *out.add_services() = *service;
+    if (!r.choose().empty()) DROVER_CHECK(model::choose_instances(r.choose(), found));
+    for (const auto* service : found) *out.add_services() = *service;
+    for (const auto node_id : awaited) out.add_awaited_nodes(std::string(node_id));
     return s.table(TableId::ServiceRegistrations);
 }
 

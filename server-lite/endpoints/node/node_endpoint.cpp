@@ -16,6 +16,7 @@
 #include "server-lite/endpoints/node/node_admission.h"
 #include "server-lite/endpoints/node/node_claim.h"
 #include "server-lite/leader/heartbeats.h"
+#include "server-lite/leader/restore_watcher.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/feasible.h"
 #include "server-lite/state/restore.h"
@@ -412,7 +413,8 @@ Status node_list(const cluster::NodeListRequest& r, const State& s, const ListFi
 
 }  // namespace
 
-void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_heartbeats) {
+void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_heartbeats,
+                             const DutyRef<RestoreWatcher>& current_restores) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
     auto& replica = e.replica();
@@ -436,7 +438,7 @@ void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_he
     e.read<NodeClientAllocsRequest, NodeClientAllocsResponse>(
         {"Node.GetClientAllocs", RunOn::WritePool},
         [](const auto& r) { return Keys{watch::client(r.node_id())}; },
-        [current_heartbeats](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [current_restores](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto node = s.node(r.node_id());
             if (!node)
                 return make_error(Code::NotFound,
@@ -447,10 +449,14 @@ void register_node_endpoints(Endpoints& e, const DutyRef<Heartbeats>& current_he
                 out.set_unreported_restore(s.restored);
                 return r.query().min_index() + 1;  // at once, whichever index the client has seen
             }
+            const auto restores = current_restores();  // null unless this server leads
+            if (restores && !r.query().allow_stale() &&
+                restores->detect_rollback(s, r.node_id(), r.highest_index()))
+                return Error(Code::Unavailable,
+                             "the servers' state was rolled back, and is being reconciled");
             const uint64_t index = std::max({s.usage_of(r.node_id()).placed_index, node->create_index(),
                                              s.table(TableId::Volumes), s.table(TableId::Prefetches)});
-            const bool leads = current_heartbeats() != nullptr;
-            list_client_allocs(r, s, leads, out);
+            list_client_allocs(r, s, restores != nullptr, out);
             list_prefetches(s, r.node_id(), *out.mutable_prefetches());
             s.volumes.each_in(Volumes::ByNode, r.node_id(), [&](const RowPtr<Volumes>& volume) {
                 if (model::awaits_node(*volume)) out.set_volumes_wait(true);

@@ -129,11 +129,12 @@ void register_operator_endpoints(Endpoints& e, const Membership& membership,
         response.set_feature_level(model::kFeatureLevel);
         *response.mutable_report() = reporter.report();
         response.set_last_contact_ns(standing.last_contact_ns);
-        // A server whose state may be older than one it has already served reports term 0, so that autopilot
-        // treats it as unhealthy.
-        response.set_last_term(standing.outdated ? 0 : standing.term);
+        // A server whose log has failed, or whose state may be older than one it has already served, reports
+        // term 0, so that autopilot treats it as unhealthy.
+        response.set_last_term(standing.outdated || !standing.failure.empty() ? 0 : standing.term);
         response.set_last_index(standing.last_index);
-        if (!standing.failure.empty()) return done(Error(Code::Internal, standing.failure));
+        if (!standing.failure.empty() && response.report().full_disk().empty())
+            return done(Error(Code::Internal, standing.failure));
         done(std::move(response));
     });
     e.read<ListRequest, AutopilotResponse>(

@@ -2,9 +2,11 @@
 // The rules of a restore, on one simulated server. The test plays the nodes, whose inventories it takes from
 // the state of the servers that it then loses.
 #include "base/log.h"
+#include "model/service_lookup.h"
 #include "model/status.h"
 #include "proto/cluster/restore.pb.h"
 #include "server-lite/backup/preview.h"
+#include "server-lite/endpoints/health/problems.h"
 #include "server-lite/fsm/apply_restore.h"
 #include "server-lite/scheduler/handover.h"
 #include "server-lite/state/restore.h"
@@ -73,17 +75,20 @@ class RestoreRules : public ::testing::Test {
         send<cluster::NodeUpdateResponse>("Node.Deregister", request);
     }
     // Runs the job on node a, saves a snapshot, and then drains the job to node b.
-    void save_and_move(const model::Job& job) {
+    void save_and_move(const model::Job& job, bool b_is_in_snapshot = true) {
         submit(job);
         set_status(a_, "running");
-        connect(b_);
+        sync_services(a_);
+        if (b_is_in_snapshot) connect(b_);
         saved_ = current();
+        if (!b_is_in_snapshot) connect(b_);
         cluster::NodeUpdateDrainRequest drain;
         drain.set_node_id(a_.id());
         drain.mutable_drain_spec()->set_deadline(-1);
         send<cluster::NodeUpdateResponse>("Node.UpdateDrain", drain);
         set_status(a_, "complete");
         set_status(b_, "running");
+        sync_services(b_);
     }
     void restore() {
         EXPECT_TRUE(servers_->restore(*saved_));
@@ -109,6 +114,55 @@ class RestoreRules : public ::testing::Test {
             held.set_sticky_data(record->job->task_groups(0).ephemeral_disk().sticky());
         }
         send<cluster::WriteMeta>("Restores.Report", request);
+    }
+
+    // Registers a service for each of the node's running allocations. Its address is the node's name.
+    void sync_services(const model::Node& node) {
+        cluster::NodeUpdateServicesRequest request;
+        request.set_node_id(node.id());
+        request.set_secret_id(node.secret_id());
+        request.set_all(true);
+        for (const auto& record : current()->node_allocs(node.id())) {
+            if (record->brief.terminal()) continue;
+            auto& service = *request.add_services();
+            service.set_id(record->alloc->id());
+            service.set_alloc_id(record->alloc->id());
+            service.set_service_name("web");
+            service.set_address(node.name());
+        }
+        send<cluster::NodeUpdateServicesResponse>("Node.UpdateServices", request);
+    }
+    // Repeats the lookups of a template. Returns the service names, and then the addresses of the instances.
+    std::string look_up() {
+        cluster::ServiceInstancesRequest request;
+        request.set_service_name("web");
+        if (instances_) model::continue_lookup(*instances_, request);
+        auto found =
+            servers_->call_sync<cluster::ServiceInstancesResponse>("Service.Instances", request).value();
+        if (instances_) model::keep_awaited_instances(*instances_, "", found);
+        instances_ = found;
+        auto names =
+            servers_->call_sync<cluster::ServiceListResponse>("Service.List", cluster::ListRequest()).value();
+        model::keep_awaited_services(names_, names);
+        names_ = names;
+        std::string text;
+        for (const auto& group : names.namespaces())
+            for (const auto& service : group.services()) text += service.service_name() + ":";
+        for (const auto& instance : found.services()) text += instance.address();
+        return text;
+    }
+    // Returns true if the leader accepts the node's claim to have seen this index as proof of a rollback.
+    bool claims_rollback(const model::Node& node, uint64_t index) {
+        const uint64_t before = current()->restored;
+        cluster::NodeClientAllocsRequest request;
+        request.set_node_id(node.id());
+        request.set_secret_id(node.secret_id());
+        request.set_highest_index(index);
+        const auto list =
+            servers_->call_sync<cluster::NodeClientAllocsResponse>("Node.GetClientAllocs", request);
+        world_.run_for(5 * kSecond);
+        EXPECT_EQ(list.has_value(), current()->restored == before);
+        return current()->restored != before;
     }
 
     void finish_wait() { send<cluster::WriteMeta>("Restores.Finish", cluster::RestoreFinishRequest()); }
@@ -141,6 +195,8 @@ class RestoreRules : public ::testing::Test {
                 b_ = simulated_node(world_, "b", 4, 1000, 4096);
     model::Job web_ = testing::service_job("web", 1);
     StatePtr saved_, lost_;
+    std::optional<cluster::ServiceInstancesResponse> instances_;
+    cluster::ServiceListResponse names_;
 };
 
 TEST_F(RestoreRules, MovedAllocationKeepsRunningOnALateNode) {
@@ -154,6 +210,77 @@ TEST_F(RestoreRules, MovedAllocationKeepsRunningOnALateNode) {
     come_back(b_);
     EXPECT_EQ(live(), "running on b;");
     EXPECT_FALSE(waits_for_nodes(*current()));
+}
+
+TEST_F(RestoreRules, NodeThatJoinedAfterTheSnapshotKeepsItsAllocation) {
+    save_and_move(web_, /*b_is_in_snapshot=*/false);
+    ASSERT_EQ(look_up(), "web:b");
+    lose_servers_and_restore();
+    EXPECT_EQ(look_up(), "web:b");
+    come_back(b_);
+    come_back(a_);
+    EXPECT_EQ(live(), "running on b;");
+}
+
+TEST_F(RestoreRules, RepeatedLookupKeepsAMovedInstanceUntilItsNodeHasSentItsServices) {
+    save_and_move(web_);
+    ASSERT_EQ(look_up(), "web:b");
+    lose_servers_and_restore();
+    EXPECT_EQ(look_up(), "web:b");
+    come_back(a_);
+    sync_services(a_);
+    EXPECT_EQ(look_up(), "web:b");
+    come_back(b_);
+    EXPECT_EQ(look_up(), "web:b");
+    sync_services(b_);
+    EXPECT_EQ(look_up(), "web:b");
+    EXPECT_TRUE(instances_->awaited_nodes().empty());
+    EXPECT_FALSE(names_.incomplete());
+}
+
+TEST_F(RestoreRules, RepeatedLookupDropsTheInstancesOfANodeThatIsGivenUp) {
+    save_and_move(web_);
+    ASSERT_EQ(look_up(), "web:b");
+    lose_servers_and_restore();
+    come_back(a_);
+    sync_services(a_);
+    finish_wait();
+    EXPECT_EQ(look_up(), "");
+}
+
+TEST_F(RestoreRules, NodeThatIsAheadOfTheLeaderTurnsARollbackIntoARestore) {
+    submit(web_);
+    set_status(a_, "running");
+    lost_ = current();
+    EXPECT_FALSE(claims_rollback(a_, current()->index));
+    EXPECT_FALSE(claims_rollback(a_, UINT64_MAX));
+    ASSERT_TRUE(claims_rollback(a_, current()->index + 100));
+    EXPECT_EQ(live(), "pending on a;");
+    come_back(a_);
+    EXPECT_EQ(live(), "running on a;");
+    EXPECT_FALSE(waits_for_nodes(*current()));
+    EXPECT_FALSE(claims_rollback(a_, current()->index + 100)) << "so soon after a restore";
+}
+
+TEST_F(RestoreRules, ClaimOfARollbackIsIgnoredLongAfterTheElection) {
+    world_.run_for(10 * kMinute);
+    EXPECT_FALSE(claims_rollback(a_, current()->index + 100));
+}
+
+TEST_F(RestoreRules, DrainDuringTheWaitIsReportedAsPaused) {
+    save_and_move(web_);
+    lose_servers_and_restore();
+    cluster::NodeUpdateDrainRequest drain;
+    drain.set_node_id(a_.id());
+    drain.mutable_drain_spec()->set_deadline(kMinute);
+    send<cluster::NodeUpdateResponse>("Node.UpdateDrain", drain);
+    const auto paused = [&] {
+        const auto found = find_node_problems(*current(), {}, world_.unix_now());
+        return std::ranges::count(found, "drain-paused", &cluster::Problem::kind);
+    };
+    EXPECT_EQ(paused(), 1);
+    finish_wait();
+    EXPECT_EQ(paused(), 0);
 }
 
 TEST_F(RestoreRules, WaitEndsAnHourAfterTheLastReturn) {
