@@ -181,6 +181,17 @@ TEST_F(RollingRestartTest, AllocationsThatWereAlreadyUnhealthyHoldNothingBack) {
     EXPECT_EQ(request_restart(ids_[3]), "");
 }
 
+TEST_F(RollingRestartTest, ASystemAllocationThatHadAlreadyFailedHoldsNothingBack) {
+    FakeClient broken(server_->port());
+    ASSERT_TRUE(broken.register_node());
+    auto logs = testing::job("logs", "system", 1);
+    logs.mutable_task_groups(0)->mutable_update()->set_max_parallel(1);
+    run(*server_, logs);
+    ASSERT_TRUE(client_->report(client_->wait_for_allocs(1), "running"));
+    ASSERT_TRUE(broken.report(broken.wait_for_allocs(1), "failed"));
+    EXPECT_EQ(request_restart(client_->allocs().front().id()), "");
+}
+
 TEST_F(RollingRestartTest, ADisconnectedNodeHoldsNothingBack) {
     FakeClient other(server_->port());
     ASSERT_TRUE(other.register_node());

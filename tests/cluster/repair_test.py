@@ -358,6 +358,44 @@ class AllServersLost(TotalLossTest):
 
 
 class RareOutages(TotalLossTest):
+    def test_keystore_copy_and_a_client_that_joined_after_the_snapshot(self) -> None:
+        cluster = self.cluster = self.enterContext(RecommendedCluster(1, 2))
+        late = cluster.clients.pop()
+        cluster.start()
+        server, = cluster.servers
+        pinned = [{"LTarget": "${node.unique.name}", "Operand": "=", "RTarget": late.name}]
+        server.run_job(job("late", [task(args=["3612"])], Constraints=pinned))
+        server.machine.ok(f"cp -a {state_dir(server)}/keystore keys")
+        server.cli("operator", "snapshot", "save", "keyless.snap")
+        self.back_up_and_change_jobs()
+        late.set_up(re.findall(r"drover cluster join .*", server.cli("cluster", "token", "create").stdout)[0])
+        alloc, = server.wait_running("late", 1)
+        pids = late.wait_processes("^/bin/sleep 3612", 1)
+
+        token = cluster.erase_servers()
+        cluster.prepare_restore()
+        server.machine.ok(f"cp -aT keys {state_dir(server)}/keystore")
+        server.cli("operator", "snapshot", "restore", "keyless.snap")
+        cluster.use_token(token)
+        late.set_up(cluster.init().join_client)
+        self.assertEqual(server.wait_running("late", 1)[0]["ID"], alloc["ID"])
+        self.assertEqual(late.find_processes("^/bin/sleep 3612"), pids)
+        wait_for("the later job stops", lambda: not self.tasks(UPDATED_TASK))
+        cluster.assert_intact()
+
+    def test_machines_were_off_during_a_rotation(self) -> None:
+        self.cluster = self.enterContext(RecommendedCluster(3, 1)).start('heartbeat_grace = "1h"', SHORT_LIFETIME)
+        self.back_up_and_change_jobs()
+        absent = [self.cluster.followers()[0], self.cluster.clients[0]]
+        for agent in absent:
+            agent.stop()
+        retire_ca(self.cluster)
+        self.cluster.leader().kill9()
+        for agent in absent:
+            agent.launch()
+        self.cluster.assert_intact()
+        self.assert_changes_kept()
+
     def test_all_servers_are_lost_but_etcd_is_intact(self) -> None:
         self.cluster = self.enterContext(RecommendedCluster(1, 1))
         self.cluster.start(from_hosts(self.enterContext(Etcd()).log_block()))
@@ -376,6 +414,9 @@ class RareOutages(TotalLossTest):
         absent.stop()
         for rotations in (7, 1):
             retire_ca(self.cluster, rotations)
+        absent.launch()
+        wait_logged(absent, "unknown authority")
+        absent.stop()
         self.cluster.leader().kill9()
         survivor, = self.cluster.running_servers()
         Path(absent.data_dir, "tls/ca.pem").write_text(survivor.trust_bundle())

@@ -122,7 +122,7 @@ class ClusterCa(unittest.TestCase):
         server.cli("operator", "snapshot", "save", keyless := str(Path(server.dir, "keyless.snap")))
 
         # The same cluster keeps its newer CA and machines.
-        server.cli("cluster", "ca", "rotate")
+        self.assertIn("Take a new backup", server.cli("cluster", "ca", "rotate").stdout)
         old_key = server.get("/v1/operator/keyring/keys")[0]["KeyID"]
         server.cli("operator", "root", "keyring", "rotate", "-full")
         wait_for("re-encryption", lambda: server.status("DELETE", f"/v1/operator/keyring/key/{old_key}") == 200)

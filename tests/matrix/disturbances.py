@@ -6,7 +6,7 @@ import signal
 from dataclasses import dataclass, replace
 from typing import Callable, Iterator
 
-from drover import ApiError, wait_for
+from drover import ApiError, job, task, wait_for
 from machine_agent import MachineAgent
 from matrix_cluster import VAULT_TTL, Cluster
 from servers import agree
@@ -108,6 +108,15 @@ def needs_no_space(feature: Feature) -> bool:
     return feature.effect in (Effect.NONE, Effect.NOTIFY) and feature.change.apply is not put_file
 
 
+def snapshot_restored(cluster: Cluster) -> Iterator[None]:
+    """The snapshot is from before the restarts and replacements that are in progress, and lacks one job."""
+    cluster.api.cli("operator", "snapshot", "save", "matrix.snap")
+    cluster.api.run_job(job("after-the-snapshot", [task()]))
+    yield
+    cluster.api.cli("operator", "snapshot", "restore", "matrix.snap")
+    wait_for("the later job is gone", lambda: cluster.api.status("GET", "/v1/job/after-the-snapshot") == 404)
+
+
 def vault_down(cluster: Cluster) -> Iterator[None]:
     cluster.vault.stop()
     yield
@@ -183,6 +192,7 @@ OUTAGES = [
     Disturbance("consul_rate_limiting", (consul_rate_limiting,)),
     Disturbance("all_down", (vault_down, consul_down, servers_down), ("servers", "vault", "consul")),
     Disturbance("clocks_stepped", (clocks_stepped,), machine_faults=True),
+    Disturbance("snapshot_restored", (snapshot_restored,), ("servers",)),  # the restore would undo writes
     Disturbance("second_update", ticks=1, changes="before"),
 ]
 DISTURBANCES = [

@@ -19,14 +19,17 @@ class WaitingTasks(PageTest):
         template = {"EmbeddedTmpl": '{{ nomadVar "nomad/jobs/web" }}', "DestPath": "local/data"}
         self.agent.run_job(job("web", [task(Templates=[template])]))
         self.agent.run_job(job("slow", [task(driver="mock_driver", Config={"start_block_for": "1h"})]))
+        self.agent.run_job(job("backup", [task()], "batch")
+                           | {"Periodic": {"Specs": ["* * * * * * *"], "ProhibitOverlap": True}})
+        self.visit("/ui/jobs/backup").see("prohibit_overlap", "Last skipped", within=".diagnosis")
         page = self.visit("/ui/jobs/web")
         page.see("deploying", within=".head")
-        wait_for("both problems", seconds=150, every=1, condition=lambda: ["task-waiting"] * 2 == [
-            problem["Kind"] for problem in self.agent.get("/v1/problems")["Problems"]])
+        wait_for("both problems", seconds=150, every=1, condition=lambda: 2 == [
+            problem["Kind"] for problem in self.agent.get("/v1/problems")["Problems"]].count("task-waiting"))
         page.see(CAUSES["web"], within=".diagnosis")
         page.see("waiting", within=".head")
         self.audit("job-waiting")
-        self.visit("/ui/").see("Task waiting", *CAUSES.values(), within=".attention")
+        self.visit("/ui/").see("Task waiting", "Launch skipped", *CAUSES.values(), within=".attention")
         for name, cause in CAUSES.items():
             self.assertIn(cause, self.agent.cli("health").stdout)
             self.assertIn(cause, self.agent.cli("job", "status", name).stdout)
