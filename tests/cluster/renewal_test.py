@@ -129,7 +129,7 @@ class Outages(RenewalTest):
         cluster = self.enterContext(RecommendedCluster(1, 1, faults=True))
         cluster.start('min_heartbeat_ttl = "1s"\nheartbeat_grace = "5s"\nfailover_heartbeat_ttl = "20s"')
         server, client = cluster.agents
-        cluster.faults[server].set_clock(-MONTH)  # before the CA was created, so no certificate is valid
+        cluster.faults[server].set_clock(240 * MONTH)  # the CA has expired, so no certificate is valid
         client.kill9()
         overdue = time.monotonic() + 45  # the clock's step alone extends the TTL by failover_heartbeat_ttl
         wait_for("the heartbeat is overdue", lambda: time.monotonic() > overdue, seconds=60, every=1)

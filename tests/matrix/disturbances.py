@@ -111,7 +111,7 @@ def needs_no_space(feature: Feature) -> bool:
 def snapshot_restored(cluster: Cluster) -> Iterator[None]:
     """The snapshot is from before the restarts and replacements that are in progress, and lacks one job."""
     cluster.api.cli("operator", "snapshot", "save", "matrix.snap")
-    cluster.api.run_job(job("after-the-snapshot", [task()]))
+    cluster.api.run_job(job("after-the-snapshot", [task()], count=0))  # a directory would be kept
     yield
     cluster.api.cli("operator", "snapshot", "restore", "matrix.snap")
     wait_for("the later job is gone", lambda: cluster.api.status("GET", "/v1/job/after-the-snapshot") == 404)
