@@ -59,6 +59,7 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened, KeySharing sharing) 
                Keyring::open(dir.empty() ? "" : join_path(dir, "server/keystore"), options.keystore_cipher));
     log = std::move(opened);
     replica.attach(*log);
+    replica.confirm_rollback();  // the files of an older version can look like a rollback
     if (sharing == KeySharing::On) key_exchange = std::make_unique<KeyExchange>(replica, *keyring);
     ca_copy_ = std::make_unique<LocalCaCopy>(replica, *keyring);
     stay_awake();

@@ -181,15 +181,15 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
 
     void take(const cluster::NodeHeartbeatResponse& response) {
         set_health({});
+        watch_backoff.reset();  // or each step of a restore would wait for the delay of the outage
         if (response.heartbeat_ttl_ns() > 0) ttl = response.heartbeat_ttl_ns();
         if (given_up_index != response.given_up_index()) {
             given_up_index = response.given_up_index();
             if (callbacks.known) callbacks.known();
         }
-        std::vector<std::string> list(response.servers().begin(), response.servers().end());
-        if (list.empty() || list == servers) return;
-        servers = list;
-        if (callbacks.servers) callbacks.servers(std::move(list));
+        if (response.servers().empty() || std::ranges::equal(response.servers(), servers)) return;
+        servers.assign(response.servers().begin(), response.servers().end());
+        if (callbacks.servers) callbacks.servers(servers);
     }
 
     // ---- allocations: one chain of long polls

@@ -4,39 +4,14 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/clock_skew.h"
-#include "model/csi.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/replica/new_evals.h"
+#include "server-lite/state/drains.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
-// Leaves after all others. A storage plugin counts as a system job: it has to unmount their volumes.
-bool is_system(const AllocRecord& record) {
-    return record.job->type() == model::kJobTypeSystem ||
-           model::runs_csi_node_plugin(*record.job, record.alloc->task_group());
-}
-// Not stopped, and not told to move.
-bool stays(const model::Allocation& alloc) {
-    return !model::terminal(alloc) && !alloc.desired_transition().migrate();
-}
-
-// How many of the group may leave the node now: at most max_parallel are on their way at a time, and one is
-// until its successor is known to be healthy or not.
-int64_t may_leave(const State& state, const model::Allocation& of, const std::string& node_id) {
-    const auto job = state.job(of.namespace_(), of.job_id());
-    const auto* group = job && !job->stop() ? model::find_group(*job, of.task_group()) : nullptr;
-    if (!group || !group->has_migrate()) return INT64_MAX;
-    int64_t there = 0;
-    for (const auto& record : state.job_allocs(of.namespace_(), of.job_id())) {
-        const auto& alloc = *record->alloc;
-        if (alloc.task_group() == group->name() && stays(alloc))
-            there += alloc.node_id() == node_id || alloc.deployment_status().has_healthy();
-    }
-    return std::max<int64_t>(0, group->migrate().max_parallel() - (group->count() - there));
-}
-
 // When what is left leaves all the same; 0: never. Through a part of its time the server may have been away
 // or slept, and nothing could move: then the clients have the time to report that they always have, if the
 // drain has as much.
@@ -83,7 +58,7 @@ void Drainer::look(const std::string& node_id) {
         return;
     bool left = false;
     for (const auto& record : state->node_allocs(node_id))
-        left |= !model::client_terminal(*record->alloc) && !is_system(*record);
+        left |= !model::client_terminal(*record->alloc) && !drains_last(*record);
     const int64_t end = deadline(term_, awake_, strategy);
     const bool late = end > 0 && end <= replica_.runtime.unix_now();
     if (left && !late) {
@@ -102,7 +77,7 @@ void Drainer::look(const std::string& node_id) {
     drain.mutable_event()->set_timestamp(replica_.runtime.unix_now());
     if (late) (*drain.mutable_event()->mutable_details())["deadline_reached"] = "true";
     for (const auto& record : state->node_allocs(node_id))  // system jobs after all others
-        if (stays(*record->alloc) && (!is_system(*record) || !strategy.ignore_system_jobs()))
+        if (stays_on_node(*record->alloc) && (!drains_last(*record) || !strategy.ignore_system_jobs()))
             drain.add_migrate(record->alloc->id());
     for (auto& eval : node_evals(replica_.runtime, *state, *node, model::kTriggerNodeDrain))
         *drain.add_evals() = std::move(eval);
@@ -123,7 +98,7 @@ bool Drainer::move_some(const std::string& node_id) {
     std::map<std::tuple<std::string, std::string, std::string>, std::vector<AllocPtr>> groups;
     for (const auto& record : state->node_allocs(node_id)) {
         const auto& alloc = *record->alloc;
-        if (stays(alloc) && !is_system(*record) && !model::runs_to_completion(record->job->type()))
+        if (stays_on_node(alloc) && !drains_last(*record) && !model::runs_to_completion(record->job->type()))
             groups[{alloc.namespace_(), alloc.job_id(), alloc.task_group()}].push_back(record);
     }
     if (groups.empty()) return false;
@@ -135,7 +110,7 @@ bool Drainer::move_some(const std::string& node_id) {
         std::stable_partition(records.begin(), records.end(), [](const AllocPtr& record) {
             return !record->alloc->deployment_status().has_healthy();
         });
-        const int64_t most = may_leave(*state, *records[0]->alloc, node_id);
+        const int64_t most = migration_slots(*state, *records[0]->alloc);
         for (size_t i = 0; i < records.size() && static_cast<int64_t>(i) < most; ++i) {
             const auto& alloc = *records[i]->alloc;
             (*move.mutable_transitions())[alloc.id()].set_migrate(true);

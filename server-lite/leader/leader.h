@@ -56,10 +56,14 @@ class Leader final : public Term {
     void begin() {
         const auto state = replica().store.snapshot();
         on_hold_ = state->on_hold();
+        // The restore replaces this Leader by a new one, whose duties then begin.
+        rolled_back_ = replica().confirm_rollback();
+        if (rolled_back_) return restores.reconcile();
         for (auto* duty : duties_)
             if (!is_held(duty)) duty->begin(*state);
     }
     void changed(const Changes& changes) {
+        if (rolled_back_) return;
         const auto effects = effects_of(changes, replica().store.snapshot());
         for (auto* duty : duties_) {
             if (!is_held(duty))
@@ -81,7 +85,7 @@ class Leader final : public Term {
         return std::ranges::find(essential, duty) == essential.end();
     }
 
-    bool on_hold_ = false;
+    bool on_hold_ = false, rolled_back_ = false;
     const Dependencies deps_;  // must be initialized before the duties
 
  public:

@@ -5,7 +5,6 @@
 #include "base/log.h"
 #include "model/status.h"
 #include "proto/raft/snapshot.pb.h"
-#include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {
@@ -13,9 +12,6 @@ namespace {
 
 constexpr int64_t kRestoreCheckIntervalNs = kSecond;
 constexpr int64_t kRestoreIdleNsMax = kHour;
-// A restore makes the servers believe what nodes report. So a node's claim of a rollback counts only this
-// soon after an election, which every rollback causes, and not this soon after another restore.
-constexpr int64_t kRollbackWindowNs = 10 * kMinute;
 
 // Returns true if any node of the snapshot is back. Until then, the fault is probably not the nodes'.
 bool any_node_returned(const State& state) {
@@ -33,24 +29,32 @@ void RestoreWatcher::begin(const State& state) {
     if (waits_for_nodes(state)) term_.post([this] { check(0, 0); });
 }
 
-bool RestoreWatcher::detect_rollback(const State& state, const std::string& node_id, uint64_t highest_index) {
-    const int64_t now = replica_.runtime.unix_now();
-    if (highest_index <= state.index || highest_index >= restore_min_index(now) || state.on_hold() ||
-        state::feature_level(state) < kRestoreProtocolLevel ||
-        replica_.runtime.mono_now() - elected_ > kRollbackWindowNs ||
-        (state.last_restore && now - state.last_restore->time() < kRollbackWindowNs))
-        return false;
-    if (reconciling_.exchange(true)) return true;
-    log::warn("server.backup", "the servers' state was rolled back; reconciling it with the nodes",
-              {{"node_id", node_id}, {"node_index", highest_index}, {"index", state.index}});
+void RestoreWatcher::reconcile() {
+    if (reconciling_.exchange(true)) return;
+    log::warn("server.backup", "the servers' state was rolled back; reconciling it with the nodes");
+    term_.post([this] { propose_restore(); });
+}
+
+void RestoreWatcher::propose_restore() {
     cmd::Command command;
     auto& restore = *command.mutable_restore();
     restore.set_step(cmd::Restore::END);
     restore.set_rolled_back(true);
-    restore.set_min_index(restore_min_index(now));
-    term_.propose(std::move(command), [this](const Result<uint64_t>& index) {
-        if (!index) reconciling_ = false;  // the node asks again
-    });
+    restore.set_min_index(restore_min_index(replica_.runtime.unix_now()));
+    term_.propose_with_retry(std::move(command), "reconcile the state", [this] { propose_restore(); });
+}
+
+// A restore makes the servers believe what nodes report. So a node's claim counts only soon after an
+// election, which every rollback causes, and not soon after another restore.
+bool RestoreWatcher::detect_rollback(const State& state, const std::string& node_id, uint64_t highest_index) {
+    const int64_t now = replica_.runtime.unix_now();
+    if (highest_index <= state.index || highest_index >= restore_min_index(now) || !can_reconcile(state) ||
+        replica_.runtime.mono_now() - elected_ > kRollbackWindowNs ||
+        (state.last_restore && now - state.last_restore->time() < kRollbackWindowNs))
+        return false;
+    log::warn("server.backup", "a node has newer allocations than the servers",
+              {{"node_id", node_id}, {"node_index", highest_index}, {"index", state.index}});
+    reconcile();
     return true;
 }
 

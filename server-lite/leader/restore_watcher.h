@@ -13,11 +13,14 @@ class RestoreWatcher final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& state) override;
+    // Restores the current state, which the log was rolled back to. Only the first call counts. Thread-safe.
+    void reconcile();
     // Returns true if a node's highest index shows that `state`, the leader's current one, was rolled back.
-    // The nodes are then reconciled as after a restore. Thread-safe.
+    // It then calls reconcile(). Thread-safe.
     bool detect_rollback(const State& state, const std::string& node_id, uint64_t highest_index);
 
  private:
+    void propose_restore();
     // `missing` is the number of missing nodes, unchanged for `idle_ns`.
     void check(size_t missing, int64_t idle_ns);
 

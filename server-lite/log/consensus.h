@@ -75,6 +75,8 @@ struct Standing {
     std::string failure;  // why this server cannot store or apply entries; empty if it can
     // The local state may be older than what this server has served before, so it must not answer reads.
     bool outdated = false;
+    // When this server found that the whole cluster's log may have lost its latest entries, in Unix ns, or 0.
+    int64_t rolled_back_at = 0;
 };
 
 class Consensus {

@@ -5,6 +5,7 @@
 #include "proto/agent/config.pb.h"
 #include "rpc/server_channel.h"
 #include "server-lite/fsm/proposal_cache.h"
+#include "server-lite/state/restore.h"
 #include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
@@ -112,6 +113,18 @@ std::string Replica::leader_address() const {
 std::shared_ptr<ports::ClusterPort> Replica::connect(const std::string& address) const {
     if (options.connect) return options.connect(address);
     return std::make_shared<GrpcPeer>(*this, address);
+}
+
+bool Replica::rollback_pending(const raft::Standing& standing) const {
+    return standing.rolled_back_at != dismissed_rollback_ &&
+           server::rollback_pending(*store.snapshot(), standing.rolled_back_at, runtime.unix_now());
+}
+
+bool Replica::confirm_rollback() const {
+    const auto standing = log_->standing();
+    if (rollback_pending(standing)) return true;
+    dismissed_rollback_ = standing.rolled_back_at;
+    return false;
 }
 
 Status Replica::health() const {

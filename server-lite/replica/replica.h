@@ -3,6 +3,7 @@
 // It also carries the immutable configuration and the executors. Components take every other dependency as an
 // explicit argument. Thread-safe.
 #pragma once
+#include <atomic>
 #include <mutex>
 
 #include "proto/raft/command.pb.h"
@@ -33,6 +34,10 @@ class Replica {
     void propose(cmd::Command command, raft::Consensus::Done done, uint64_t term = 0);
     raft::Consensus& log() const { return *log_; }
     Status health() const;  // Unavailable if there is no leader or the log is not being applied
+    bool rollback_pending(const raft::Standing& standing) const;  // see state/restore.h
+    // Like that, for a state that is current. A rollback that is not pending now never becomes so, for
+    // example when an upgrade raises the feature level.
+    bool confirm_rollback() const;
 
     // Returns the region that the configuration or `cluster federate` made authoritative, or "" if there is
     // none.
@@ -60,6 +65,7 @@ class Replica {
     ServerMetrics& metrics_;
     const CommandCheck check_;
     raft::Consensus* log_ = nullptr;
+    mutable std::atomic<int64_t> dismissed_rollback_ = 0;
     mutable std::mutex mutex_;  // guards bound_address_
     std::string bound_address_;
 };

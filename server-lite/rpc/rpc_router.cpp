@@ -189,8 +189,10 @@ void RpcRouter::route(const CallPtr& rpc) {
     // own HTTP routes need them even without a leader.
     const bool is_trivial_authorization =
         !standing.leader && !resolver_.enabled() && rpc->method.service()->name() == "Access";
-    if (rpc->any_server && (!standing.outdated || is_status || is_trivial_authorization)) return serve(rpc);
-    if (standing.role == raft::Role::Leader) {
+    const bool rolled_back = replica_.rollback_pending(standing);
+    if (rpc->any_server && (!(standing.outdated || rolled_back) || is_status || is_trivial_authorization))
+        return serve(rpc);
+    if (standing.role == raft::Role::Leader && !rolled_back) {
         const auto* query = options_of<cluster::QueryOptions>(*rpc->request, "query");
         if (!query || !query->consistent()) return serve(rpc);
         return replica_.log().barrier([this, rpc](const Result<uint64_t>& index) {
@@ -293,8 +295,12 @@ void RpcRouter::interrupted(const CallPtr& rpc) {
 }
 
 void RpcRouter::on_local_result(const CallPtr& rpc, Result<std::unique_ptr<Message>> result) {
-    if (result && rpc->blocks && !rpc->any_server && replica_.log().standing().role != raft::Role::Leader) {
-        // Leadership was lost while the query blocked, so the result may be stale.
+    const auto is_stale = [&](const raft::Standing& standing) {
+        return (!rpc->any_server && standing.role != raft::Role::Leader) ||
+               replica_.rollback_pending(standing);
+    };
+    if (result && rpc->blocks && is_stale(replica_.log().standing())) {
+        // Leadership was lost, or the log was rolled back, while the query blocked.
         rpc->request = without_wait(*rpc->request);
         rpc->blocks = false;
         return route(rpc);

@@ -6,6 +6,7 @@ drover_server_module(
     canaries.cpp
     csi_plugins.cpp
     dependencies.cpp
+    drains.cpp
     history.cpp
     indexes.cpp
     job_diagnosis.cpp

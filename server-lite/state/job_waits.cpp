@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "model/template_restart.h"
+#include "server-lite/state/drains.h"
 #include "server-lite/state/job_diagnosis.h"
 #include "server-lite/state/template_restarts.h"
 
@@ -156,6 +157,32 @@ OptionalWait held_template_change(const State& state, const model::Job& job, con
     return {};
 }
 
+// Reports a drain that has moved none of a service's allocations for a minute.
+OptionalWait stalled_drain(const State& state, const model::Job& job, int64_t now) {
+    if (job.type() != model::kJobTypeService) return {};
+    int64_t last_placed = 0;
+    std::map<std::pair<std::string, std::string>, AllocPtr> draining;  // one for each node and group
+    state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
+        if (record->brief.terminal()) return;
+        last_placed = std::max(last_placed, record->brief.create_time);
+        if (const auto node = state.node(record->brief.node_id);
+            node && node->has_drain_strategy() && stays_on_node(*record->alloc) && !drains_last(*record))
+            draining[{node->id(), record->alloc->task_group()}] = record;
+    });
+    for (const auto& [key, record] : draining) {
+        const auto node = state.node(key.first);
+        const int64_t since = std::max(last_placed, node->drain_strategy().started_at());
+        if (now - since < kWaitReportedAfterNs || migration_slots(state, *record->alloc) > 0) continue;
+        return make_wait(
+            "drain-waiting",
+            fmt::format("Group {:?} cannot leave draining node {:?}: its other allocations that are failed, "
+                        "starting or not placed use up migrate.max_parallel. Repair or revert the job",
+                        key.second, node->name()),
+            since, record->alloc->id());
+    }
+    return {};
+}
+
 OptionalWait skipped_launches(const State& state, const model::Job& job) {
     const auto last = state.periodic_launches.get(Jobs::key(job));
     if (!last || last->skipped() == 0 || !model::is_periodic_active(job)) return {};
@@ -176,6 +203,7 @@ std::vector<model::JobWait> job_waits(const State& state, const model::Job& job,
     for (const auto& group : job.task_groups())
         keep_longest(held, held_template_change(state, job, group, now));
     if (held) waits.push_back(std::move(*held));
+    if (auto wait = stalled_drain(state, job, now)) waits.push_back(std::move(*wait));
     if (auto wait = skipped_launches(state, job)) waits.push_back(std::move(*wait));
     if (auto wait = longest_task_wait(state, job, now)) waits.push_back(std::move(*wait));
     return waits;

@@ -5,6 +5,7 @@
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "proto/raft/snapshot.pb.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
 
 namespace drover::server {
@@ -12,6 +13,15 @@ namespace drover::server {
 bool ended_since_snapshot(const model::Allocation& alloc) {
     return alloc.desired_description() == kStoppedSinceSnapshot ||
            alloc.desired_description() == kReplacedSinceSnapshot;
+}
+
+bool can_reconcile(const State& state) {
+    return state::feature_level(state) >= kRestoreProtocolLevel && !state.on_hold();
+}
+
+bool rollback_pending(const State& state, int64_t rolled_back_at, int64_t now) {
+    return now >= rolled_back_at && now - rolled_back_at < kRollbackWindowNs && can_reconcile(state) &&
+           (!state.last_restore || state.last_restore->time() < rolled_back_at);
 }
 
 bool waits_for_nodes(const State& state) {

@@ -23,6 +23,14 @@ constexpr uint64_t restore_min_index(int64_t now) {
     return static_cast<uint64_t>(now) / 10'000 + 1;
 }
 
+// For how long after an election, or after a server has noticed it, a rollback of the log starts a restore.
+inline constexpr int64_t kRollbackWindowNs = 600'000'000'000;
+// Returns true if the state can be reconciled with the nodes after a rollback.
+bool can_reconcile(const State& state);
+// Returns true if no restore has followed the rollback that a server noticed at `rolled_back_at`. Until one
+// does, the server must neither serve this state nor act on it.
+bool rollback_pending(const State& state, int64_t rolled_back_at, int64_t now);
+
 // Returns true from a restore until its wait for nodes has ended.
 bool waits_for_nodes(const State& state);
 std::vector<NodePtr> missing_nodes(const State& state);

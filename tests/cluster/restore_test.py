@@ -161,6 +161,28 @@ class WithRaft(RestoreCase):
         self.start(clients=1)
         self.check_running_cluster()
 
+    def test_an_older_copy_of_the_only_server_is_treated_as_a_restore(self) -> None:
+        self.start(clients=1)
+        state = f"{self.server.data_dir}/server"
+
+        def copy() -> None:
+            self.server.stop()
+            self.server.machine.ok(f"cp -a {state} copy")
+            self.server.start()
+        self.save_and_change(copy)
+        self.client.kill9()  # so that the server must notice the rollback by itself
+        self.server.stop()
+        self.server.machine.ok(f"rm -r {state}")
+        self.server.machine.ok(f"cp -a copy {state}")
+        config = self.server.cluster_config
+        config.write_text(config.read_text().replace("bootstrap_expect = 0", "bootstrap_expect = 1"))
+        self.server.start()
+        self.assertIn(("node-missing", self.client.name), self.problems())
+        self.client.launch()
+        self.cluster.wait_rendered()
+        self.check_services()
+        self.check_batch_and_later_changes()
+
     def test_new_servers_learn_from_the_nodes(self) -> None:
         self.start(clients=2)
         self.check_lost_servers()
@@ -180,10 +202,27 @@ class RareRestores(RestoreCase):
         assert self.etcd
         etcd, backup = self.etcd, f"{self.etcd.dir}/backup"
         self.save_and_change(lambda: etcd.control("snapshot", "save", backup))
+        self.client.kill9()  # so that the server must notice the rollback by itself
         etcd.restore(backup)
+        wait_for("the restore", lambda: ("node-missing", self.client.name) in self.problems(), every=0.5)
+        self.client.launch()
         self.cluster.wait_rendered()
         self.check_services()
         self.check_batch_and_later_changes()
+
+    def test_a_stopped_server_accepts_a_rollback_of_etcd(self) -> None:
+        self.start(clients=1, etcd=True)
+        assert self.etcd
+        self.etcd.control("snapshot", "save", backup := f"{self.etcd.dir}/backup")
+        self.client.kill9()
+        self.server.stop()
+        self.etcd.restore(backup)
+        Path(self.server.data_dir, "server/etcd-applied").unlink()
+        self.server.start()
+        self.assertIn(("node-missing", self.client.name), self.problems())
+        self.client.launch()
+        self.cluster.wait_healthy()
+        self.cluster.assert_intact()
 
     def test_a_stopped_client_follows_repeated_losses(self) -> None:
         self.start(clients=1)

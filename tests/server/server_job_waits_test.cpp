@@ -64,6 +64,24 @@ class JobWaitsTest : public ::testing::Test {
     model::Allocation update_;
 };
 
+TEST_F(JobWaitsTest, NamesTheGroupThatStallsADrain) {
+    auto job = service_job("web", 2);
+    job.mutable_task_groups(0)->mutable_reschedule_policy()->set_attempts(0);
+    job.mutable_task_groups(0)->mutable_reschedule_policy()->set_unlimited(false);
+    run(*server_, job);
+    const auto allocs = client_.wait_for_allocs(2);
+    ASSERT_TRUE(client_.report_healthy(allocs));
+    ASSERT_TRUE(client_.report({allocs[0]}, "failed"));
+    NodeUpdateDrainRequest drain;
+    drain.set_node_id(client_.node.id());
+    drain.mutable_drain_spec()->set_deadline(kHour);
+    ask<NodeUpdateResponse>(server_->port(), "Node.UpdateDrain", drain);
+    advance(50 * kSecond);
+    EXPECT_EQ(described("drain-waiting"), "");
+    advance(20 * kSecond);
+    EXPECT_TRUE(described("drain-waiting").starts_with("Group \"g\" cannot leave draining node"));
+}
+
 TEST_F(JobWaitsTest, NamesTheCauseAfterAMinute) {
     run(*server_, service_job("web", 1));
     report("t", "pending", "Template", "Missing: db");

@@ -19,9 +19,13 @@ std::string applied_index_file(const std::string& dir) {
 
 }  // namespace
 
-Status EtcdLog::check_applied_index() const {
+Status EtcdLog::check_applied_index() {
     const auto path = applied_index_file(options_.dir);
-    if (options_.dir.empty() || !path_exists(path)) return {};
+    if (options_.dir.empty()) return {};
+    if (!path_exists(path)) {
+        if (used(options_.dir)) rolled_back_at_ = runtime_.unix_now();  // the operator has deleted it
+        return {};
+    }
     if (!used(options_.dir)) return remove_tree(path);  // a previous cluster left this file
     DROVER_TRY(const auto text, read_file(path, kAppliedIndexBytesMax));
     const auto applied = parse_uint(trim(text));

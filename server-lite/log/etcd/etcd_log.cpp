@@ -248,6 +248,7 @@ void EtcdLog::publish() {
     if (leader_ && !thread_.failure()) now.leader = leader_->peer;
     now.last_index = now.commit_index = now.applied_index = index_;
     now.snapshot_index = snapshot_.index();
+    now.rolled_back_at = rolled_back_at_;
     if (const auto& failed = thread_.failure()) now.failure = failed->message();
     std::vector<raft::Peer> peers;
     for (const auto& [id, server] : servers_) peers.push_back(server.peer);

@@ -105,7 +105,7 @@ class EtcdLog final : public raft::Consensus {
     };
     Result<Identity> read_identity() const;
     Status store_identity() const;
-    Status check_applied_index() const;
+    Status check_applied_index();
     void store_applied_index(bool throttle);
     Status catch_up();
     Status restore(const etcdlog::Snapshot& snapshot, int64_t revision);
@@ -192,6 +192,7 @@ class EtcdLog final : public raft::Consensus {
 
     uint64_t stored_index_ = 0;  // the applied index on this server's disk
     int64_t next_index_store_ = 0;
+    int64_t rolled_back_at_ = 0;  // see Standing
 };
 
 }  // namespace drover::server::etcd

@@ -118,11 +118,14 @@ Status EtcdLog::catch_up() {
     if (!continues) {
         // The last applied record is missing from etcd or has changed. Unless a newer snapshot has replaced
         // it, etcd was restored to an older state.
-        if (record_ != 0 && snapshot.record() <= record_)
+        if (record_ != 0 && snapshot.record() <= record_) {
             log::error(
                 kEtcdComponent,
                 "etcd was rolled back: this server takes over the older state, and later writes are lost",
                 {{"applied_index", index_}});
+            rolled_back_at_ = runtime_.unix_now();
+            publish();
+        }
         end_term(leadership_lost());
         DROVER_CHECK(restore(snapshot, revision));
     }

@@ -81,6 +81,7 @@ Status RaftLog::open_core(Stored stored) {
         core_->advance();
     }
     todo_.reset();
+    if (core_->recovering() && alone()) rolled_back_at_ = runtime_.unix_now();  // the only log is a copy
     publish();
     return {};
 }
@@ -374,6 +375,7 @@ void RaftLog::publish() {
     now.id = self_.id;
     now.term = core_->term();
     now.outdated = core_->outdated(applied_);
+    now.rolled_back_at = rolled_back_at_;
     now.role = leading_ != 0                      ? Role::Leader
                : core_->role() == Role::Candidate ? Role::Candidate
                                                   : Role::Follower;

@@ -133,6 +133,7 @@ class RaftLog final : public Consensus {
     // Reads that wait for the state machine to catch up, keyed by the log index that it must reach.
     std::multimap<uint64_t, Done> ready_reads_;
     std::optional<std::pair<ServerId, Done>> transfer_;
+    int64_t rolled_back_at_ = 0;                // see Standing
     bool recovering_ = false;                   // the recovery state that was last logged
     int64_t report_at_ = 0;                     // when to log unreachable voters
     std::atomic<bool> sync_scheduled_ = false;  // a sync of the watermark file is pending

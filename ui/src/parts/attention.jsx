@@ -14,6 +14,7 @@ const KINDS = {
   'run-failed': 'Last run failed',
   'task-waiting': 'Task waiting',
   'template-held': 'Template change held',
+  'drain-waiting': 'Drain waiting',
   'launch-skipped': 'Launch skipped',
   'check-failing': 'Check failing',
   'deployment-failed': 'Deployment failed',

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides which allocations may leave a draining node.
+#pragma once
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+// Returns true if the allocation leaves after all others. A storage plugin does, to unmount their volumes.
+bool drains_last(const AllocRecord& record);
+// Returns true if the allocation has neither been stopped nor told to migrate.
+bool stays_on_node(const model::Allocation& alloc);
+// Returns how many allocations of this one's group may leave its node now. At most `max_parallel` may be
+// unavailable, and a replacement counts as that until its health is known.
+int64_t migration_slots(const State& state, const model::Allocation& alloc);
+
+}  // namespace drover::server
