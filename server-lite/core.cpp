@@ -72,7 +72,7 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened, KeySharing sharing) 
         const auto leading = term();
         if (!leading) return;
         end();
-        begin(leading->number());
+        begin_duties(leading->number(), /*elected=*/false);
     });
     workers.start();
     log->start(replica.rpc_address(), *this);
@@ -99,10 +99,14 @@ void Core::stop_rpc() {
 }
 
 void Core::begin(uint64_t number) {
-    auto next =
-        std::make_shared<Leader>(replica, number,
-                                 Leader::Dependencies{*keyring, key_exchange.get(), membership, awake,
-                                                      metrics, traces_.get(), *scheduler_threads_, cluster_});
+    begin_duties(number, /*elected=*/true);
+}
+
+void Core::begin_duties(uint64_t number, bool elected) {
+    auto next = std::make_shared<Leader>(
+        replica, number,
+        Leader::Dependencies{*keyring, key_exchange.get(), membership, awake, metrics, traces_.get(),
+                             *scheduler_threads_, cluster_, elected});
     next->begin();
     workers.set_runner({next, &next->runner});
     metrics.add(ServerMetrics::Count::Terms);

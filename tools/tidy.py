@@ -193,6 +193,8 @@ def main():
             continue
         with open(os.path.join(ROOT, path), errors="replace") as f:
             text = f.read()
+        if path.endswith("_test.py") and "__main__" not in text:
+            findings.append(f"{path}:1: no `if __name__ == \"__main__\"`, so it would pass without running a case")
         if path.endswith(SOURCE):
             lengths[path] = text.count("\n")
             check_source(path, text, findings)

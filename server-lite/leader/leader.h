@@ -45,6 +45,7 @@ class Leader final : public Term {
         TraceSender* traces;
         WorkPool& scheduler_pool;
         const std::atomic<ports::ClusterPort*>& cluster;
+        bool elected;  // false if this Leader replaces another of the same term, after a restore
     };
 
     Leader(Replica& replica, uint64_t number, const Dependencies& deps)
@@ -105,7 +106,7 @@ class Leader final : public Term {
     Drainer drainer{*this, deps_.awake};
     RollingRestart restarts{*this};
     Janitor janitor{*this};
-    RestoreWatcher restores{*this};
+    RestoreWatcher restores{*this, deps_.elected};
     PeriodicDispatcher periodic{*this};
     RegionReplicator replicator{*this, deps_.cluster};
     MultiregionWatcher multiregion{*this, deps_.cluster};

@@ -4,7 +4,6 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/status.h"
-#include "proto/raft/snapshot.pb.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {
@@ -45,12 +44,11 @@ void RestoreWatcher::propose_restore() {
 }
 
 // A restore makes the servers believe what nodes report. So a node's claim counts only soon after an
-// election, which every rollback causes, and not soon after another restore.
+// election, which every rollback causes, and only until the next restore.
 bool RestoreWatcher::detect_rollback(const State& state, const std::string& node_id, uint64_t highest_index) {
     const int64_t now = replica_.runtime.unix_now();
     if (highest_index <= state.index || highest_index >= restore_min_index(now) || !can_reconcile(state) ||
-        replica_.runtime.mono_now() - elected_ > kRollbackWindowNs ||
-        (state.last_restore && now - state.last_restore->time() < kRollbackWindowNs))
+        !elected_ || replica_.runtime.mono_now() - began_ > kRollbackWindowNs)
         return false;
     log::warn("server.backup", "a node has newer allocations than the servers",
               {{"node_id", node_id}, {"node_index", highest_index}, {"index", state.index}});

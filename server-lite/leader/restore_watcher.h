@@ -11,7 +11,7 @@ namespace drover::server {
 
 class RestoreWatcher final : public Duty {
  public:
-    using Duty::Duty;
+    RestoreWatcher(Term& term, bool elected) : Duty(term), elected_(elected) {}
     void begin(const State& state) override;
     // Restores the current state, which the log was rolled back to. Only the first call counts. Thread-safe.
     void reconcile();
@@ -24,7 +24,8 @@ class RestoreWatcher final : public Duty {
     // `missing` is the number of missing nodes, unchanged for `idle_ns`.
     void check(size_t missing, int64_t idle_ns);
 
-    const int64_t elected_ = replica_.runtime.mono_now();
+    const bool elected_;
+    const int64_t began_ = replica_.runtime.mono_now();
     std::atomic<bool> reconciling_ = false;
 };
 

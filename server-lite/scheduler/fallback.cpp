@@ -108,7 +108,8 @@ std::optional<model::JobWait> held_update(const State& state, const JobPtr& job)
         fmt::format("The deployment of version {} {}{}. {}", job->version(), paused ? "is paused" : "failed",
                     good ? fmt::format(", so new allocations run version {}", good->version()) : "",
                     paused ? fmt::format("Run: drover deployment resume {:.8}", latest->id())
-                           : "Submit a corrected job, or run: drover job revert"));
+                           : fmt::format("Submit a corrected job, or run: drover job revert {} {}", job->id(),
+                                         good->version())));
     wait.set_time(latest->modify_time());
     return wait;
 }

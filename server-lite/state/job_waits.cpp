@@ -175,9 +175,10 @@ OptionalWait stalled_drain(const State& state, const model::Job& job, int64_t no
         if (now - since < kWaitReportedAfterNs || migration_slots(state, *record->alloc) > 0) continue;
         return make_wait(
             "drain-waiting",
-            fmt::format("Group {:?} cannot leave draining node {:?}: its other allocations that are failed, "
-                        "starting or not placed use up migrate.max_parallel. Repair or revert the job",
-                        key.second, node->name()),
+            fmt::format("Group {:?} cannot leave draining node {:?} before the deadline: allocations that "
+                        "are failed, starting or not placed use up migrate.max_parallel. Repair or revert "
+                        "the job, or replace failed ones with: drover job eval -force-reschedule {}",
+                        key.second, node->name(), job.id()),
             since, record->alloc->id());
     }
     return {};

@@ -138,7 +138,7 @@ class SecureCluster(abc.ABC, Generic[ServerT, ClientT]):
         self.write_variable(f"value-{self._writes}")
         self.wait_rendered()
         for pid, started in self._start_times.items():
-            assert process_start(pid) == started, "a task was killed or restarted"
+            assert process_start(pid) == started, f"the task of {JOB} with PID {pid} was killed or restarted"
         allocs = {alloc["ID"]: alloc["ClientStatus"] for alloc in self.leader().allocs(JOB)}
         assert allocs == dict.fromkeys(self._allocs, "running"), allocs
 

@@ -29,7 +29,7 @@ class RestoreRules : public ::testing::Test {
         connect(a_);
     }
 
-    void start_server() {
+    void start_server(const std::string& data_dir = "") {
         const auto patient = [](auto& config) {
             config.mutable_server()->set_min_heartbeat_ttl(100 * kHour);
         };
@@ -37,7 +37,7 @@ class RestoreRules : public ::testing::Test {
             servers_->kill(0);
             lost_servers_ = std::move(servers_);  // pending events refer to them
         }
-        servers_ = Servers::start(world_, testing::options("", patient), 1).value();
+        servers_ = Servers::start(world_, testing::options(data_dir, patient), 1).value();
         world_.run_for(kMinute);
     }
     template <class Response, class Request>
@@ -189,6 +189,7 @@ class RestoreRules : public ::testing::Test {
         return text;
     }
 
+    testing::TempDir dir_;
     SimulatedRuntime world_{1};
     std::unique_ptr<Servers> lost_servers_, servers_;
     model::Node a_ = simulated_node(world_, "a", 4, 1000, 4096),
@@ -249,6 +250,8 @@ TEST_F(RestoreRules, RepeatedLookupDropsTheInstancesOfANodeThatIsGivenUp) {
 }
 
 TEST_F(RestoreRules, NodeThatIsAheadOfTheLeaderTurnsARollbackIntoARestore) {
+    start_server(dir_.path);
+    connect(a_);
     submit(web_);
     set_status(a_, "running");
     lost_ = current();
@@ -259,7 +262,11 @@ TEST_F(RestoreRules, NodeThatIsAheadOfTheLeaderTurnsARollbackIntoARestore) {
     come_back(a_);
     EXPECT_EQ(live(), "running on a;");
     EXPECT_FALSE(waits_for_nodes(*current()));
-    EXPECT_FALSE(claims_rollback(a_, current()->index + 100)) << "so soon after a restore";
+    EXPECT_FALSE(claims_rollback(a_, current()->index + 100)) << "without another election";
+    servers_->kill(0);
+    ASSERT_TRUE(servers_->revive(0));
+    world_.run_for(kMinute);
+    EXPECT_TRUE(claims_rollback(a_, current()->index + 100));
 }
 
 TEST_F(RestoreRules, ClaimOfARollbackIsIgnoredLongAfterTheElection) {
