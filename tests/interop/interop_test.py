@@ -112,7 +112,8 @@ plugin "interop-device" {{
         self.assertEqual(node["Attributes"]["driver.go-process.language"], "go")
         self.assertEqual(node["Attributes"]["driver.go-process.buffer"], "4MiB")
         alloc = self.start("stats")
-        usage = wait_for("a sample", lambda: self.agent.get(f"/v1/client/allocation/{alloc['ID']}/stats")["Tasks"].get("w"))
+        usage = wait_for("a sample", lambda: (
+            self.agent.get(f"/v1/client/allocation/{alloc['ID']}/stats")["Tasks"] or {}).get("w"))
         self.assertGreater(usage["ResourceUsage"]["MemoryStats"]["RSS"], 0)
         self.agent.cli("job", "stop", "-detach", "stats")
         self.finish(alloc, "stats", 9)

@@ -24,9 +24,10 @@ SCRIPT_STATE = "/var/lib/drover-plugins/script"
 SCRIPT_PLUGIN = 'plugin "drover-driver-script" {}'
 RESTART = {"Attempts": 5, "Delay": 10**7, "Interval": 10**12, "Mode": "fail"}
 # Runs each line that is written to the FIFO local/commands. Its child must not outlive it.
+# An empty line announces each command, because a `read` that times out drops the part of a line that it has read.
 SHELL = ("cd $NOMAD_TASK_DIR; trap 'exit 3' INT TERM; trap 'echo hup' HUP; /bin/busybox sleep 3600 & "
          "[ -p commands ] || /bin/busybox mkfifo commands; exec 3<>commands; echo started >> starts; "
-         'while :; do read -t 1 line <&3 && eval "$line"; done')
+         'while :; do read -t 1 empty <&3 && read line <&3 && eval "$line"; done')
 IDENTITY = ("/bin/busybox grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs)' /proc/self/status; /bin/busybox ls /; "
             "/bin/busybox grep -v ^0: /proc/self/cgroup; echo $NOMAD_ALLOC_ID; "
             "for n in ipc mnt net pid; do /bin/busybox readlink /proc/self/ns/$n; done")
@@ -75,7 +76,7 @@ class AdoptedTasks(MovingNode):
 
     def send(self, name: str, command: str) -> None:
         fifo = os.open(self.path(name, "local/commands"), os.O_WRONLY | os.O_NONBLOCK)
-        os.write(fifo, f"{command}\n".encode())
+        os.write(fifo, f"\n{command}\n".encode())
         os.close(fifo)
 
     def output(self, name: str) -> list[str]:

@@ -87,8 +87,8 @@ class NodeRecords(MovingNode):
         for alloc in allocs:
             for name, state in alloc["TaskStates"].items():
                 if state["State"] == "running":
-                    wait_for(f"{name} under drover", lambda: name in self.node.get(
-                        f"/v1/client/allocation/{alloc['ID']}/stats")["Tasks"])
+                    wait_for(f"{name} under drover", lambda: name in (self.node.get(
+                        f"/v1/client/allocation/{alloc['ID']}/stats")["Tasks"] or {}))
         self.assertEqual(self.events(), events)
 
     def events(self) -> dict[str, list[str]]:
