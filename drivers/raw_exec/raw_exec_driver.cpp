@@ -151,6 +151,9 @@ Result<sdk::ProcessSpec> RawExecDriver::prepare(const sdk::TaskConfig& task) {
     spec.limits = config.enforce_limits ? resource_limits(task.resources) : cpuset_limits(task.resources);
     if (spec.cgroup != own_group || spec.cgroup_overrides.contains("cpuset"))  // the job has chosen a group
         spec.limits.cpuset_cpus = task.resources.linux_resources.cpuset_cpus;
+    // A weight limits nothing on an idle host. Without one, the task would outweigh smaller tasks.
+    if (cgroup::require_controllers({"cpu"}))
+        spec.limits.cpu_shares = resource_limits(task.resources).cpu_shares;
     spec.limits.pids_max = pids_max;
     return spec;
 }

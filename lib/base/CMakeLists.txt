@@ -18,6 +18,7 @@ drover_room(NAME base LIBS drover_fmt
     search_path.cpp
     strings.cpp
     subprocess.cpp
+    systemd.cpp
     thread_pool.cpp
     unicode.cpp
     uuid.cpp

@@ -181,8 +181,9 @@ Status apply_io_weight_v2(const std::string& root, const std::string& dir, uint6
 
 Status apply_v2(const std::string& root, const std::string& dir, const Limits& limits) {
     if (limits.cpu_shares) {
-        uint64_t shares = std::clamp<uint64_t>(*limits.cpu_shares, 2, 262144);
-        DROVER_CHECK(set(dir + "/cpu.weight", std::to_string(1 + (shares - 2) * 9999 / 262142)));
+        // As in systemd, v1's default of 1024 shares corresponds to v2's default weight of 100.
+        const uint64_t weight = (std::min<uint64_t>(*limits.cpu_shares, 262144) * 100 + 512) / 1024;
+        DROVER_CHECK(set(dir + "/cpu.weight", std::to_string(std::clamp<uint64_t>(weight, 1, 10000))));
     }
     if (limits.cpu_quota_us || limits.cpu_period_us) {
         int64_t quota = limits.cpu_quota_us.value_or(-1);

@@ -139,7 +139,7 @@ TEST_F(FakeV2, WritesLimitsInV2Terms) {
     limits.pids_max = 100;
     Status applied = group->apply(limits);
     ASSERT_TRUE(applied) << applied.error().message();
-    EXPECT_EQ(get("drover/a/cpu.weight"), "39");
+    EXPECT_EQ(get("drover/a/cpu.weight"), "100");
     EXPECT_EQ(get("drover/a/cpu.max"), "50000 100000");
     EXPECT_EQ(get("drover/a/cpuset.cpus"), "0-1");
     EXPECT_EQ(get("drover/a/memory.max"), "67108864");

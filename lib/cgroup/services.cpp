@@ -63,8 +63,16 @@ void make(std::string path, const std::vector<std::string>& configuration) {
         if (unread != 0) continue;
         const Group group(path);
         add_controllers(group, read_file(file, kCgconfigBytesMax).value_or(""));
-        check(::cgroup_config_create_template_group(group.made, path.data(), CGFLAG_USE_TEMPLATE_CACHE),
-              "cannot apply a cgconfig template", file);
+        const int failed =
+            ::cgroup_config_create_template_group(group.made, path.data(), CGFLAG_USE_TEMPLATE_CACHE);
+        const auto created = Cgroup::open(path);
+        const auto unknown =
+            failed != 0 && created ? unknown_settings(file, *created) : std::vector<std::string>();
+        if (unknown.empty())
+            check(failed, "cannot apply a cgconfig template", file);
+        else
+            log::warn("cgroup", "a cgconfig template has settings that this host's cgroups lack",
+                      {{"at", file}, {"settings", join(unknown, ", ")}});
     }
 }
 
@@ -77,6 +85,27 @@ std::vector<std::string> cgconfig_files() {
         if (name.ends_with(".conf")) files.push_back("/etc/cgconfig.d/" + name);
     std::sort(files.begin(), files.end());
     return files;
+}
+
+std::vector<std::string> unknown_settings(const std::string& file, const Cgroup& group) {
+    std::vector<std::string> unknown;
+    for (const auto& line : split(read_file(file, kCgconfigBytesMax).value_or(""), '\n')) {
+        auto assignments = split(line.substr(0, line.find('#')), '=');
+        if (!assignments.empty()) assignments.pop_back();
+        for (const auto& text : assignments) {
+            const auto left = trim(text);
+            const std::string key(left.substr(left.find_last_of(" \t{;") + 1));
+            const auto controller = key.substr(0, key.find('.'));
+            const auto files = list_dir(group.dir(controller)).value_or(std::vector<std::string>());
+            const auto is_controllers = [&](const std::string& name) {
+                return name.starts_with(controller + ".");
+            };
+            if (key != controller && std::ranges::any_of(files, is_controllers) &&
+                std::ranges::count(files, key) == 0)
+                unknown.push_back(key);
+        }
+    }
+    return unknown;
 }
 
 Result<Cgroup> make_service_group(const std::string& path, const std::vector<std::string>& configuration) {

@@ -10,6 +10,10 @@ namespace drover::cgroup {
 // they exist.
 std::vector<std::string> cgconfig_files();
 
+// Returns the settings in a cgconfig file that the kernel does not offer in `group`, as with cgroup v1's
+// names on v2. Ignores the controllers that `group` does not have.
+std::vector<std::string> unknown_settings(const std::string& file, const Cgroup& group);
+
 // Creates the cgroup and its missing parents. If a cgconfig file has a `template` section whose name is a new
 // cgroup's path, that section's settings are applied. Existing cgroups are not changed. Thread-safe.
 Result<Cgroup> make_service_group(const std::string& path,

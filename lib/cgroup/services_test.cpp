@@ -60,6 +60,17 @@ TEST_F(ServiceGroup, UsesExistingParentCgroup) {
     for (const std::string& file : group->join_files()) EXPECT_EQ(::access(file.c_str(), W_OK), 0) << file;
 }
 
+TEST_F(ServiceGroup, NamesTheSettingsOfTheOtherCgroupVersion) {
+    const std::string other = limit_ == "memory.max" ? "memory.limit_in_bytes" : "memory.max";
+    const std::string file = dir_ + "/drover.conf";
+    ASSERT_TRUE(
+        write_file(file, fmt::format("# memory.old = 1\ntemplate {} {{\n  memory {{ {} = 1G; {}=1G; }}\n}}\n",
+                                     parent_, limit_, other)));
+    const auto group = make_service_group(parent_, {file});
+    ASSERT_TRUE(group);
+    EXPECT_EQ(unknown_settings(file, *group), std::vector<std::string>{other});
+}
+
 TEST_F(ServiceGroup, AppliesCgconfigTemplate) {
     const std::string file = cgconfig("template");
     ASSERT_TRUE(write_file(dir_ + "/broken.conf", "group {"));

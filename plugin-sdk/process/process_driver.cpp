@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "cgroup/delegation.h"
 #include "drover/config.h"
 #include "drover/signals.h"
 #include "plugin-sdk/process/guard.h"
@@ -93,8 +94,11 @@ std::string ProcessDriver::task_cgroup(const std::string& task_id) const {
     constexpr size_t kUuidChars = 36, kShownChars = 8;
     if (!is_uuid(std::string_view(task_id).substr(0, kUuidChars))) return group;
     if (has_group(group)) return group;
-    group.erase(group.rfind('/') + 1 + kShownChars, kUuidChars - kShownChars);
-    return group;
+    const std::string short_name = task_dir_name(task_id).erase(kShownChars, kUuidChars - kShownChars);
+    for (const auto& parent : cgroup::current_and_former_parents(context().cgroup_parent))
+        if (parent != context().cgroup_parent && has_group(join_path(parent, short_name)))
+            return join_path(parent, short_name);
+    return join_path(context().cgroup_parent, short_name);
 }
 
 cgroup::Limits cpuset_limits(const Resources& resources) {

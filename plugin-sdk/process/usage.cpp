@@ -32,6 +32,8 @@ TaskStats UsageMeter::measure(const cgroup::Stats& now, int64_t started_unix_ns,
                         .kernel_max_bytes = now.memory_kernel_peak_bytes,
                         .usage_bytes = now.memory_usage_bytes,
                         .swap_bytes = now.memory_swap_bytes};
+    if (cgroup::mounted().version == cgroup::Version::V2)
+        out.total.memory.kernel_max_bytes.reset();  // not measured
     const auto pressure = [](const std::optional<cgroup::Pressure>& of) -> std::optional<Pressure> {
         if (!of) return std::nullopt;
         return Pressure{of->some, of->full};
