@@ -134,7 +134,8 @@ TEST(ResolvConf, WhatIsNotGivenIsTheMachines) {
 
     // A resolver on the machine's loopback is no use in another network.
     ASSERT_TRUE(write_file(root + "/etc/resolv.conf", "nameserver 127.0.0.1\nnameserver ::1\nsearch a\n"));
-    EXPECT_EQ(plain(sdk::Loopback::Own), "the machine's");  // nobody knows a better one
+    EXPECT_EQ(plain(sdk::Loopback::Own), "search a\n");
+    EXPECT_TRUE(sdk::host_resolvers(root).need_forwarding(true));
     ASSERT_TRUE(write_file(root + "/run/NetworkManager/no-stub-resolv.conf", "nameserver 192.0.2.7\n"));
     EXPECT_EQ(plain(sdk::Loopback::Own), "nameserver 192.0.2.7\n");
     ASSERT_TRUE(write_file(root + "/etc/resolv.conf", "nameserver 127.0.0.53\noptions edns0\n"));
@@ -146,6 +147,14 @@ TEST(ResolvConf, WhatIsNotGivenIsTheMachines) {
     ASSERT_TRUE(
         write_file(root + "/etc/resolv.conf", "nameserver 127.0.0.1\nnameserver 192.0.2.1\nsearch a\n"));
     EXPECT_EQ(plain(sdk::Loopback::Own), "nameserver 192.0.2.1\nsearch a\n");
+    EXPECT_FALSE(sdk::host_resolvers(root).need_forwarding(false));
+
+    // C libraries read only three servers, so unreachable ones must not come first.
+    ASSERT_TRUE(write_file(root + "/etc/resolv.conf",
+                           "nameserver 2001:db8::1\nnameserver fe80::1%eth0\nnameserver 2001:db8::3\r\n"
+                           "nameserver 192.0.2.1\ndomain corp.test\noptions ndots:2\noptions rotate\n"));
+    EXPECT_EQ(plain(sdk::Loopback::Own), "nameserver 192.0.2.1\ndomain corp.test\noptions ndots:2 rotate\n");
+    EXPECT_EQ(sdk::host_resolvers(root).ipv6, (std::vector<std::string>{"2001:db8::1", "2001:db8::3"}));
     EXPECT_TRUE(remove_tree(root));
 }
 

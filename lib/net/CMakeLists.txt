@@ -4,6 +4,7 @@ drover_room(NAME net DEPS base crypto LIBS ${DROVER_LIBMNL} nlohmann_json::nlohm
     bridge.cpp
     conntrack.cpp
     firewall.cpp
+    firewalld.cpp
     host_ports.cpp
     host_state.cpp
     ip.cpp
@@ -12,6 +13,8 @@ drover_room(NAME net DEPS base crypto LIBS ${DROVER_LIBMNL} nlohmann_json::nlohm
     links.cpp
     netlink.cpp
     netns.cpp
+    probe.cpp
+    sysctls.cpp
     task_network.cpp
 )
 drover_test(NAME net SRCS task_network_test.cpp DEPS net)

@@ -6,13 +6,17 @@
 
 #include <algorithm>
 #include <cctype>
+#include <thread>
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "net/conntrack.h"
 #include "net/firewall.h"
+#include "net/firewalld.h"
 #include "net/leases.h"
 #include "net/links.h"
+#include "net/sysctls.h"
 
 namespace drover::net {
 namespace {
@@ -87,8 +91,8 @@ Result<Ruleset> live_ruleset(const HostState& state) {
 }
 
 // Not fatal: the kernel may lack conntrack's netlink interface, and new flows are unaffected.
-void reset_flows(const std::vector<PortMapping>& ports, bool v6) {
-    if (const auto done = forget_udp_flows(ports, v6); !done)
+void reset_flows(const std::vector<PortMapping>& ports, bool v6, const std::string& source = "") {
+    if (const auto done = forget_udp_flows(ports, source, v6); !done)
         log::warn("network", "existing UDP flows keep their old destination",
                   {{"error", done.error().message()}});
 }
@@ -104,9 +108,39 @@ Status reconcile(const Iptables& iptables, const Ruleset& ruleset) {
     return {};
 }
 
+bool needs_loopback_nat(const Endpoint& endpoint) {
+    return !endpoint.bridge.resolver.empty() ||
+           std::ranges::any_of(endpoint.ports, [](const PortMapping& port) {
+               return port.host_ip.empty() || port.host_ip.starts_with("127.");
+           });
+}
+
+Status restore_sysctls(const Ruleset& ruleset) {
+    std::set<std::string> with_loopback_nat;
+    for (const auto& [endpoint, addresses] : ruleset.attachments)
+        if (needs_loopback_nat(endpoint)) with_loopback_nat.insert(endpoint.bridge.name);
+    for (const auto& name : with_loopback_nat) DROVER_CHECK(enable_loopback_nat(name));
+    if (!ruleset.attachments.empty() && get_sysctl("ipv4/ip_forward").value_or("") == "0")
+        log::info("network", "turning IP forwarding back on");
+    for (const auto& bridge : ruleset.bridges)
+        if (std::ranges::any_of(ruleset.attachments,
+                                [&](const auto& one) { return one.endpoint.bridge == bridge; }))
+            DROVER_CHECK(enable_forwarding(bridge.name, !bridge.subnet_ipv6.empty()));
+    return {};
+}
+
+// Not fatal, since published ports work without it.
+void join_firewalld(const std::string& bridge) {
+    if (const auto added = add_to_firewalld(bridge); !added)
+        log::warn("network", "firewalld blocks the bridge's outbound traffic; run `drover doctor`",
+                  {{"bridge", bridge}, {"error", added.error().message()}});
+}
+
 Status reconcile_all(const HostState& state) {
     DROVER_TRY(const auto ruleset, live_ruleset(state));
     for (const auto& iptables : firewalls(state, ruleset.bridges)) DROVER_CHECK(reconcile(iptables, ruleset));
+    DROVER_CHECK(restore_sysctls(ruleset));
+    for (const auto& bridge : ruleset.bridges) join_firewalld(bridge.name);
     return state.set_bridges(ruleset.bridges);
 }
 
@@ -126,12 +160,11 @@ Status publish(const HostState& state, const Attachment& attachment, bool known_
     DROVER_TRY(const auto publishers, state.publishers(endpoint.ports));
     bool added = known_bridge && std::ranges::all_of(publishers, is_live);
     for (const auto& iptables : versions) added = added && add_rules(iptables, attachment);
-    if (!added) DROVER_CHECK(reconcile_all(state));
-    const auto on_loopback = [](const PortMapping& port) {
-        return port.host_ip.empty() || port.host_ip.starts_with("127.");
-    };
-    if (std::ranges::any_of(endpoint.ports, on_loopback))
-        DROVER_CHECK(set_sysctl("ipv4/conf/" + endpoint.bridge.name + "/route_localnet", "1"));
+    if (added)
+        join_firewalld(endpoint.bridge.name);
+    else
+        DROVER_CHECK(reconcile_all(state));
+    if (needs_loopback_nat(endpoint)) DROVER_CHECK(enable_loopback_nat(endpoint.bridge.name));
     for (const auto& iptables : versions) reset_flows(endpoint.ports, iptables.v6);
     return {};
 }
@@ -151,7 +184,9 @@ Result<std::optional<Attachment>> unpublish(const std::string& id) {
     if (attachment) {
         for (const auto& iptables : firewalls(state, {attachment->endpoint.bridge})) {
             if (!remove_rules(iptables, *attachment)) DROVER_CHECK(purge_rules(state, iptables, id));
-            reset_flows(attachment->endpoint.ports, iptables.v6);
+            const auto& addresses = attachment->addresses;
+            reset_flows(attachment->endpoint.ports, iptables.v6,
+                        iptables.v6 ? addresses.ipv6 : addresses.ipv4);
         }
     } else {
         // A host that saves its firewall restores the rules after a reboot.
@@ -195,6 +230,10 @@ Result<Addresses> attach(const Endpoint& endpoint, const std::string& netns) {
     for (auto& port : attachment.endpoint.ports) DROVER_CHECK(normalize(port));
     DROVER_TRY(const auto mac, parse_mac(endpoint.mac_address));
     Veth veth{veth_name(endpoint.id), bridge.name, bridge.hairpin, netns, mac, {}};
+    veth.mtu = endpoint.mtu > 0 ? static_cast<uint32_t>(endpoint.mtu) : uplink_mtu();
+    if (constexpr uint32_t kIpv6MtuMin = 1280; !bridge.subnet_ipv6.empty() && veth.mtu < kIpv6MtuMin)
+        return make_error(Code::InvalidArgument, "IPv6 needs an MTU of at least {}, found {}", kIpv6MtuMin,
+                          veth.mtu);
 
     DROVER_TRY(const auto state, HostState::lock());
     if (!mac.empty()) {
@@ -226,6 +265,48 @@ Status repair_firewall() {
     if (::geteuid() != 0 || !HostState::has_attachments()) return {};
     DROVER_TRY(const auto state, HostState::lock());
     return reconcile_all(state);
+}
+
+Status remove_idle_bridge(const std::string& name) {
+    DROVER_TRY(const auto state, HostState::lock());
+    if (link_exists(name)) {
+        DROVER_TRY(const bool in_use, has_ports(name));
+        if (in_use) return {};
+        DROVER_CHECK(delete_link(name));
+    }
+    remove_from_firewalld(name);
+    DROVER_TRY(const auto ruleset, live_ruleset(state));
+    for (const bool v6 : {false, true}) {
+        const Iptables iptables{v6, state.lock_fd()};
+        if (!has_rules(iptables).value_or(false)) continue;
+        DROVER_CHECK(ruleset.bridges.empty() ? delete_rules(iptables) : replace_rules(iptables, ruleset));
+    }
+    if (!ruleset.bridges.empty()) return state.set_bridges(ruleset.bridges);
+    DROVER_CHECK(remove_lease_directory());
+    return state.remove_directory();
+}
+
+Status remove_dead_networks() {
+    std::vector<Attachment> attachments;
+    std::set<std::string> bridges;
+    {
+        DROVER_TRY(const auto state, HostState::lock());
+        DROVER_TRY(attachments, state.attachments());
+        for (const auto& bridge : state.bridges()) bridges.insert(bridge.name);
+        if (attachments.empty() && bridges.empty()) return state.remove_directory();
+    }
+    // The kernel deletes a namespace's links some time after its last user has gone.
+    for (const int64_t deadline = mono_now() + 10 * kSecond;
+         std::ranges::any_of(attachments, is_live) && mono_now() < deadline;)
+        std::this_thread::sleep_for(std::chrono::milliseconds(50));
+    Status status;
+    for (const auto& attachment : attachments) {
+        bridges.insert(attachment.endpoint.bridge.name);
+        if (is_live(attachment)) continue;
+        if (auto detached = detach(attachment.endpoint.id); !detached) status = std::move(detached);
+    }
+    for (const auto& name : bridges) DROVER_CHECK(remove_idle_bridge(name));
+    return status;
 }
 
 }  // namespace drover::net

@@ -19,8 +19,14 @@ Result<Addresses> attach(const Endpoint& endpoint, const std::string& netns);
 // Undoes a complete or partial attach(). Idempotent, and does not need the namespace.
 Status detach(const std::string& id);
 
-// Reinstalls the rules of all endpoints on the host if the firewall has been flushed. Call it periodically.
-// Does nothing if there are no endpoints.
+// Restores the rules, sysctls and firewalld zones of all endpoints on the host. Call it periodically. Does
+// nothing if there are no endpoints.
 Status repair_firewall();
+
+// Removes the bridge and its rules, unless it has ports. The last bridge takes all shared state with it.
+Status remove_idle_bridge(const std::string& name);
+
+// Detaches the endpoints whose namespaces are gone or about to go, and removes the idle bridges.
+Status remove_dead_networks();
 
 }  // namespace drover::net

@@ -3,6 +3,7 @@
 #pragma once
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 
 #include "base/files.h"
 
@@ -12,12 +13,17 @@ class DirectoryLock {
  public:
     // Creates the directory if it is missing, and waits for the lock.
     static Result<DirectoryLock> acquire(const std::string& dir) {
-        DROVER_CHECK(make_dirs(dir, 0755));
         const auto path = dir + "/lock";
-        UniqueFd file(::open(path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0600));
-        if (!file || TEMP_FAILURE_RETRY(::flock(file.get(), LOCK_EX)) != 0)
-            return Error::from_errno("lock " + path);
-        return DirectoryLock(std::move(file));
+        for (;;) {
+            DROVER_CHECK(make_dirs(dir, 0755));
+            UniqueFd file(::open(path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0600));
+            struct stat info {};
+            if (!file || TEMP_FAILURE_RETRY(::flock(file.get(), LOCK_EX)) != 0 ||
+                ::fstat(file.get(), &info) != 0)
+                return Error::from_errno("lock " + path);
+            // The previous holder may have removed the directory.
+            if (info.st_nlink > 0) return DirectoryLock(std::move(file));
+        }
     }
     DirectoryLock(DirectoryLock&&) = default;
     // Unlocks explicitly, because a process forked meanwhile shares the descriptor.

@@ -6,6 +6,9 @@
 
 namespace drover::net {
 
+// The address under which endpoints reach a resolver on the host's loopback interface.
+inline constexpr const char* kResolverAddress = "169.254.53.53";
+
 struct Bridge {
     std::string name;
     std::string subnet;       // IPv4, in CIDR notation
@@ -13,6 +16,9 @@ struct Bridge {
     bool hairpin = false;     // endpoints can reach their own published ports
     // Other hosts with a route to the subnet can reach every port of an endpoint, not only published ones.
     bool routable = false;
+    // An IPv4 loopback address of the host, to which DNS queries for kResolverAddress are forwarded.
+    // Optional.
+    std::string resolver = {};
 
     bool operator==(const Bridge&) const = default;
 };
@@ -33,6 +39,7 @@ struct Endpoint {
     std::string id;           // unique on the host, such as an allocation or task ID
     std::string mac_address;  // optional
     std::vector<PortMapping> ports;
+    int mtu = 0;  // 0: that of the host's default route
 };
 
 struct Addresses {

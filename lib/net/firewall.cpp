@@ -47,13 +47,21 @@ std::string port_chain(int port) {
     return fmt::format("{}{}", kPortChainPrefix, port % kPortChains);
 }
 
+// The built-in chains that DNS forwarding needs, by table. Hosts that do not need it get no rules there.
+constexpr std::pair<const char*, const char*> kDnsHooks[] = {
+    {"filter", "INPUT"}, {"nat", "INPUT"}, {"nat", "PREROUTING"}};
+
+std::string dns_chain(const std::string& hook) {
+    return "DROVER-DNS-" + hook;
+}
+
 Rule port_chain_jump(int port) {
     return {"nat", "DROVER-PORTS", "-j " + port_chain(port)};
 }
 
 // The jumps from built-in chains. Only the host itself may reach ports published on loopback, and IPv6 cannot
 // forward from ::1 at all.
-Rules hook_rules(bool v6) {
+Rules hook_rules(bool v6, bool forwards_dns) {
     const std::string ports = "-m addrtype --dst-type LOCAL -j DROVER-PORTS";
     const std::string except_loopback = (v6 ? "! -d ::1/128 " : "! -d 127.0.0.0/8 ") + ports;
     Rules out = {{"filter", "FORWARD", "-j DROVER-FORWARD"},
@@ -61,6 +69,43 @@ Rules hook_rules(bool v6) {
                  {"nat", "OUTPUT", v6 ? except_loopback : ports},
                  {"nat", "POSTROUTING", "-j DROVER-MASQUERADE"}};
     if (!v6) out.push_back({"mangle", "PREROUTING", "-j DROVER-LOOPBACK"});
+    if (!v6 && forwards_dns)
+        for (const auto& [table, chain] : kDnsHooks) out.push_back({table, chain, "-j " + dns_chain(chain)});
+    return out;
+}
+
+bool forwards_dns(const std::vector<Bridge>& bridges) {
+    return std::ranges::any_of(bridges, [](const Bridge& bridge) { return !bridge.resolver.empty(); });
+}
+
+// Makes queries to kResolverAddress arrive at the host's resolver as if they came from the host, since
+// resolvers on loopback refuse other clients.
+Rules dns_rules(const Bridge& bridge) {
+    Rules out;
+    if (bridge.resolver.empty()) return out;
+    for (const char* protocol : {"udp", "tcp"}) {
+        const auto query = fmt::format("-i {} -p {} --dport 53", bridge.name, protocol);
+        const auto forwarded = fmt::format("{} -m conntrack --ctorigdst {}", query, kResolverAddress);
+        out.push_back(
+            {"nat", dns_chain("PREROUTING"),
+             fmt::format("-d {} {} -j DNAT --to-destination {}", kResolverAddress, query, bridge.resolver)});
+        out.push_back({"filter", dns_chain("INPUT"), forwarded + " -j ACCEPT"});
+        out.push_back({"nat", dns_chain("INPUT"), forwarded + " -j SNAT --to-source 127.0.0.1"});
+    }
+    return out;
+}
+
+struct Chain {
+    std::string table, name;
+};
+
+std::vector<Chain> own_chains(bool v6, bool with_dns) {
+    std::vector<Chain> out{
+        {"filter", "DROVER-FORWARD"}, {"nat", "DROVER-MASQUERADE"}, {"nat", "DROVER-PORTS"}};
+    for (int i = 0; i < kPortChains; ++i) out.push_back({"nat", port_chain(i)});
+    if (!v6) out.push_back({"mangle", "DROVER-LOOPBACK"});
+    if (!v6 && with_dns)
+        for (const auto& [table, chain] : kDnsHooks) out.push_back({table, dns_chain(chain)});
     return out;
 }
 
@@ -86,6 +131,7 @@ Rules bridge_rules(const std::vector<Bridge>& bridges, bool v6) {
         masquerade(fmt::format("-s {} -o {} -m conntrack --ctstate DNAT", subnet, name));
         if (v6) continue;
         masquerade("-s 127.0.0.0/8 -o " + name);
+        std::ranges::copy(dns_rules(bridge), std::back_inserter(out));
         // route_localnet would let endpoints reach the host's loopback services. Replies to masqueraded
         // connections pass, because this chain runs before NAT restores their address.
         for (const char* side : {"-s", "-d"})
@@ -155,7 +201,7 @@ std::vector<DnatRule> published_ports(std::string_view listing) {
 
 Status add_rules(const Iptables& iptables, const Attachment& attachment) {
     Script script;
-    script.add("-C", hook_rules(iptables.v6));
+    script.add("-C", hook_rules(iptables.v6, forwards_dns({attachment.endpoint.bridge})));
     script.add("-C", bridge_rules({attachment.endpoint.bridge}, iptables.v6));
     for (const auto& port : attachment.endpoint.ports) script.add("-C", {port_chain_jump(port.host_port)});
     script.add("-A", port_rules(attachment, iptables.v6));
@@ -174,7 +220,7 @@ Result<bool> has_rules(const Iptables& iptables) {
 
 bool rules_match(const Iptables& iptables, const Ruleset& ruleset) {
     Script checks, ports;
-    checks.add("-C", hook_rules(iptables.v6));
+    checks.add("-C", hook_rules(iptables.v6, forwards_dns(ruleset.bridges)));
     checks.add("-C", shared_rules(ruleset, iptables.v6));
     if (!iptables.restore(checks.text())) return false;
     for (const auto& attachment : ruleset.attachments) ports.add("-A", port_rules(attachment, iptables.v6));
@@ -189,23 +235,36 @@ bool rules_match(const Iptables& iptables, const Ruleset& ruleset) {
 }
 
 Status replace_rules(const Iptables& iptables, const Ruleset& ruleset) {
-    static_cast<void>(iptables.run("filter", {"-N", kAdminChain}));  // fails if the chain exists
+    // Creating the chain also fails if it exists.
+    if (const auto created = iptables.run("filter", {"-N", kAdminChain});
+        !created && !iptables.run("filter", {"-S", kAdminChain}))
+        return created.error();
+    const bool dns = forwards_dns(ruleset.bridges);
     Script script;
-    script.reset_chain("filter", "DROVER-FORWARD");
-    if (!iptables.v6) script.reset_chain("mangle", "DROVER-LOOPBACK");
-    script.reset_chain("nat", "DROVER-MASQUERADE");
-    script.reset_chain("nat", "DROVER-PORTS");
-    for (int i = 0; i < kPortChains; ++i) script.reset_chain("nat", port_chain(i));
+    for (const auto& chain : own_chains(iptables.v6, dns)) script.reset_chain(chain.table, chain.name);
     script.add("-A", shared_rules(ruleset, iptables.v6));
     for (const auto& attachment : ruleset.attachments) script.add("-A", port_rules(attachment, iptables.v6));
     DROVER_CHECK(iptables.restore(script.text()));
     Script hooks;
-    for (const auto& hook : hook_rules(iptables.v6)) {
+    for (const auto& hook : hook_rules(iptables.v6, dns)) {
         const auto check = split(fmt::format("-C {} {}", hook.chain, hook.text), ' ');
         DROVER_TRY(const bool present, exists(iptables.run(hook.table, check)));
         if (!present) hooks.line(hook.table, hook_command(iptables, hook));
     }
     return iptables.restore(hooks.text());
+}
+
+Status delete_rules(const Iptables& iptables) {
+    for (const auto& hook : hook_rules(iptables.v6, true))  // each fails if the jump is missing
+        static_cast<void>(
+            iptables.run(hook.table, split(fmt::format("-D {} {}", hook.chain, hook.text), ' ')));
+    const auto chains = own_chains(iptables.v6, true);
+    Script script;
+    for (const auto& chain : chains) script.reset_chain(chain.table, chain.name);
+    for (const auto& chain : chains) script.line(chain.table, "-X " + chain.name);
+    DROVER_CHECK(iptables.restore(script.text()));
+    static_cast<void>(iptables.run("filter", {"-X", kAdminChain}));
+    return {};
 }
 
 }  // namespace drover::net

@@ -23,5 +23,7 @@ Result<bool> has_rules(const Iptables& iptables);
 bool rules_match(const Iptables& iptables, const Ruleset& ruleset);
 // Replaces the contents of drover's chains, and adds any missing jumps to them.
 Status replace_rules(const Iptables& iptables, const Ruleset& ruleset);
+// Deletes drover's chains and the jumps to them. The operator's chain stays unless it is empty and unused.
+Status delete_rules(const Iptables& iptables);
 
 }  // namespace drover::net

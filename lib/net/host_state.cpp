@@ -3,6 +3,7 @@
 
 #include <net/if.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -14,7 +15,14 @@ namespace drover::net {
 
 // Processes of different versions share these files. Never rename or remove a field, and make new ones
 // optional.
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Bridge, name, subnet, subnet_ipv6, hairpin, routable)
+void to_json(nlohmann::json& json, const Bridge& bridge) {
+    json = {{"name", bridge.name},       {"subnet", bridge.subnet},     {"subnet_ipv6", bridge.subnet_ipv6},
+            {"hairpin", bridge.hairpin}, {"routable", bridge.routable}, {"resolver", bridge.resolver}};
+}
+void from_json(const nlohmann::json& json, Bridge& bridge) {
+    bridge = {json.at("name"),    json.at("subnet"),   json.at("subnet_ipv6"),
+              json.at("hairpin"), json.at("routable"), json.value("resolver", "")};
+}
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(PortMapping, host_ip, host_port, container_port)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Endpoint, bridge, id, mac_address, ports)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Addresses, ipv4, ipv6)
@@ -112,6 +120,12 @@ Status HostState::remove(const std::string& id) const {
     DROVER_TRY(const auto names, list_dir(dir_));
     for (const auto& name : names)
         if (name.starts_with(veth)) DROVER_CHECK(remove_tree(join_path(dir_, name)));
+    return {};
+}
+
+Status HostState::remove_directory() const {
+    DROVER_CHECK(remove_tree(dir_));
+    ::rmdir(dir_.substr(0, dir_.rfind('/')).c_str());  // fails if another network namespace has state
     return {};
 }
 

@@ -32,6 +32,7 @@ class HostState {
     Result<std::vector<Attachment>> publishers(const std::vector<PortMapping>& ports) const;
     Status add(const Attachment& attachment) const;
     Status remove(const std::string& id) const;
+    Status remove_directory() const;  // the object must not be used afterwards
 
     // The bridges whose firewall rules have been installed.
     std::vector<Bridge> bridges() const;

@@ -58,4 +58,13 @@ Status release_addresses(const std::string& id, const Addresses* known) {
     return {};
 }
 
+Status remove_lease_directory() {
+    if (!path_exists(kLeaseDir)) return {};
+    DROVER_TRY(const auto lock, DirectoryLock::acquire(kLeaseDir));
+    DROVER_TRY(const auto names, list_dir(kLeaseDir));
+    for (const auto& name : names)
+        if (Ip::parse(name)) return {};
+    return remove_tree(kLeaseDir);
+}
+
 }  // namespace drover::net

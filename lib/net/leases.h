@@ -16,4 +16,7 @@ Result<Ip> lease_address(const Subnet& subnet, const std::string& id);
 // Releases the addresses that `id` holds. Searches all leases unless they are `known`.
 Status release_addresses(const std::string& id, const Addresses* known);
 
+// Removes the directory if no address is leased.
+Status remove_lease_directory();
+
 }  // namespace drover::net

@@ -7,6 +7,7 @@
 #include <net/if.h>
 
 #include <algorithm>
+#include <cstring>
 
 #include "base/files.h"
 #include "base/interfaces.h"
@@ -14,6 +15,7 @@
 #include "net/endpoint.h"
 #include "net/netlink.h"
 #include "net/netns.h"
+#include "net/sysctls.h"
 
 namespace drover::net {
 namespace {
@@ -97,18 +99,40 @@ Result<uint32_t> ensure_bridge(Netlink& netlink, const Veth& veth) {
     request.nest(IFLA_LINKINFO, [&] { request.put_string(IFLA_INFO_KIND, "bridge"); });
     DROVER_CHECK(netlink.call(request, "create the bridge", EEXIST));
     DROVER_TRY(const auto index, bridge_index(netlink, veth.bridge));
-    // A task must not become the host's router.
-    if (const auto setting = "ipv6/conf/" + veth.bridge + "/accept_ra";
-        path_exists("/proc/sys/net/" + setting))
-        DROVER_CHECK(set_sysctl(setting, "0"));
+    DROVER_CHECK(enable_forwarding(veth.bridge, veth.addresses.back().ip.v6()));
     tune("ipv6", veth.bridge, "accept_dad", "0");
-    for (const auto& [ip, subnet] : veth.addresses) {
-        if (ip.v6()) DROVER_CHECK(set_sysctl("ipv6/conf/" + veth.bridge + "/disable_ipv6", "0"));
+    for (const auto& [ip, subnet] : veth.addresses)
         DROVER_CHECK(change_address(netlink, RTM_NEWADDR, index, {subnet.gateway(), subnet}));
-        DROVER_CHECK(set_sysctl(ip.v6() ? "ipv6/conf/all/forwarding" : "ipv4/ip_forward", "1"));
-    }
     DROVER_CHECK(bring_up(netlink, veth.bridge));
     return index;
+}
+
+uint32_t number_at(std::string_view attributes, std::initializer_list<uint16_t> path) {
+    const auto bytes = find_attribute(attributes, path);
+    uint32_t number = 0;
+    if (bytes.size() == sizeof number) std::memcpy(&number, bytes.data(), sizeof number);
+    return number;
+}
+
+Result<uint32_t> route_mtu(Netlink& netlink, const Ip& destination) {
+    rtmsg header{};
+    header.rtm_family = destination.family();
+    header.rtm_dst_len = static_cast<uint8_t>(destination.bytes.size() * 8);
+    NetlinkRequest route(RTM_GETROUTE, 0, header);
+    route.put(RTA_DST, destination.bytes);
+    uint32_t mtu = 0;
+    ifinfomsg interface {};
+    DROVER_CHECK(netlink.call(route, "find the uplink", 0, [&](std::string_view reply) {
+        reply.remove_prefix(sizeof header);
+        mtu = number_at(reply, {RTA_METRICS, RTAX_MTU});
+        interface.ifi_index = static_cast<int>(number_at(reply, {RTA_OIF}));
+    }));
+    if (mtu != 0) return mtu;
+    NetlinkRequest link(RTM_GETLINK, 0, interface);
+    DROVER_CHECK(netlink.call(link, "inspect the uplink", 0, [&](std::string_view reply) {
+        mtu = number_at(reply.substr(sizeof interface), {IFLA_MTU});
+    }));
+    return mtu;
 }
 
 // Runs inside the namespace.
@@ -139,6 +163,7 @@ Status create_veth(const Veth& veth) {
     // By default the kernel allocates a queue per CPU, and then waits for RCU to drop all but one.
     const auto describe = [&](const std::string& name) {
         request.put_string(IFLA_IFNAME, name);
+        request.put_number(IFLA_MTU, veth.mtu);
         request.put_number<uint32_t>(IFLA_NUM_TX_QUEUES, 1);
         request.put_number<uint32_t>(IFLA_NUM_RX_QUEUES, 1);
     };
@@ -211,11 +236,27 @@ Status remove_other_gateways(const std::string& name, const std::vector<Subnet>&
     return {};
 }
 
-// Reads first, because some writes reset other settings or visit every interface.
-Status set_sysctl(const std::string& name, const std::string& value) {
-    const auto path = "/proc/sys/net/" + name;
-    DROVER_TRY(const auto current, read_file(path));
-    return trim(current) == value ? Status() : write_file(path, value);
+Result<bool> has_ports(const std::string& bridge) {
+    DROVER_TRY(auto netlink, Netlink::open(NETLINK_ROUTE));
+    DROVER_TRY(const auto index, bridge_index(netlink, bridge));
+    NetlinkRequest request(RTM_GETLINK, NLM_F_DUMP, ifinfomsg{});
+    request.put_number(IFLA_MASTER, index);
+    bool found = false;
+    DROVER_CHECK(
+        netlink.call(request, "list the ports of " + bridge, 0, [&](std::string_view) { found = true; }));
+    return found;
+}
+
+// Asks for the route to an address that is reserved for documentation. Unlike reading the default route, this
+// follows policy routing, as VPNs use it.
+uint32_t uplink_mtu() {
+    auto netlink = Netlink::open(NETLINK_ROUTE);
+    uint32_t mtu = 0;
+    for (const char* text : {"203.0.113.254", "2001:db8:ffff::1"}) {
+        const auto destination = Ip::parse(text);
+        if (netlink && destination && mtu == 0) mtu = route_mtu(*netlink, *destination).value_or(0);
+    }
+    return mtu == 0 ? Veth().mtu : std::min<uint32_t>(mtu, UINT16_MAX);
 }
 
 }  // namespace drover::net

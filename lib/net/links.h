@@ -23,6 +23,7 @@ struct Veth {
     std::string netns;
     std::string mac;                     // six bytes, or empty to generate one
     std::vector<LinkAddress> addresses;  // IPv4, then optionally IPv6
+    uint32_t mtu = 1500;
 };
 
 // Connects the namespace to the bridge. Creates the bridge if needed, and makes it the subnets' gateway.
@@ -34,7 +35,8 @@ bool link_exists(const std::string& name);
 Result<std::vector<Ip>> local_addresses(bool v6);
 // Removes the bridge's IPv4 gateway addresses, except for those of `keep`.
 Status remove_other_gateways(const std::string& name, const std::vector<Subnet>& keep);
-// `name` is a path below /proc/sys/net.
-Status set_sysctl(const std::string& name, const std::string& value);
+Result<bool> has_ports(const std::string& bridge);
+// Returns the MTU of the route to other networks, or 1500 if there is none.
+uint32_t uplink_mtu();
 
 }  // namespace drover::net

@@ -68,8 +68,8 @@ Result<TaskNetwork> create_task_network(const std::string& dir, const Endpoint& 
         if (!is_wildcard(port.host_ip) && port.host_ip.find(':') != std::string::npos &&
             endpoint.bridge.subnet_ipv6.empty())
             return make_error(Code::FailedPrecondition,
-                              "cannot publish port {} on {}: bridge {} has no IPv6 subnet; use a group "
-                              "network or the host's network",
+                              "cannot publish port {} on {}: bridge {} has no IPv6 subnet; set the plugin's "
+                              "bridge_subnet_ipv6, or use the host's network",
                               port.host_port, port.host_ip, endpoint.bridge.name);
     DROVER_CHECK(remove_task_network(dir));
     auto network = connect_task(dir, endpoint);

@@ -125,6 +125,50 @@ TEST_F(TaskNetworkTest, ANewSubnetReplacesOnlyUnusedOnes) {
     EXPECT_EQ(shell("ip route | cut -d' ' -f1"), "10.5.0.0/29\n10.7.0.0/24\n");
 }
 
+TEST_F(TaskNetworkTest, TheMtuIsThatOfTheUplinkUnlessItIsSet) {
+    const auto mtu = [](const std::string& id) {
+        return shell("nsenter -n/run/" + id + "/netns ip link show eth0 | grep -o 'mtu [0-9]*'");
+    };
+    create("none");
+    EXPECT_EQ(mtu("none"), "mtu 1500\n");
+    ASSERT_EQ(shell("ip link add out0 mtu 1400 up type bridge; ip route add default dev out0"), "");
+    create("link");
+    EXPECT_EQ(mtu("link"), "mtu 1400\n");
+    ASSERT_EQ(shell("ip route change default dev out0 mtu 1350"), "");
+    create("route");
+    EXPECT_EQ(mtu("route"), "mtu 1350\n");
+    ASSERT_TRUE(create_task_network("/run/route", {bridge_, "route", "", {}, 1300}));
+    EXPECT_EQ(mtu("route"), "mtu 1300\n");
+}
+
+TEST_F(TaskNetworkTest, LostSysctlsAreRestored) {
+    create("a", {{"", 80, 80}});
+    const std::string files = "/proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv4/conf/test0/route_localnet";
+    shell("echo 0 | tee " + files);
+    EXPECT_TRUE(repair_firewall());
+    EXPECT_EQ(shell("cat " + files), "1\n1\n");
+}
+
+TEST_F(TaskNetworkTest, Ipv6ForwardingKeepsRouterAdvertisementsOnTheUplink) {
+    ASSERT_EQ(shell("ip link add out0 up type bridge"), "");
+    bridge_.subnet_ipv6 = "fd00:5::/64";
+    EXPECT_EQ(create("a", {{"fd00::1", 80, 80}}), "10.5.0.2");
+    EXPECT_EQ(shell("cd /proc/sys/net/ipv6/conf; cat out0/forwarding out0/accept_ra test0/accept_ra"),
+              "1\n2\n0\n");
+}
+
+TEST_F(TaskNetworkTest, OnlyDeadNetworksAreRemoved) {
+    bridge_.resolver = "127.0.0.1";
+    create("a", {{"", 80, 80}});
+    EXPECT_TRUE(remove_idle_bridge("test0"));
+    EXPECT_TRUE(link_exists("test0"));
+    ASSERT_EQ(shell("umount /run/a/netns; rm -r /run/a"), "");
+    EXPECT_TRUE(remove_dead_networks());
+    EXPECT_EQ(
+        shell("iptables-save | sed -n '/DROVER/p; /NOMAD/p'; ip -o link show type bridge; find /run -type f"),
+        "");
+}
+
 TEST_F(TaskNetworkTest, OtherHostsReachOnlyPublishedPorts) {
     create("a", {{"", 80, 81}});
     // Nothing listens, so a connection that arrives is refused. The DROP rule's counter shows the other.
