@@ -16,6 +16,8 @@ drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS d
     oci/capabilities.cpp
     oci/cdi_edits.cpp
     oci/container_driver.cpp
+    oci/etc_files.cpp
+    oci/root_files.cpp
     oci/root_guards.cpp
     oci/runtime.cpp
     oci/seccomp.cpp

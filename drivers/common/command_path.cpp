@@ -4,6 +4,7 @@
 #include <elf.h>
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #include <algorithm>
 #include <climits>
@@ -134,6 +135,10 @@ bool make_executable(const Directory::Entry& file, const std::string& dir) {
     return real && inside && starts_with(*real, *inside + "/") && file.set_mode((file.mode & 07777) | 0111);
 }
 
+bool is_host_view(const std::vector<ViewEntry>& view) {
+    return view.size() == 1 && view[0].task_path == "/" && view[0].host_path.empty();
+}
+
 // `user`: if set, the file must belong to that user or to root.
 Status check(const std::string& task_path, const std::vector<ViewEntry>& view, const std::string& own_dir,
              std::optional<uid_t> user = std::nullopt) {
@@ -150,6 +155,11 @@ Status check(const std::string& task_path, const std::vector<ViewEntry>& view, c
     if ((file->mode & 0111) == 0 && (own_dir.empty() || !make_executable(*file, own_dir)))
         return make_error(Code::PermissionDenied, "command \"{}\": is not executable (mode {:04o})",
                           task_path, file->mode & 07777);
+    // In a container, the runtime decides the mount options.
+    if (struct statvfs info{};
+        is_host_view(view) && ::fstatvfs(file->fd.get(), &info) == 0 && (info.f_flag & ST_NOEXEC))
+        return make_error(Code::PermissionDenied, "command \"{}\": its file system is mounted with noexec",
+                          task_path);
     DROVER_CHECK(check_format(task_path, *file));
     if (!user || file->owner.uid == 0 || file->owner.uid == *user) return {};
     return make_error(
@@ -184,8 +194,7 @@ std::string host_path(const std::string& task_path, const std::vector<ViewEntry>
 }
 
 Result<Directory::Entry> find_in_view(const std::string& task_path, const std::vector<ViewEntry>& view) {
-    const bool as_host = view.size() == 1 && view[0].task_path == "/" && view[0].host_path.empty();
-    if (!as_host) return look_up(follow_links(task_path, view));
+    if (!is_host_view(view)) return look_up(follow_links(task_path, view));
     DROVER_TRY(const std::string path, real_path(task_path));
     return find_resolved(path);
 }

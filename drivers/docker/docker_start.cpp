@@ -16,6 +16,7 @@
 #include "drivers/container/container_spec.h"
 #include "drivers/docker/docker_adopted.h"
 #include "drivers/docker/docker_driver.h"
+#include "drivers/oci/bundle_files.h"
 #include "drover/resolv_conf.h"
 #include "plugin-sdk/process/memory_dir.h"
 
@@ -74,8 +75,8 @@ Status write_network_files(const sdk::TaskConfig& task, const DockerTaskConfig& 
     }
     std::string hosts;
     if (task.network_isolation->hosts)
-        hosts +=
-            task.network_isolation->hosts->address + " " + task.network_isolation->hosts->hostname + "\n";
+        hosts += task.network_isolation->hosts->address + " " +
+                 oci::host_names(task.network_isolation->hosts->hostname) + "\n";
     DROVER_TRY(const std::string extra, extra_hosts_lines(config, gateway));
     hosts += extra;
     if (!hosts.empty()) {

@@ -99,6 +99,7 @@ json namespaces(const Bundle& bundle) {
 json resources(const cgroup::Limits& limits, json device_rules) {
     json out = {{"devices", std::move(device_rules)}};
     if (limits.memory_limit_bytes) out["memory"]["limit"] = *limits.memory_limit_bytes;
+    if (limits.memory_soft_bytes) out["memory"]["reservation"] = *limits.memory_soft_bytes;
     if (limits.cpu_shares) out["cpu"]["shares"] = *limits.cpu_shares;
     if (limits.cpu_quota_us) out["cpu"]["quota"] = *limits.cpu_quota_us;
     if (limits.cpu_period_us) out["cpu"]["period"] = *limits.cpu_period_us;
@@ -260,7 +261,6 @@ Status make_mount_point(const Directory& root, const std::string& path, bool is_
     DROVER_CHECK(root.ensure_dir(is_directory ? path : path.substr(0, path.rfind('/')), {.mode = 0755},
                                  Links::Inside));
     if (is_directory) return {};
-    // Another start may be making the same shared root.
     if (auto made = root.create(path, {.mode = 0644}); !made && !root.exists(path)) return made.error();
     return {};
 }

@@ -99,7 +99,7 @@ struct Bundle {
     std::string seccomp;          // OCI's linux.seccomp as JSON text; empty: unconfined
     std::optional<IdMap> id_map;  // a user namespace; needs private_pid and private_ipc
     std::string cgroup;           // "drover/x/container"; empty: the runtime's default
-    // The parent cgroup's memory, CPU and process limits, repeated for programs that size themselves by them.
+    // The task's memory, CPU and process limits, for the container's own cgroup, which programs can read.
     cgroup::Limits visible_limits;
     // "rslave" lets volumes receive the host's later mounts; "rshared" also lets them send their own.
     std::string root_propagation = "rslave";

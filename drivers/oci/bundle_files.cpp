@@ -37,6 +37,11 @@ Status add_etc_file(const std::string& dir, const std::string& name, const std::
     return {};
 }
 
+std::string host_names(const std::string& hostname) {
+    const size_t dot = hostname.find('.');
+    return dot == std::string::npos || dot == 0 ? hostname : hostname + " " + hostname.substr(0, dot);
+}
+
 bool is_on_overlayfs(std::string path) {
     constexpr long kOverlayFs = 0x794c7630;
     struct statfs info {};

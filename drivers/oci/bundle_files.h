@@ -16,6 +16,9 @@ Status write_config(const std::string& dir, const std::string& secret, const Bun
 // Writes `text` to a file in `dir`, and adds a read-only mount of it at /etc/<name> in the container.
 Status add_etc_file(const std::string& dir, const std::string& name, const std::string& text, Bundle& bundle);
 
+// Returns the names of a host for /etc/hosts: the given one and, if that has a domain, its first label.
+std::string host_names(const std::string& hostname);
+
 // Checks an absolute path, or its nearest parent that exists.
 bool is_on_overlayfs(std::string path);
 // Fails if the directory's file system cannot hold overlay layers.

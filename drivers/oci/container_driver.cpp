@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/oci/container_driver.h"
 
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -22,11 +23,11 @@
 #include "drivers/common/users.h"
 #include "drivers/oci/bundle_files.h"
 #include "drivers/oci/cdi_edits.h"
+#include "drivers/oci/etc_files.h"
 #include "drivers/oci/root_guards.h"
 #include "drivers/oci/runtime.h"
 #include "drivers/oci/seccomp.h"
 #include "drivers/oci/task_files.h"
-#include "drover/resolv_conf.h"
 #include "plugin-sdk/process/memory_dir.h"
 
 namespace drover::drivers::oci {
@@ -41,11 +42,17 @@ std::string walkable_root(const std::string& bundle_dir) {
     return run_dir_path("drover-root", bundle_dir);
 }
 
+void unmount_walkable_root(const std::string& bundle_dir) {
+    // trusted path: driver state
+    ::umount2(walkable_root(bundle_dir).c_str(),
+              MNT_DETACH | UMOUNT_NOFOLLOW);  // fails if nothing is mounted
+}
+
 // What every root has a place for, beside what it is made of. (The logs' place is in what is mounted at /alloc.)
 const std::vector<std::string> kMountPoints = {"/proc",       "/dev",   "/sys",     "/run", "/alloc",
                                                "/alloc/logs", "/local", "/secrets", "/tmp"};
 
-// The runtime would make a missing one, in the root that all tasks share.
+// The runtime would create a missing directory, which hides the mistake.
 Status check_work_dir(const std::string& work_dir, const std::vector<ViewEntry>& view) {
     if (work_dir.find_first_not_of('/') == std::string::npos || !host_path(work_dir, view).empty()) return {};
     const auto prefix = work_dir.ends_with('/') ? work_dir : work_dir + "/";
@@ -54,54 +61,47 @@ Status check_work_dir(const std::string& work_dir, const std::vector<ViewEntry>&
     return make_error(Code::NotFound, "work_dir: \"{}\" is not in the task's file system", work_dir);
 }
 
-// An image may have a file of its own there, or none and no place for one.
-bool sees_resolv_conf(const std::vector<ViewEntry>& view) {
-    constexpr char kFile[] = "/etc/resolv.conf";
-    auto machines = real_path(kFile);
-    return machines && host_path(kFile, view) == *machines;
+// The runtime would create missing mount points, but not in a user namespace. Paths below the root's existing
+// entries are left to it, since they belong to what is mounted there.
+Status make_mount_points(const Bundle& bundle) {
+    DROVER_TRY(const auto dir, Directory::open(bundle.root));
+    for (const BindMount& mount : bundle.mounts) {
+        // trusted path: no file access
+        const std::string path = std::filesystem::path(mount.destination).lexically_normal();
+        if (dir.exists(path.substr(0, path.find('/', 1)))) continue;
+        DROVER_CHECK(make_mount_point(
+            dir, path, !mount.type.empty() || Directory::open(mount.source + "/").has_value()));
+        if (mount.type != "tmpfs") continue;
+        // runc gives a tmpfs the mode of an existing mount point.
+        DROVER_TRY(const auto point, dir.find(path));
+        DROVER_CHECK(point.set_mode(01777));
+    }
+    return {};
 }
 
-// Whether the runtime will find a place for each mount in a root of `view`, and make none.
-bool has_all_places(const HostView& view, const std::vector<BindMount>& mounts) {
-    auto has_place = [&](const BindMount& mount) {
-        for (const std::string& point : kMountPoints)
-            if (mount.destination == point) return true;
-        for (const HostView::Entry& entry : view.entries) {
-            if (mount.destination == entry.destination) return true;
-            if (starts_with(mount.destination, entry.destination + "/"))
-                // trusted path: configured
-                return path_exists(entry.source + mount.destination.substr(entry.destination.size()));
-        }
-        return false;
-    };
-    return std::all_of(mounts.begin(), mounts.end(), has_place);
+Status open_root_to_all_users(const Bundle& bundle) {
+    DROVER_TRY(const auto dir, Directory::open(bundle.root));
+    return dir.self().set_mode(01777);
 }
 
-// The runtime makes what is missing, but not with a user namespace: the root is another user's then. Below
-// what the root has already it is what is mounted there that must have the place.
-Status make_place(const std::string& root, const BindMount& mount) {
-    // trusted path: no file access
-    const std::string path = std::filesystem::path(mount.destination).lexically_normal();
-    DROVER_TRY(const auto dir, Directory::open(root));
-    if (dir.exists(path.substr(0, path.find('/', 1)))) return {};
-    return make_mount_point(dir, path,
-                            !mount.type.empty() || Directory::open(mount.source + "/").has_value());
+// Programs such as the JVM size themselves by the limits that they find there.
+void show_own_cgroup(const cgroup::Limits& limits, Bundle& bundle) {
+    bundle.visible_limits = container_cgroup_limits(limits);
+    bundle.private_cgroups = cgroup::mounted().version == cgroup::Version::V2;
+    bundle.mounts.insert(bundle.mounts.begin(),
+                         {"cgroup", "/sys/fs/cgroup", {"nosuid", "noexec", "nodev", "ro"}, "cgroup"});
 }
 
-// The read-only roots of one view are all the same: one for all tasks, which stays. Making and removing its directories
-// was a tenth of what a start costs beside the runtime.
-std::string shared_root(const std::string& roots, const HostView& view) {
-    std::string text = join(kMountPoints, "\n");
-    for (const HostView::Entry& entry : view.entries)
-        text += fmt::format("\n{}\t{}", entry.destination, entry.is_directory);
-    for (const HostView::Symlink& link : view.symlinks)
-        text += fmt::format("\n{}\t{}", link.destination, link.target);
-    return fmt::format("{}/{:016x}", roots, fnv64(text.data(), text.size()));
-}
-
-std::string hosts_file(const sdk::HostsConfig& hosts) {
-    return fmt::format("127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n{} {}\n", hosts.address,
-                       hosts.hostname);
+// Lets a runtime in a user namespace reach the root, which is in a directory that only root can enter.
+Status mount_walkable_root(const std::string& bundle_dir, Bundle& bundle) {
+    const std::string walkable = walkable_root(bundle_dir);
+    unmount_walkable_root(bundle_dir);
+    DROVER_CHECK(make_run_dir(walkable, 0755, bundle_dir));
+    // trusted path: driver state
+    if (::mount(bundle.root.c_str(), walkable.c_str(), nullptr, MS_BIND, nullptr) != 0)
+        return Error::from_errno("mount the task's root at " + walkable);
+    bundle.root = walkable;
+    return {};
 }
 
 }  // namespace
@@ -173,6 +173,7 @@ sdk::Fingerprint ContainerDriver::fingerprint() {
     };
     if (::geteuid() != 0) return undetected("requires root privileges");
     if (task_cgroup("").empty()) return undetected("requires cgroups");
+    root_files().collect();
     auto path = runtime();
     if (!path) return undetected(path.error().message());
     auto host = task_root({}, {}, config());
@@ -270,6 +271,10 @@ std::string ContainerDriver::bundle_dir(const std::string& task_id) const {
     return join_path(state_dir(), "." + name() + "/" + sdk::task_dir_name(task_id));
 }
 
+RootFiles ContainerDriver::root_files() const {
+    return RootFiles(join_path(state_dir(), "." + name() + "-files"));
+}
+
 Result<std::vector<std::string>> ContainerDriver::hidden_paths(const sdk::TaskConfig& task) const {
     // Only drover's agent lists its files.
     std::vector<std::string> paths = {"/etc/nomad.d", task.alloc_dir + "/.."};
@@ -285,6 +290,7 @@ Result<sdk::StartedTask> ContainerDriver::start_task(const sdk::TaskConfig& task
     // The container has its own mounts now. After a failure here, cleanup() tries again.
     for (const char* mount : {kPinnedSources, kSetupLayers})
         static_cast<void>(sdk::unmount_memory_dir(join_path(bundle_dir(task.id), mount)));
+    unmount_walkable_root(bundle_dir(task.id));
     return started;
 }
 
@@ -316,8 +322,16 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_TRY(HostView host, task_root(task, isolation, plugin));
     DROVER_TRY(const auto hidden, hidden_paths(task));
     if (isolation.image_dir.empty()) DROVER_CHECK(add_task_files(task.task_dir(), hidden, host));
-    DROVER_TRY(Bundle bundle, task_bundle(task, isolation, plugin, host, dir));
     DROVER_TRY(const auto edits, cdi::load_edits(task.cdi_devices));
+    EtcFiles etc_files = generate_etc_files(task, host);
+    const bool has_user_namespace = !plugin.userns_host_ids.empty() && isolation.userns_mode != "host";
+    const bool has_layers = isolation.readonly_rootfs == false ||
+                            (!has_user_namespace && (!edits.mounts.empty() || !edits.hooks.empty()));
+    const bool etc_has_layer =
+        has_layers && std::ranges::count(host.entries, "/etc", &HostView::Entry::destination) > 0;
+    if (isolation.image_dir.empty() && !etc_has_layer)
+        DROVER_CHECK(add_to_view(std::exchange(etc_files, {}), dir, hidden, host));
+    DROVER_TRY(Bundle bundle, task_bundle(task, isolation, plugin, host, dir));
     DROVER_CHECK(apply_cdi_edits(edits, host, bundle));
     const bool edits_root = !edits.mounts.empty() || !bundle.hooks.empty();
     const std::vector<ViewEntry> view = view_of(bundle, host);
@@ -336,8 +350,6 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     DROVER_CHECK(pin_task_writable(host, join_path(dir, kPinnedSources), bundle)
                      .context(isolation.image_dir.empty() ? "task directory" : "image_dir"));
     if (bundle.id_map) {
-        bundle.root = walkable_root(dir);
-        DROVER_CHECK(make_run_dir(bundle.root, 0755, dir));
         // Closed to others, and the agent gave it to the user's number on this machine.
         DROVER_TRY(const auto alloc, Directory::open(task.alloc_dir + "/"));
         DROVER_TRY(const auto secrets, alloc.subdir(task.name + "/secrets"));
@@ -351,19 +363,16 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     const auto& network = task.network_isolation;
     const bool own_network = network && network->mode == sdk::NetworkMode::Group;
     if (own_network) spec.network_namespace = network->path;
-    if (auto text = sdk::resolv_conf(task.dns, own_network ? sdk::Loopback::Own : sdk::Loopback::Machines);
-        text && (task.dns || sees_resolv_conf(view))) {
-        DROVER_CHECK(add_etc_file(dir, "resolv.conf", *text, bundle));
-    }
-    if (network && network->hosts && !network->hosts->address.empty()) {
-        DROVER_CHECK(add_etc_file(dir, "hosts", hosts_file(*network->hosts), bundle));
-    }
-    if (!bundle.id_map && !edits_root && isolation.readonly_rootfs && isolation.image_dir.empty() &&
-        host.task_writable_dir.empty() && has_all_places(host, bundle.mounts))
-        bundle.root = shared_root(state_dir() + "/." + name() + "-roots", host);
+    DROVER_CHECK(add_to_bundle(etc_files, dir, bundle));
+    show_own_cgroup(limits, bundle);
+    bundle.writable_root = isolation.readonly_rootfs != true;
     DROVER_CHECK(make_root(bundle.root, host, kMountPoints));
-    if (bundle.id_map)
-        for (const BindMount& mount : bundle.mounts) DROVER_CHECK(make_place(bundle.root, mount));
+    DROVER_CHECK(make_mount_points(bundle));
+    if (bundle.writable_root) DROVER_CHECK(open_root_to_all_users(bundle));
+    // With readonly_rootfs = false, all changes are discarded with the instance.
+    if (!isolation.readonly_rootfs.has_value())
+        DROVER_CHECK(root_files().restore(task.id, dir, task.alloc_dir));
+    if (bundle.id_map) DROVER_CHECK(mount_walkable_root(dir, bundle));
     DROVER_TRY(bundle.root, real_path(bundle.root));  // runc takes no symlinks in it
     DROVER_TRY(const std::string secret, memory_file(task, "config.json"));
     DROVER_CHECK(write_config(dir, secret, bundle));
@@ -387,7 +396,9 @@ Status ContainerDriver::cleanup(const std::string& task_id) {
     DROVER_CHECK(delete_container(config().runtime, dir, task_id, task_cgroup(task_id)));
     for (const char* mount : {kPinnedSources, kSetupLayers})
         DROVER_CHECK(sdk::unmount_memory_dir(join_path(dir, mount)));
+    unmount_walkable_root(dir);
     DROVER_CHECK(remove_run_dir(walkable_root(dir)));
+    DROVER_CHECK(root_files().keep(task_id, dir));
     return remove_bundle(dir);
 }
 

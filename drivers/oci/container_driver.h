@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// ContainerDriver: what drivers with containers share (exec, java): a task is a container of its own, started by runc
-// (or crun) through the shim. Its root is this machine's directories or an image's, read-only or below layers that take
-// what the task writes, plus the task's local, secrets, tmp and alloc. A driver adds the keys of its task config and
-// the command line.
+// ContainerDriver: what drivers with containers share (exec, java): a task is a container of its own, started
+// by runc (or crun) through the shim. Its root is this machine's directories or an image's, read-only or
+// below layers that take what the task writes, plus the task's local, secrets, tmp and alloc. A driver adds
+// the keys of its task config and the command line.
 //
-// Where things are: <state_dir>/.<driver>-roots/ has the directories that the mounts of read-only roots go over, for
-// all tasks; <state_dir>/.<driver>/<task>/ has the bundle, the root's layers, the runtime's state (--root) and
-// its log. The container's id is made of the task's, so `runc delete --force` settles whatever a crash left.
+// <state_dir>/.<driver>/<task>/ has the bundle, the root and its layers, the runtime's state (--root) and its
+// log. <state_dir>/.<driver>-files/ has what ended tasks left in their roots. The container's ID derives from
+// the task's, so `runc delete --force` removes whatever a crash left.
 #pragma once
 #include <atomic>
 #include <functional>
@@ -17,6 +17,7 @@
 
 #include "drivers/common/process_driver.h"
 #include "drivers/oci/isolation_config.h"
+#include "drivers/oci/root_files.h"
 #include "drivers/oci/task_bundle.h"
 
 namespace drover::drivers::oci {
@@ -61,6 +62,7 @@ class ContainerDriver : public ProcessDriver {
     Result<std::vector<std::string>> hidden_paths(const sdk::TaskConfig& task) const;
     Result<std::string> runtime() const;  // the absolute path
     std::string bundle_dir(const std::string& task_id) const;
+    RootFiles root_files() const;
 
     std::atomic<int64_t> cores_ = 0;  // that tasks may use
     mutable std::mutex mutex_;

@@ -60,7 +60,9 @@ struct IsolationTaskConfig {
     std::vector<std::string> cap_add;
     std::vector<std::string> cap_drop;
     std::string image_dir;    // an unpacked image in place of this machine's directories; relative: in the task's
-    bool readonly_rootfs = true;  // false: the root can be written to, in layers that go with the task
+    // Unset: the task can create files in `/` itself. false: it can also change the other directories, in
+    // layers.
+    std::optional<bool> readonly_rootfs;
     std::string userns_mode;  // "host": none, although the plugin has ids for it
     int64_t pids_limit = 0;   // 0: the plugin's
     bool cpu_hard_limit = false;

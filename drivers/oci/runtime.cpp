@@ -55,6 +55,10 @@ sdk::ProcessSpec launch_spec(const std::string& runtime_path, const std::string&
         spec.memory_limit_bytes = *limit;
         limit = runtime_memory_bytes();
     }
+    // The runtime's threads need room beside the task's. It limits the container's cgroup once they exist.
+    if (constexpr uint64_t kRuntimeThreadsMax = 64, kKernelPidsMax = 1 << 22; limits.pids_max)
+        spec.limits.pids_max =
+            std::max(*limits.pids_max, std::min(*limits.pids_max + kRuntimeThreadsMax, kKernelPidsMax));
     // The runtime's own working directory: "/", where nothing can be in the way.
     spec.command = runtime_path;
     spec.pid_file = join_path(dir, "pid");
@@ -69,6 +73,11 @@ sdk::ProcessSpec launch_spec(const std::string& runtime_path, const std::string&
     spec.stdout_path = task.stdout_path;
     spec.stderr_path = task.stderr_path;
     return spec;
+}
+
+cgroup::Limits container_cgroup_limits(cgroup::Limits limits) {
+    if (auto& memory = limits.memory_limit_bytes) memory = std::max(*memory, runtime_memory_bytes());
+    return limits;
 }
 
 Error explain_launch(Error error, const std::string& dir) {

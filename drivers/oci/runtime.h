@@ -22,6 +22,8 @@ inline std::string container_cgroup(const std::string& group_path) {
 sdk::ProcessSpec launch_spec(const std::string& runtime_path, const std::string& dir,
                              const sdk::TaskConfig& task, const std::string& group_path,
                              const cgroup::Limits& limits);
+// Returns the limits for the container's own cgroup, which is the one that the task sees.
+cgroup::Limits container_cgroup_limits(cgroup::Limits limits);
 // Replaces the exit code of a failed launch with the error in the runtime's log.
 Error explain_launch(Error error, const std::string& dir);
 

@@ -191,7 +191,7 @@ Result<Bundle> task_bundle(const sdk::TaskConfig& task, const IsolationTaskConfi
     if (bundle.uid != 0) {
         DROVER_TRY(bundle.held_capabilities, non_root_capabilities(bundle.capabilities, config.cap_add));
     }
-    add_root(host, !config.readonly_rootfs, dir + "/layers", bundle);
+    add_root(host, config.readonly_rootfs == false, dir + "/layers", bundle);
     DROVER_CHECK(check_task_dirs(task));
     DROVER_CHECK(add_mounts(task, bundle.mounts));
     // Not a bind mount, whose source another task could replace with a link to a host directory.

@@ -24,6 +24,11 @@ std::optional<T> take_at(std::vector<T>& list, const std::string& path) {
     return taken;
 }
 
+void sort_by_depth(HostView& root) {
+    std::ranges::stable_sort(root.entries, {},
+                             [](const auto& entry) { return path_depth(entry.destination); });
+}
+
 class RootMerger {
  public:
     RootMerger(HostView& root, const std::vector<std::string>& hidden, bool merge_directories)
@@ -50,6 +55,20 @@ class RootMerger {
         std::erase_if(root_.entries, is_below);
         std::erase_if(root_.symlinks, is_below);
         return append(file, path, true);
+    }
+
+    Status replace(const std::string& source, const std::string& path) {
+        const auto parent = path.substr(0, path.rfind('/'));
+        // A task's own directory at `parent` stays, and the runtime creates the mount point there.
+        const auto entry = std::ranges::find(root_.entries, parent, &HostView::Entry::destination);
+        if (entry != root_.entries.end() && !entry->writable) {
+            take_at(root_.entries, parent);
+            DROVER_CHECK(expand(parent, std::nullopt));
+        }
+        take_at(root_.entries, path);
+        take_at(root_.symlinks, path);
+        root_.entries.push_back({.source = source, .destination = path, .is_directory = false});
+        return {};
     }
 
  private:
@@ -116,8 +135,14 @@ Status add_task_files(const std::string& task_dir, const std::vector<std::string
     RootMerger merger(root, hidden, !is_nomad_chroot);
     root.task_writable_dir = dir.path();
     for (const auto& name : names) DROVER_CHECK(merger.add(dir, name, "/" + name));
-    std::ranges::stable_sort(root.entries, {},
-                             [](const auto& entry) { return path_depth(entry.destination); });
+    sort_by_depth(root);
+    return {};
+}
+
+Status replace_root_file(const std::string& source, const std::string& path,
+                         const std::vector<std::string>& hidden, HostView& root) {
+    DROVER_CHECK(RootMerger(root, hidden, true).replace(source, path));
+    sort_by_depth(root);
     return {};
 }
 

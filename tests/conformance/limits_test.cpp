@@ -60,7 +60,7 @@ TEST_P(LimitsTest, AForkBombStaysWithinItsLimit) {
     ASSERT_TRUE(says("up"));
     // Forks were refused, and there were never more than that.
     EXPECT_TRUE(eventually([&] { return refused_forks(config) > 0; }));
-    EXPECT_EQ(knob(config, "pids", "pids.max"), "40");
+    EXPECT_EQ(knob(config, "pids", GetParam().name == "raw_exec" ? "pids.max" : "container/pids.max"), "40");
     // The kernel counts a fork before it refuses it, and each of the 40 may be at that point.
     for (int i = 0; i < 50; ++i)
         EXPECT_LE(parse_int(knob(config, "pids", "pids.current")).value_or(99), 2 * 40);

@@ -112,7 +112,7 @@ TEST_P(ExecTest, IsolatesTheTask) {
     ASSERT_EQ(::chmod((alloc_ + "/web/secrets/key").c_str(), 0644), 0);
     sdk::TaskConfig config = shell(
         "id -un; cat /proc/1/comm; pwd; cat /secrets/key; "
-        "for d in / /usr /etc; do touch $d/x 2>/dev/null && echo wrote $d; done; "
+        "for d in /usr /etc; do touch $d/x 2>/dev/null && echo wrote $d; done; "
         "for d in /local /tmp /alloc/data /secrets /dev/shm; do touch $d/x || echo cannot write $d; done; "
         "[ -e /home ] && echo sees /home; [ -e " +
         dir_ +
@@ -168,18 +168,6 @@ TEST_P(ExecTest, SharesNamespacesWhereThePluginOrTheJobSaysSo) {
         << refused.error().message();
 }
 
-// Making one for each task would be a tenth of its start.
-TEST_P(ExecTest, ReadOnlyRootsAreOneForAllTasks) {
-    for (const char* script : {"echo one >/alloc/data/one", "cat /alloc/data/one; ls /alloc/logs"}) {
-        sdk::TaskConfig config = task({{"command", "/bin/sh"}, {"args", Value::List{"-c", script}}});
-        ASSERT_OK(plugin_->start_task(config));
-        EXPECT_EQ(plugin_->wait_task(config.id, 20 * kSecond)->exit_code, 0);
-        EXPECT_FALSE(path_exists(fmt::format("{}/.exec/{}/root", state_dir(), sdk::task_dir_name(config.id))));
-    }
-    EXPECT_EQ(out(), "one\n");
-    EXPECT_EQ(list_dir(state_dir() + "/.exec-roots").value_or(std::vector<std::string>()).size(), 1u);
-}
-
 TEST_P(ExecTest, LimitsMemoryAndTellsAboutOom) {
     sdk::TaskConfig config = task({{"command", "/usr/bin/tail"}, {"args", Value::List{"/dev/zero"}}});
     config.resources.memory_mb = 24;
@@ -207,12 +195,28 @@ TEST_P(ExecTest, DropsCapabilitiesAndMountsWhatTheAgentSays) {
               "CapEff:\t0000000000000000\nvolume\nread-only\nnameserver 192.0.2.1\nsearch example\noptions ndots:3\n");
 }
 
+TEST_P(ExecTest, FilesInTheWorkingDirectoryLastForTheAllocation) {
+    const std::string script =
+        "cat logs/runs; rm -f app.pid; mkdir -p logs; echo > app.pid; echo ran >> logs/runs";
+    for (const char* earlier_runs : {"", "ran\n"}) {
+        const sdk::TaskConfig config = shell("exec 2>/dev/null; " + script);
+        ASSERT_OK(plugin_->start_task(config));
+        EXPECT_EQ(plugin_->wait_task(config.id, 20 * kSecond)->exit_code, 0);
+        EXPECT_EQ(out(), earlier_runs);
+        ASSERT_OK(plugin_->destroy_task(config.id, false));
+    }
+    const auto sealed =
+        task({{"command", "/bin/mkdir"}, {"args", Value::List{"new"}}, {"readonly_rootfs", true}});
+    ASSERT_OK(plugin_->start_task(sealed));
+    EXPECT_EQ(plugin_->wait_task(sealed.id, 20 * kSecond)->exit_code, 1);
+}
+
 TEST_P(ExecTest, TellsWhatTheRuntimeSays) {
     auto started = plugin_->start_task(task({{"command", "/bin/true"}, {"work_dir", "/usr/nowhere"}}));
     ASSERT_FALSE(started);
     EXPECT_TRUE(starts_with(started.error().message(), "start container: ")) << started.error().message();
     EXPECT_NE(started.error().message().find("/usr/nowhere"), std::string::npos) << started.error().message();
-    // This one the runtime would make, in the root that all tasks share.
+    // The runtime would create this one.
     started = plugin_->start_task(task({{"command", "/bin/true"}, {"work_dir", "/nowhere/../else"}}));
     ASSERT_FALSE(started);
     EXPECT_EQ(started.error().message(), "work_dir: \"/nowhere/../else\" is not in the task's file system");

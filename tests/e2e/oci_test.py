@@ -38,6 +38,7 @@ job "{name}" {{
   }}
 }}
 """
+BRIDGE_SETTINGS = 'bridge_subnet_ipv6 = "fd00:d::/112"\nbridge_mtu = 1400\nbridge_dns = ["192.0.2.53"]\n'
 # Prints what a program can observe of its container.
 REPORT = """
 id -u; id -g; id -G | tr ' ' '\\n' | sort -nu; pwd; umask; echo $HOME $PATH $KEPT $REPLACED
@@ -150,6 +151,10 @@ class Images(ImageTest):
             extra_hosts=["db:192.0.2.7", "outer:host-gateway"], sysctl=[{"net.core.somaxconn": "77"}],
             dns_servers=["127.0.0.9"], dns_search_domains=["example.test"], dns_options=["ndots:2"]))
 
+    def test_a_small_pids_limit_and_the_short_host_name(self) -> None:
+        self.assertEqual(self.alike(entrypoint=["grep", "-o", "db.example.*", "/etc/hosts"], pids_limit=1,
+                                    network_mode="", hostname="db.example.test"), "db.example.test db\n")
+
     def test_mounts(self) -> None:
         host = Path(self.agent.dir, "shared")
         (host / "inner").mkdir(parents=True)
@@ -236,7 +241,7 @@ class DefaultPermissions(ImageTest):
         cls.runtime.chmod(0o755)
         auth = f'auth {{ config = "{cls.registry.auth_file}" }}\n'
         cls.agent = cls.enterClassContext(Agent(
-            f'plugin "oci" {{\nconfig {{\n{auth}runtime = "{cls.runtime}"\n}}\n}}\n'
+            f'plugin "oci" {{\nconfig {{\n{auth}runtime = "{cls.runtime}"\n{BRIDGE_SETTINGS}}}\n}}\n'
             f'plugin "docker" {{\nconfig {{\n{auth}endpoint = "unix://{daemon.socket}"\n}}\n}}\n',
             env=cls.registry.env))
         cls.image = cls.registry.push("plain:1", busybox_image().extend(Cmd=["echo", "ran"]))
@@ -262,6 +267,11 @@ class DefaultPermissions(ImageTest):
         for target in ("/dev", "/alias", "/alias/pts"):
             name = self.submit("oci", image=image, volumes=[f"local:{target}"])
             self.assertIn("cannot replace the standard devices", self.result(name))
+
+    def test_the_bridges_settings_reach_the_task(self) -> None:
+        script = "cat /sys/class/net/eth0/mtu; grep nameserver /etc/resolv.conf; ip -6 route | grep -o 'via fd00:d::1'"
+        self.assertEqual(self.result(self.submit("oci", network_mode="", args=["sh", "-c", f"echo $({script})"])),
+                         "1400 nameserver 192.0.2.53 via fd00:d::1\n")
 
     def test_shared_propagation_is_refused(self) -> None:
         mount = {"type": "bind", "source": "local", "target": "/x", "bind_options": [{"propagation": "shared"}]}

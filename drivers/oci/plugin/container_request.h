@@ -7,7 +7,7 @@
 #include "drivers/container/container_spec.h"
 #include "drivers/images/image.h"
 #include "drivers/oci/bundle.h"
-#include "net/endpoint.h"
+#include "drivers/oci/plugin/oci_config.h"
 
 namespace drover::drivers::oci {
 
@@ -40,7 +40,7 @@ Status prepare_image_root(const std::string& path);
 Status set_process(const ContainerRequest& request, const images::ImageConfig& image, Bundle& bundle);
 // Creates or joins a network, and writes the hosts, hostname and resolv.conf files. Returns the task's
 // address if it has a network of its own.
-Result<std::string> set_network(const ContainerRequest& request, const net::Bridge& bridge,
+Result<std::string> set_network(const ContainerRequest& request, const OciPluginConfig& plugin,
                                 const std::string& dir, Bundle& bundle);
 // Adds the task's mounts and the image's volumes.
 Status set_mounts(const ContainerRequest& request, const images::ImageConfig& image, const std::string& dir,

@@ -45,7 +45,17 @@ Result<std::string> gateway_of(const Bundle& bundle) {
     return gateway;
 }
 
-Status add_network_files(const ContainerRequest& request, const std::string& address, const std::string& dir,
+// Returns nothing if the host's IPv4 name servers will do.
+std::vector<std::string> bridge_name_servers(const OciPluginConfig& plugin, const net::Bridge& bridge) {
+    if (!plugin.bridge_dns.empty()) return plugin.bridge_dns;
+    if (!bridge.resolver.empty()) return {net::kResolverAddress};
+    auto host = sdk::host_resolvers();
+    return host.ipv4.empty() && !bridge.subnet_ipv6.empty() ? std::move(host.ipv6)
+                                                            : std::vector<std::string>();
+}
+
+Status add_network_files(const ContainerRequest& request, const std::vector<std::string>& addresses,
+                         const std::vector<std::string>& name_servers, const std::string& dir,
                          Bundle& bundle) {
     const std::string hostname = bundle.hostname.empty() ? node_hostname() : bundle.hostname;
     std::string gateway;
@@ -55,9 +65,12 @@ Status add_network_files(const ContainerRequest& request, const std::string& add
     DROVER_TRY(std::string hosts, extra_hosts_lines(request.config, gateway));
     hosts.insert(0,
                  bundle.network ? kLoopbackHosts : read_file("/etc/hosts").value_or(kLoopbackHosts) + "\n");
-    if (!address.empty()) hosts += fmt::format("{}\t{}\n", address, hostname);
-    auto resolver = sdk::resolv_conf(container_dns(request.task, request.config),
-                                     bundle.network ? sdk::Loopback::Own : sdk::Loopback::Machines);
+    for (const auto& address : addresses)
+        if (!address.empty()) hosts += fmt::format("{}\t{}\n", address, host_names(hostname));
+    auto dns = container_dns(request.task, request.config);
+    if (!dns && !name_servers.empty()) dns.emplace();
+    if (dns && dns->servers.empty()) dns->servers = name_servers;
+    auto resolver = sdk::resolv_conf(dns, bundle.network ? sdk::Loopback::Own : sdk::Loopback::Machines);
     if (!resolver) resolver = read_file("/etc/resolv.conf").value_or("");
     const StringMap files{{"hostname", hostname + "\n"}, {"hosts", hosts}, {"resolv.conf", *resolver}};
     for (const auto& [name, text] : files) {
@@ -69,9 +82,10 @@ Status add_network_files(const ContainerRequest& request, const std::string& add
 
 }  // namespace
 
-Result<std::string> set_network(const ContainerRequest& request, const net::Bridge& bridge,
+Result<std::string> set_network(const ContainerRequest& request, const OciPluginConfig& plugin,
                                 const std::string& dir, Bundle& bundle) {
-    std::string address;
+    std::string address, address_ipv6;
+    std::vector<std::string> name_servers;
     if (request.joins_group_network()) {
         const sdk::NetworkIsolation& group = *request.task.network_isolation;
         bundle.network = group.path;
@@ -80,21 +94,24 @@ Result<std::string> set_network(const ContainerRequest& request, const net::Brid
         bundle.network = "";
     } else if (request.config.network_mode != "host") {
         DROVER_TRY(const auto ports, published_ports(request.host()));
-        auto network =
-            net::create_task_network(dir, {bridge, request.task.id, request.config.mac_address, ports});
+        const net::Bridge bridge = plugin.bridge();
+        auto network = net::create_task_network(dir, {bridge, request.task.id, request.config.mac_address,
+                                                      ports, static_cast<int>(plugin.bridge_mtu)});
         if (!network) {
             const auto retry = network.error().code() == Code::InvalidArgument ? Retry::No : Retry::Yes;
             return Error(Code::FailedPrecondition, "create network: " + network.error().message(), retry);
         }
         bundle.network = network->netns;
         address = network->addresses.ipv4;
+        address_ipv6 = network->addresses.ipv6;
+        name_servers = bridge_name_servers(plugin, bridge);
     }
     // As in Docker, any user may ping and listen on low ports.
     if (bundle.network) {
         bundle.sysctls.emplace("net.ipv4.ip_unprivileged_port_start", "0");
         bundle.sysctls.emplace("net.ipv4.ping_group_range", "0 2147483647");
     }
-    DROVER_CHECK(add_network_files(request, address, dir, bundle));
+    DROVER_CHECK(add_network_files(request, {address, address_ipv6}, name_servers, dir, bundle));
     return request.joins_group_network() ? "" : address;
 }
 

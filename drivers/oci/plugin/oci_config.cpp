@@ -2,6 +2,8 @@
 #include "drivers/oci/plugin/oci_config.h"
 
 #include "base/docker_daemon.h"
+#include "base/ip_address.h"
+#include "drover/resolv_conf.h"
 #include "net/bridge.h"
 
 namespace drover::drivers::oci {
@@ -12,7 +14,10 @@ const sdk::Schema<OciPluginConfig>& own_schema() {
     static const auto schema = sdk::Schema<C>()
                                    .optional("runtime", &C::runtime)
                                    .optional("bridge_name", &C::bridge_name)
-                                   .optional("bridge_subnet", &C::bridge_subnet);
+                                   .optional("bridge_subnet", &C::bridge_subnet)
+                                   .optional("bridge_subnet_ipv6", &C::bridge_subnet_ipv6)
+                                   .optional("bridge_mtu", &C::bridge_mtu)
+                                   .optional("bridge_dns", &C::bridge_dns);
     return schema;
 }
 
@@ -42,6 +47,16 @@ Status refuse_daemon_options(const std::string& key, const sdk::Value& value) {
 
 }  // namespace
 
+net::Bridge OciPluginConfig::bridge() const {
+    const auto resolvers = sdk::host_resolvers();
+    const bool forwards_dns = bridge_dns.empty() && resolvers.need_forwarding(!bridge_subnet_ipv6.empty());
+    return {.name = bridge_name,
+            .subnet = bridge_subnet,
+            .subnet_ipv6 = bridge_subnet_ipv6,
+            .hairpin = true,
+            .resolver = forwards_dns ? resolvers.loopback : ""};
+}
+
 sdk::HclSpec plugin_config_spec() {
     sdk::HclSpec spec = docker_plugin_schema().spec();
     for (const char* key : {"container_exists_attempts", "endpoint", "extra_labels", "infra_image",
@@ -54,6 +69,13 @@ sdk::HclSpec plugin_config_spec() {
 Result<OciPluginConfig> decode_plugin_config(std::string_view msgpack) {
     DROVER_TRY(OciPluginConfig config, own_schema().decode(msgpack));
     DROVER_CHECK(net::validate(config.bridge()).context("bridge_name and bridge_subnet"));
+    if (config.bridge_mtu != 0 && (config.bridge_mtu < 576 || config.bridge_mtu > UINT16_MAX))
+        return make_error(Code::InvalidArgument, "bridge_mtu: expected 576 to 65535, found {}",
+                          config.bridge_mtu);
+    for (const auto& server : config.bridge_dns)
+        if (ip_address_bytes(server).empty() || server.starts_with("127.") || server == "::1")
+            return make_error(Code::InvalidArgument,
+                              "bridge_dns: expected an IP address other than loopback, found {:?}", server);
     DockerPluginConfig& docker = config.docker;
     DROVER_TRY(docker, docker_plugin_schema().decode(msgpack));
     docker.driver = "oci";

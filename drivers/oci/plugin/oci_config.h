@@ -11,10 +11,11 @@ struct OciPluginConfig {
     std::string runtime = "runc";
     std::string bridge_name = net::kTaskBridgeName;
     std::string bridge_subnet = net::kTaskBridgeSubnet;
+    std::string bridge_subnet_ipv6;
+    int64_t bridge_mtu = 0;               // 0: that of the default route
+    std::vector<std::string> bridge_dns;  // empty: the host's name servers
 
-    net::Bridge bridge() const {
-        return {.name = bridge_name, .subnet = bridge_subnet, .subnet_ipv6 = "", .hairpin = true};
-    }
+    net::Bridge bridge() const;
 };
 
 sdk::HclSpec plugin_config_spec();

@@ -157,7 +157,8 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     if (group.empty()) return make_error(Code::FailedPrecondition, "oci requires cgroups");
     DROVER_TRY(const std::string runtime, find_runtime(plugin.runtime));
     DROVER_TRY(const auto request, container_request(task, plugin.docker, cores_));
-    sdk::ProcessSpec spec = launch_spec(runtime, dir, task, group, container_limits(request));
+    const cgroup::Limits limits = container_limits(request);
+    sdk::ProcessSpec spec = launch_spec(runtime, dir, task, group, limits);
     DROVER_TRY(const int64_t score, allowed_oom_score(request, plugin));
     if (score != 0) spec.oom_score_adj = static_cast<int>(score);
 
@@ -171,7 +172,7 @@ Result<sdk::ProcessSpec> OciDriver::prepare(const sdk::TaskConfig& task) {
     // Report as many of the job's mistakes as possible before the pull.
     Bundle bundle;
     bundle.cgroup = container_cgroup(group);
-    bundle.visible_limits = spec.limits;
+    bundle.visible_limits = container_cgroup_limits(limits);
     DROVER_CHECK(set_isolation(request, bundle));
     DROVER_TRY(const auto edits, device_edits(request));
 
@@ -209,7 +210,7 @@ Status OciDriver::build_bundle(const sdk::TaskConfig& task, const images::Image&
     DROVER_TRY(bundle.root, real_path(root));  // runc refuses symlinks in it
     DROVER_CHECK(prepare_image_root(bundle.root));
     DROVER_CHECK(set_process(request, image.config, bundle));
-    DROVER_TRY(record.address, set_network(request, plugin.bridge(), dir, bundle));
+    DROVER_TRY(record.address, set_network(request, plugin, dir, bundle));
     DROVER_CHECK(set_mounts(request, image.config, dir, pins, bundle));
     DROVER_CHECK(apply_cdi_edits(edits, HostView(), bundle));
     DROVER_CHECK(pins.mount());
