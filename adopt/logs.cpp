@@ -11,6 +11,7 @@
 #include "base/directory.h"
 #include "base/launch.h"
 #include "base/sys/proc.h"
+#include "cgroup/cgroup.h"
 
 namespace drover::migrate {
 namespace {
@@ -53,7 +54,8 @@ std::string nomad_fifo_path(const std::string& task, const std::string& stream) 
     return fmt::format("alloc/logs/.{}.{}.fifo", task, stream);
 }
 
-Status start_log_relay(const AdoptedTask& task, const std::function<std::string(const char*)>& destination) {
+Status start_log_relay(const AdoptedTask& task, const std::function<std::string(const char*)>& destination,
+                       const std::string& cgroup_parent) {
     if (task.fifos().empty()) return {};
     std::vector<UniqueFd> files;
     files.emplace_back(::open(fmt::format("/proc/{}/fd", task.logmon().pid()).c_str(), O_RDONLY | O_CLOEXEC));
@@ -73,6 +75,9 @@ Status start_log_relay(const AdoptedTask& task, const std::function<std::string(
     Launch relay;
     relay.argv = {helper, "relay"};
     relay.work_dir = "/";
+    relay.join = Join::IfPossible;
+    if (const auto group = cgroup::Cgroup::open(cgroup_parent + "/logd"))
+        relay.cgroup_files = group->join_files();
     relay.descriptors = {-1, -1, -1};
     for (const auto& file : files) relay.descriptors.push_back(file.get());
     DROVER_TRY(const auto child, launch(relay));

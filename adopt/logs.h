@@ -12,7 +12,9 @@ namespace drover::migrate {
 std::string nomad_fifo_path(const std::string& task, const std::string& stream);
 
 // Starts the task's relay, unless it is running. `destination` returns the FIFO that logd reads for a stream.
-Status start_log_relay(const AdoptedTask& task, const std::function<std::string(const char*)>& destination);
+// The relay joins logd's cgroup, so that it does not stay behind in the agent's.
+Status start_log_relay(const AdoptedTask& task, const std::function<std::string(const char*)>& destination,
+                       const std::string& cgroup_parent);
 
 // Returns the Unix time of the last write to the task's FIFOs in nanoseconds, or 0 if they are gone.
 int64_t last_output_ns(const AdoptedTask& task);

@@ -17,6 +17,7 @@ drover_room(NAME agent PCH FULL DEPS base model oneshot ports fingerprint SUBS a
     agent_files.cpp
     cgroup_parent.cpp
     integrations/integrations.cpp
+    memory_protector.cpp
     node_metadata.cpp
     node_service.cpp
     restore_reporter.cpp

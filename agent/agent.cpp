@@ -15,16 +15,19 @@
 #include "agent/client_stats.h"
 #include "agent/common/client_config.h"
 #include "agent/common/host_id.h"
+#include "agent/common/shutdown_limits.h"
 #include "agent/common/strand.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
 #include "agent/integrations/integrations.h"
+#include "agent/link/await_reports.h"
 #include "agent/link/known_servers.h"
 #include "agent/link/node_credentials.h"
 #include "agent/link/remote_cluster.h"
 #include "agent/link/server_link.h"
 #include "agent/logs/logd_client.h"
+#include "agent/memory_protector.h"
 #include "agent/metrics/full_disk_probe.h"
 #include "agent/metrics/host_stats.h"
 #include "agent/metrics/node_metrics.h"
@@ -55,7 +58,6 @@ constexpr int kBlockingThreads = 4;
 constexpr int64_t kRemovalThreadsMax = 64;
 constexpr int64_t kSettleNs = 5 * kSecond;  // registration waits so long for the first fingerprints
 constexpr int64_t kDevStopNs = 60 * kSecond;
-constexpr int64_t kEndSlackNs = 10 * kSecond;  // for what comes after the tasks' kill timeouts
 constexpr int64_t kFlushNs = 5 * kSecond;
 
 }  // namespace
@@ -92,10 +94,6 @@ class ClientAgent::Impl {
         std::lock_guard lock(node_mutex_);
         return node_;
     }
-    std::string plugin_dir_or_default(const std::string& configured) const {
-        return configured.empty() ? options_.data_dir + "/plugins" : configured;
-    }
-    std::map<std::string, std::map<std::string, std::string>> stats() const;
 
     ClientOptions options_;
     // Its directories made complete, its cgroup_parent empty where none can be made.
@@ -138,6 +136,7 @@ class ClientAgent::Impl {
     std::unique_ptr<NodeService> service_;
     boost::asio::steady_timer gc_timer_;
     std::optional<FullDiskProbe> disks_;
+    std::unique_ptr<MemoryProtector> protector_;
     bool stopped_ = false;
     std::mutex stop_mutex_;
 };
@@ -160,7 +159,7 @@ Status ClientAgent::Impl::start() {
         client_.state_dir(), [this] { change_node([this](model::Node& own) { metadata_->apply(own); }); });
     DROVER_CHECK(metadata_->load());
     DROVER_CHECK(open_state());
-    give_up_refused_cgroups(client_);
+    prepare_cgroup_parent(client_);
     DROVER_TRY(logd_,
                LogdClient::open(
                    {.state_dir = client_.state_dir() + "/logd",
@@ -175,6 +174,7 @@ Status ClientAgent::Impl::start() {
     metadata_->apply(*node);
     node_ = std::move(node);
     start_threads();
+    protector_ = std::make_unique<MemoryProtector>(io_, *pool_, client_.cgroup_parent());
     DROVER_CHECK(start_host());
 
     users_ = std::make_unique<UserPool>(static_cast<uint32_t>(client_.users().dynamic_user_min()),
@@ -228,6 +228,7 @@ Status ClientAgent::Impl::start() {
                      client_.gc_inode_usage_threshold()},
         [this](std::unique_ptr<model::Allocation> update) {
             metrics_->reported(*update);
+            protector_->update_soon();
             link_->update(std::move(update));
         });
     metrics_ =
@@ -238,6 +239,7 @@ Status ClientAgent::Impl::start() {
     task_events_ = host_->on_task_event([this](const auto& event) { registry_->driver_event(event); });
     logd_->on_event([this](const LogEvent& event) { registry_->log_event(event); });
     registry_->load(std::move(contents_.allocs));
+    if (options_.shutting_down) registry_->begin_shutdown();
     host_->when_settled(kSettleNs, [this] { link_->start(); });
     look_around_later();
     return {};
@@ -265,7 +267,7 @@ Status ClientAgent::Impl::start_host() {
     PluginHostOptions host;
     host.state_dir = client_.state_dir();
     host.bundled_plugin_dir = options_.bundled_plugin_dir;
-    host.plugin_dir = plugin_dir_or_default(options_.config->plugin_dir());
+    host.plugin_dir = external_plugin_dir(options_.config->plugin_dir(), options_.data_dir);
     host.blocks = options_.plugins;
     host.driver_allowlist = list_option(client_, "driver.allowlist");
     host.driver_denylist = denied_drivers(client_);
@@ -365,7 +367,9 @@ void ClientAgent::Impl::make_service() {
     sources.alloc_root = client_.alloc_dir();
     sources.disable_remote_exec = client_.disable_remote_exec();
     sources.core_mhz = core_mhz(*options_.node);
-    sources.stats = [this] { return stats(); };
+    sources.stats = [this]() -> std::map<std::string, std::map<std::string, std::string>> {
+        return {{"client", client_stats(identity_.node_id, *link_, registry_->all().size())}};
+    };
     sources.devices = devices_.get();
     sources.metrics = metrics_.get();
     sources.checks = &services_->results;
@@ -389,7 +393,7 @@ void ClientAgent::Impl::change_node(const std::function<void(model::Node&)>& cha
 
 void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::string plugin_dir,
                                std::vector<PluginBlock> plugins) {
-    host_->reload(plugin_dir_or_default(plugin_dir), std::move(plugins));
+    host_->reload(external_plugin_dir(plugin_dir, options_.data_dir), std::move(plugins));
     change_node([&](model::Node& node) {
         node = *fresh;
         node.set_id(identity_.node_id);
@@ -417,10 +421,6 @@ void ClientAgent::Impl::look_around_later() {
     });
 }
 
-std::map<std::string, std::map<std::string, std::string>> ClientAgent::Impl::stats() const {
-    return {{"client", client_stats(identity_.node_id, *link_, registry_->all().size())}};
-}
-
 // ---- stop
 
 void ClientAgent::Impl::stop(StopKind kind) {
@@ -429,9 +429,11 @@ void ClientAgent::Impl::stop(StopKind kind) {
     if (registry_ && kind == StopKind::Dev && !registry_->destroy_all(kDevStopNs)) {
         log::warn(kComponent, "not everything ended in time");
     }
-    if (registry_ && kind == StopKind::Node &&
-        !registry_->end_tasks(client_.max_kill_timeout() + kEndSlackNs))
-        log::warn(kComponent, "not every task ended in time");
+    if (link_ && kind == StopKind::Node) {
+        if (!registry_->finish_shutdown(shutdown_limits(client_.max_kill_timeout())))
+            log::warn(kComponent, "some tasks did not stop in time");
+        await_reports(*link_, kFlushNs);
+    }
     if (services_ && kind != StopKind::Orderly) services_->settle(kFlushNs);
     if (integrations_ && kind == StopKind::Dev) integrations_->tokens()->end_all(kFlushNs);
     if (link_) link_->stop();

@@ -3,17 +3,20 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "cgroup/delegation.h"
 #include "cgroup/services.h"
 
 namespace drover::agent {
 
-void give_up_refused_cgroups(agentconfig::Client& client) {
+void prepare_cgroup_parent(agentconfig::Client& client) {
     if (client.cgroup_parent().empty() || cgroup::mounted().version == cgroup::Version::None) return;
+    if (const auto vacated = cgroup::vacate_unit_cgroup(client.cgroup_parent()); !vacated)
+        log::warn("client", "cannot prepare the delegated cgroup", {{"error", vacated.error().message()}});
     const std::string first = client.cgroup_parent() + "/logd";
     static_cast<void>(cgroup::make_service_group(first));  // refusal() says why not
     const auto refused = cgroup::refusal(first);
     if (!refused) return;
-    log::warn("client", "no control groups can be made: tasks run without limits and figures of their own",
+    log::warn("client", "cannot create cgroups: tasks run without resource limits or statistics",
               {{"cgroup_parent", client.cgroup_parent()}, {"error", refused->message()}});
     client.clear_cgroup_parent();
 }
@@ -25,6 +28,11 @@ void remove_cgroup_parent(const agentconfig::Client& client) {
     auto group = cgroup::Cgroup::open(client.cgroup_parent());
     auto removed = group ? group->remove(kCgroupRemoveNs) : Status(group.error());
     if (!removed) log::warn("client", removed.error().message());
+    // An earlier version's cgroup stays if another agent uses it.
+    for (const auto& parent : cgroup::current_and_former_parents(client.cgroup_parent()))
+        if (auto former = cgroup::Cgroup::open(parent);
+            former && former->procs().value_or(std::vector{0}).empty())
+            static_cast<void>(former->remove(0));
 }
 
 }  // namespace drover::agent

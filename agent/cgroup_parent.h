@@ -5,8 +5,9 @@
 
 namespace drover::agent {
 
-// Clears `cgroup_parent` if no cgroup can be created in it. Drivers that need cgroups then report that.
-void give_up_refused_cgroups(agentconfig::Client& client);
+// Creates `cgroup_parent`, or clears the setting if that is not allowed. Drivers then report that they lack
+// it.
+void prepare_cgroup_parent(agentconfig::Client& client);
 // Removes the cgroup once its processes have exited. Logs a failure.
 void remove_cgroup_parent(const agentconfig::Client& client);
 

@@ -44,6 +44,8 @@ struct ClientOptions {
     std::string data_dir;  // an absolute path, either configured or created by -dev mode
     // If true, stop() also stops the tasks, plugins and logd, and removes the agent's directories.
     bool dev = false;
+    // If true, the agent was started only to stop the node's tasks, and starts none.
+    bool shutting_down = false;
     // The lock on the client's state directory. Set only if -dev created data_dir, in which case the agent
     // may delete the directory's contents.
     std::shared_ptr<UniqueFd> lock;
@@ -73,7 +75,7 @@ struct ClientOptions {
 // How the agent shuts down.
 // Orderly: leaves tasks and plugins running, as kill -9 of the agent would.
 // Dev: stops tasks and plugins, and removes all state.
-// Node: stops them but keeps their state, so that they start again with the agent, as after a reboot.
+// Node: stops them in order but keeps their state, so that the next agent starts them again.
 enum class StopKind { Orderly, Dev, Node };
 
 }  // namespace drover::agent

@@ -2,6 +2,7 @@
 # The Debian package and the relocatable archive: cmake --build --preset release --target package archive.
 # packaging/README.md explains how each library is shipped.
 set(packaging ${CMAKE_SOURCE_DIR}/packaging)
+set(units ${packaging}/drover.service ${packaging}/drover-tasks.service)
 
 # Programs find bundled libraries in PREFIX/lib/drover. DT_RPATH, unlike DT_RUNPATH, also covers indirect dependencies.
 get_property(plugins GLOBAL PROPERTY DROVER_PLUGINS)
@@ -20,7 +21,7 @@ foreach(program drover drover-confined ${plugins})
 endforeach()
 
 # Every installation has these. The manual links to the examples.
-install(FILES ${packaging}/agent.hcl ${packaging}/drover.service ${packaging}/grafana-dashboard.json
+install(FILES ${packaging}/agent.hcl ${units} ${packaging}/grafana-dashboard.json
   ${packaging}/prometheus-rules.yml DESTINATION share/drover)
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE ${CMAKE_SOURCE_DIR}/README.md ${packaging}/doc/copyright
   DESTINATION share/doc/drover)
@@ -50,7 +51,7 @@ add_custom_target(archive
 add_dependencies(archive drover_product)
 
 # The Debian package. dpkg-shlibdeps finds the libraries that it depends on; the programs that it runs are listed below.
-install(FILES ${packaging}/drover.service DESTINATION /lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES ${units} DESTINATION /lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(DIRECTORY DESTINATION /etc/drover.d COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${packaging}/container.hcl DESTINATION share/drover COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${packaging}/doc/lintian-overrides DESTINATION share/lintian/overrides RENAME drover
@@ -71,8 +72,9 @@ set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "ca-certificates, containernetworking-plugins, iptables, passwd, runc, skopeo, tzdata")
-set(CPACK_DEBIAN_PACKAGE_SUGGESTS "docker.io, git, default-jre-headless, pci.ids, qemu-system-x86, tini")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "ca-certificates, iptables, passwd, runc, skopeo, tzdata")
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS
+  "containernetworking-plugins, docker.io, git, default-jre-headless, pci.ids, qemu-system-x86, tini")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 file(GLOB CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/packaging/debian/*)
 set(CPACK_DEBIAN_COMPRESSION_TYPE xz)

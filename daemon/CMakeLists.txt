@@ -12,7 +12,8 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
     integration_flags.cpp
     join/plan.cpp
     plugin_findings.cpp
-  DEPS base cloud proto template model jobspec api fingerprint server-lite tls
+    tasks_unit.cpp
+  DEPS base cgroup cloud proto template model jobspec api fingerprint server-lite tls
   LIBS drover_agent_consul drover_agent_vault drover_agent_host)
 
 drover_room(NAME daemon PCH FULL
@@ -35,3 +36,8 @@ drover_room(NAME daemon PCH FULL
 
 drover_test(NAME cli_address_template SRCS address_template_test.cpp address_template.cpp DEPS base template)
 target_link_libraries(drover_daemon PUBLIC drover_discovery drover_migrate_node)
+
+add_executable(drover-purge purge_main.cpp)
+target_link_libraries(drover-purge PRIVATE drover_flags drover_cgroup drover_net)
+set_target_properties(drover-purge PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/libexec/drover)
+install(TARGETS drover-purge RUNTIME DESTINATION libexec/drover COMPONENT debian EXCLUDE_FROM_ALL)

@@ -8,6 +8,7 @@
 #include "daemon/agent_protection.h"
 #include "daemon/integration_flags.h"
 #include "daemon/join/plan.h"
+#include "daemon/tasks_unit.h"
 #include "jobspec/agent_config.h"
 #include "jobspec/client_options.h"
 
@@ -32,6 +33,7 @@ Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& laye
                                 std::vector<std::string>& files, std::vector<std::string>& unenforced) {
     AgentConfig config = flags.dev ? jobspec::dev_agent_config() : jobspec::default_agent_config();
     config.mutable_server()->clear_bootstrap_expect();
+    if (!flags.dev) config.mutable_client()->clear_cgroup_parent();
     files.clear();
     apply_dev_integrations(flags, config);
     jobspec::ProtectiveSwitches switches;
@@ -48,6 +50,8 @@ Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& laye
     switches.add("a command-line flag", layer);
     jobspec::merge_agent_config(config, layer);
     complete_bootstrap_expect(*config.mutable_server(), flags.dev);
+    if (!config.client().has_cgroup_parent())
+        config.mutable_client()->set_cgroup_parent(default_cgroup_parent());
     DROVER_CHECK(jobspec::validate_agent_config(config, flags.dev));
     // A client that finds its servers in Consul also registers its services there.
     if (!config.server().enabled() && join_plan(config).implicit_consul) config.add_consul();

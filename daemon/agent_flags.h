@@ -13,6 +13,7 @@ namespace drover::daemon {
 struct AgentFlags {
     bool dev = false;
     bool help = false;
+    bool stop_tasks = false;
     std::vector<std::string> config_paths;
     std::string intro_token;
     bool dev_connect = false, dev_consul = false, dev_vault = false;  // each implies `dev`

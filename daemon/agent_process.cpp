@@ -191,6 +191,7 @@ Status AgentProcess::start_client() {
     o.config = std::make_shared<const agentconfig::AgentConfig>(c);
     o.data_dir = settings_.data_dir;
     o.dev = settings_.dev;
+    o.shutting_down = settings_.stop_tasks;
     if (c.client().state_dir().empty()) o.lock = settings_.client_lock;
     DROVER_TRY(o.node, make_node());
     o.bundled_plugin_dir = join_path(prefix, "lib/drover/plugins");

@@ -16,6 +16,7 @@
 #include "base/files.h"
 #include "base/json.h"
 #include "base/log.h"
+#include "base/search_path.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "fingerprint/detector.h"
@@ -125,6 +126,12 @@ Status detect_cni_plugins(const Input& input, model::Node& node) {
                 set_attribute(node, key, versions[i]);
         }
     }
+    // Jobs in bridge mode have Nomad's implied constraints on these plugins, which the built-in bridge
+    // replaces.
+    if (!node.attributes().contains("nomad.bridge.hairpin_mode") || !find_program("iptables", kDefaultPath))
+        return {};
+    for (const std::string name : {"bridge", "firewall", "host-local", "loopback", "portmap"})
+        node.mutable_attributes()->insert({"plugins.cni.version." + name, "v0.4.0+builtin"});
     return {};
 }
 

@@ -17,11 +17,13 @@ drover_room(NAME agent_alloc_machine ROOM agent PCH FULL DEPS base model SUBS ag
     alloc_machine.cpp
     alloc_machine_pause.cpp
     alloc_machine_restart.cpp
+    alloc_machine_shutdown.cpp
     alloc_spec.cpp
 )
 drover_test(NAME agent_alloc_machine PCH FULL DEPS agent_alloc_machine
   SRCS
     alloc_machine_crash_test.cpp
+    alloc_machine_shutdown_test.cpp
     alloc_machine_test.cpp
 )
 
@@ -30,6 +32,7 @@ drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS
   SRCS
     alloc_registry.cpp
     alloc_registry_restore.cpp
+    alloc_registry_stop.cpp
     alloc_requests.cpp
     alloc_runner.cpp
     docker_routing.cpp

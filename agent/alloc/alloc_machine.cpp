@@ -58,10 +58,16 @@ Wanted AllocMachine::wanted() const {
 ClientStatus AllocMachine::status(const std::vector<TaskView>& tasks) const {
     if (tasks.empty()) return {"failed", fmt::format("failed to setup alloc: {}", spec_.error)};
     if (end_ == End::TimedOut && all_dead(tasks)) return {"complete", "allocation exceeded max_run_duration"};
-    return client_status(tasks);
+    auto status = client_status(tasks);
+    // Servers apply a group's `disconnect` block only to allocations that were running when the node left.
+    const bool started = std::ranges::any_of(tasks, &TaskView::started_at_ns);
+    if (shutdown_ && started && status.status == "pending")
+        return {"running", "Interrupted by a node shutdown"};
+    return status;
 }
 
 bool AllocMachine::serving(const std::vector<TaskView>& tasks) const {
+    if (shutdown_) return false;
     return !spec_.stop && wanted() == Wanted::Run && std::ranges::any_of(tasks, [](const TaskView& task) {
         return task.role == TaskRole::Main && !task.dead && !task.killing && !task.paused;
     });
@@ -129,6 +135,7 @@ void AllocMachine::on(const alloc_event::HooksReady& ready) {
 
 void AllocMachine::go_live() {
     phase_ = Phase::Live;
+    if (shutdown_) prevent_starts();
     for (const auto& task : tasks_) {
         send(task.name, task_event::Restarted{});
         if (contacted_) send(task.name, task_event::ServerContact{});
@@ -178,6 +185,7 @@ void AllocMachine::evaluate_tasks() {
             if (!task.begun) send(task.name, task_event::Abort{events::setup_failure(now_ns_, why)});
     }
     if (sent_) return;
+    if (shutdown_) return advance_shutdown(*shutdown_);
     apply_schedules();
     if (sent_) return;
     apply_stop_deadlines();
@@ -230,7 +238,10 @@ void AllocMachine::apply_stop_deadlines() {
 
 void AllocMachine::coordinate_tasks() {
     auto seen = tasks_;
-    for (auto& task : seen) task.restarting = restarting(task);
+    for (auto& task : seen) {
+        task.restarting = restarting(task);
+        if (shutdown_ && task.role != TaskRole::Poststop) task.paused = true;  // keeps its gate closed
+    }
     const auto decision = coordinate(seen, wanted());
     for (const auto& name : decision.start) send(name, task_event::GateOpened{});
     if (!decision.kill.empty()) notify_hooks(Stage::BeforeKill);

@@ -92,6 +92,10 @@ struct Pause {  // an operator pauses or resumes a task
     std::string task;
     std::optional<bool> paused;  // if unset, the task follows its schedule again
 };
+struct NodeShutdown {  // stops the tasks until the next agent runs; repeated with rising urgency
+    enum class Urgency { Orderly, SkipDelays, AllAtOnce };
+    Urgency urgency = Urgency::Orderly;
+};
 struct Destroy {};  // stops the allocation and removes all its state
 struct Removed {
     std::string error;
@@ -103,7 +107,7 @@ using AllocInput =
                  alloc_event::HooksReady, alloc_event::HooksLost, alloc_event::HooksStopped,
                  alloc_event::TasksChanged, alloc_event::TimerFired, alloc_event::Updated,
                  alloc_event::ServerContact, alloc_event::Acknowledged, alloc_event::Restart,
-                 alloc_event::Pause, alloc_event::Destroy, alloc_event::Removed>;
+                 alloc_event::Pause, alloc_event::NodeShutdown, alloc_event::Destroy, alloc_event::Removed>;
 
 // ---- actions, to be performed in order
 
@@ -164,12 +168,20 @@ class AllocMachine {
     bool has_run() const;  // whether any task has ever begun to start
     // Returns whether a main task is running or will run, and is not being stopped.
     bool serving(const std::vector<TaskView>& tasks) const;
+    // Returns true once a NodeShutdown event has taken full effect.
+    bool stopped_for_shutdown(const std::vector<TaskView>& tasks) const;
 
  private:
     // The reason for termination, in ascending order of precedence.
     enum class End { None, Stopped, NeverRan, TimedOut, Destroyed };
     enum class Hooks { Ready, Lost, Renewing };
     using Stage = alloc_action::NotifyHooks::Stage;
+    struct Shutdown {
+        alloc_event::NodeShutdown::Urgency urgency = {};
+        int64_t delay_ends_at_ns = 0;  // of the group's shutdown_delay; 0 until it has begun
+        bool needs_poststop = false;
+        bool done = false;  // nothing more will be started or stopped
+    };
 
     void on(const alloc_event::Begin&);
     void on(const alloc_event::Restarted&);
@@ -185,6 +197,7 @@ class AllocMachine {
     void on(const alloc_event::Acknowledged&);
     void on(const alloc_event::Restart&);
     void on(const alloc_event::Pause&);
+    void on(const alloc_event::NodeShutdown&);
     void on(const alloc_event::Destroy&);
     void on(const alloc_event::Removed&);
 
@@ -209,6 +222,12 @@ class AllocMachine {
     void report_invalid_schedules();
     void apply_schedules();
     task_event::Pause by_schedule(const std::string& task);
+    // Defined in alloc_machine_shutdown.cpp.
+    void prevent_starts();
+    void advance_shutdown(Shutdown& shutdown);
+    bool shutdown_delay_is_over(Shutdown& shutdown);
+    void interrupt_tasks(Shutdown& shutdown);
+    void run_poststop_tasks();
 
     void send(const std::string& task, TaskInput input);
     void report();
@@ -228,6 +247,7 @@ class AllocMachine {
     Stage stage_ = Stage::Exited;  // the last stage sent to the hooks, ignoring Updated
     bool serving_ = false;         // services may be registered, so the hooks need a BeforeKill
     bool contacted_ = false;
+    std::optional<Shutdown> shutdown_;
     ChecksView checks_;
     int64_t watched_since_ns_ = 0;  // when health tracking began
     // When to retry the failed step of the Stuck or Removing phase. It is 0 while an attempt is in progress.

@@ -96,7 +96,7 @@ void AllocMachine::renew_hooks() {
 void AllocMachine::update_stage() {
     bool up = false;
     bool stays = false;  // a main task is running and not being paused
-    bool all = !spec_.stop && wanted() == Wanted::Run;
+    bool all = !shutdown_ && !spec_.stop && wanted() == Wanted::Run;
     for (const auto& task : tasks_) {
         if (task.role != TaskRole::Main) continue;
         up = up || task.running;

@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/alloc/alloc_registry.h"
 
-#include <future>
-#include <thread>
-
 #include "agent/alloc/diff.h"
 #include "agent/alloc/docker_routing.h"
 #include "agent/allocdir/user_pool.h"
@@ -136,7 +133,7 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
                                                     : alloc.alloc_modify_index();
         const auto found = entries_.find(alloc.id());
         if (found == entries_.end()) {
-            add(std::move(alloc), index);
+            if (!shutting_down_) add(std::move(alloc), index);
             continue;
         }
         found->second.index = index;
@@ -426,7 +423,7 @@ void AllocRegistry::collect_by_rules() {
     if (running > 0) collect_above(running - 1);
 }
 
-// ---- reading, ending
+// ---- reading
 
 std::shared_ptr<AllocRunner> AllocRegistry::find(const std::string& id) const {
     Lock lock(mutex_);
@@ -439,62 +436,6 @@ std::vector<std::shared_ptr<AllocRunner>> AllocRegistry::all() const {
     std::vector<std::shared_ptr<AllocRunner>> runners;
     for (const auto& [id, entry] : entries_) runners.push_back(entry.runner);
     return runners;
-}
-
-// Waits until each runner has let go of its driver calls; the io_context may have ended before (then they are
-// idle).
-void AllocRegistry::detach_all() {
-    close(2 * kSecond, [](AllocRunner& runner, const std::function<void()>& done) {
-        runner.detach();
-        done();
-    });
-}
-
-bool AllocRegistry::end_tasks(int64_t timeout_ns) {
-    return close(timeout_ns,
-                 [](AllocRunner& runner, std::function<void()> done) { runner.end_tasks(std::move(done)); });
-}
-
-// `each` is called once for each runner, on its strand; false when one has not called `done` in time.
-bool AllocRegistry::close(int64_t timeout_ns, const Each& each) {
-    std::vector<std::future<void>> closed;
-    {
-        Lock lock(mutex_);
-        if (std::exchange(detached_, true)) return true;
-        closing_ = true;
-        for (auto& [id, entry] : entries_) {
-            auto done = std::make_shared<std::promise<void>>();
-            closed.push_back(done->get_future());
-            run_on(entry.runner->strand(),
-                   [runner = entry.runner, done, each] { each(*runner, [done] { done->set_value(); }); });
-        }
-    }
-    const auto until = std::chrono::steady_clock::now() + std::chrono::nanoseconds(timeout_ns);
-    return std::all_of(closed.begin(), closed.end(),
-                       [&](auto& one) { return one.wait_until(until) == std::future_status::ready; });
-}
-
-bool AllocRegistry::destroy_all(int64_t timeout_ns) {
-    {
-        Lock lock(mutex_);
-        list_.clear();
-        closing_ = true;
-        for (auto& [id, entry] : entries_)
-            if (!entry.mounts_for_others) destroy(entry);
-    }
-    const int64_t until = mono_now() + timeout_ns;
-    while (mono_now() < until) {
-        {
-            Lock lock(mutex_);
-            if (entries_.empty()) return true;
-            // Storage plugins go when they have unmounted the others' volumes, or half of the time is over.
-            if (mono_now() > until - timeout_ns / 2 ||
-                std::ranges::all_of(entries_, [](const auto& one) { return one.second.mounts_for_others; }))
-                for (auto& [id, entry] : entries_) destroy(entry);
-        }
-        std::this_thread::sleep_for(std::chrono::milliseconds(5));
-    }
-    return false;
 }
 
 }  // namespace drover::agent

@@ -24,6 +24,7 @@ class NodeInventory;
 namespace drover::agent {
 
 struct LogEvent;
+struct ShutdownLimits;
 
 struct CollectRules {
     int32_t allocs_max = 50;  // above: the oldest terminal ones go
@@ -67,12 +68,16 @@ class AllocRegistry {
 
     void collect_by_rules();  // each gc_interval; looks at the disk, so blocking
     void detach_all();        // orderly end: tasks go on; blocks until nothing happens here any more
-    // Ends the tasks and keeps their records: the next agent starts them again. False when not done in time.
-    bool end_tasks(int64_t timeout_ns);
+    // Starts to interrupt the tasks, which the next agent starts again. No allocation is added from now on.
+    void begin_shutdown();
+    // Waits for that, and then stops the storage plugins. Returns false if a task has not stopped in time.
+    bool finish_shutdown(const ShutdownLimits& limits);
     // Ends and removes everything; false when not done in time.
     bool destroy_all(int64_t timeout_ns);
 
  private:
+    enum class Role { Workload, StoragePlugin };
+    using Urgency = alloc_event::NodeShutdown::Urgency;
     struct Entry {
         std::shared_ptr<AllocRunner> runner;
         uint64_t index = 0;     // AllocModifyIndex
@@ -87,6 +92,8 @@ class AllocRegistry {
         bool sticky = false;             // it has a sticky disk
         bool mounts_for_others = false;  // it runs a storage plugin
         std::string gang;                // identifies its gang, if that recovers together
+
+        Role role() const { return mounts_for_others ? Role::StoragePlugin : Role::Workload; }
     };
     using Lock = std::lock_guard<std::mutex>;
 
@@ -105,8 +112,9 @@ class AllocRegistry {
     void load_kept();
     void save_kept() const;
     void stop_kept();
-    using Each = std::function<void(AllocRunner&, std::function<void()> done)>;
-    bool close(int64_t timeout_ns, const Each& each);
+
+    void request_stop(Role role, Urgency urgency);
+    bool await_stop(Role role, int64_t deadline_mono_ns) const;
 
     const AllocRunner::Deps& deps_;
     const CollectRules rules_;
@@ -130,6 +138,7 @@ class AllocRegistry {
     // The node may go back to Nomad, so all allocations are kept, even those that the servers do not list.
     bool on_hold_ = false;
     bool contacted_ = false;
+    bool shutting_down_ = false;
     bool closing_ = false;
     bool detached_ = false;
 };

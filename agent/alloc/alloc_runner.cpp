@@ -100,6 +100,7 @@ void AllocRunner::input(const AllocInput& event) {
     const auto actions = machine_.step(event, views(), now);
     over_ = terminal();
     for (const auto& action : actions) std::visit([this](const auto& a) { perform(a); }, action);
+    if (shutting_down_) stopped_for_shutdown_ = machine_.stopped_for_shutdown(views());
     if (earlier_services_ && machine_.phase() >= AllocMachine::Phase::Live &&
         std::ranges::none_of(views(),
                              [](const auto& task) { return task.held && !task.attached && !task.killing; })) {
@@ -347,11 +348,9 @@ void AllocRunner::detach() {
     for (auto& [name, task] : tasks_) task->detach();
 }
 
-void AllocRunner::end_tasks(std::function<void()> done) {
-    detach();
-    // `done` is called when the last task has let go of it.
-    const std::shared_ptr<void> last(nullptr, [done = std::move(done)](void*) { done(); });
-    for (auto& [name, task] : tasks_) task->end_instance([last] {});
+void AllocRunner::stop_for_shutdown(alloc_event::NodeShutdown::Urgency urgency) {
+    shutting_down_ = true;
+    input(alloc_event::NodeShutdown{urgency});
 }
 
 // ---- the end

@@ -69,8 +69,8 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void destroy() { input(alloc_event::Destroy{}); }
     // An orderly end of the agent: nothing is touched, nothing happens here any more.
     void detach();
-    // The same, but the tasks end, with their signals and within their kill timeouts.
-    void end_tasks(std::function<void()> done);
+    void stop_for_shutdown(alloc_event::NodeShutdown::Urgency urgency);
+    bool stopped_for_shutdown() const { return stopped_for_shutdown_; }  // any thread
 
     // For the API; an empty task means all of them. NotFound for an unknown task; Unavailable, to be asked
     // again, until the hooks are ready.
@@ -158,6 +158,8 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     boost::asio::steady_timer timer_;
     std::atomic<bool> keeps_disk_;
     std::atomic<bool> over_ = false;
+    std::atomic<bool> stopped_for_shutdown_ = false;
+    bool shutting_down_ = false;
     bool evaluation_posted_ = false;  // the machine will be told that the tasks have changed
     bool detached_ = false;
 };

@@ -89,6 +89,9 @@ TaskView view_of(const model::Task& task, const TaskMachine& machine) {
     view.held = machine.holds_instance();
     view.rebooted = record.boot_id() != machine.spec().boot_id;
     view.started_at_ns = record.state().started_at();
+    view.in_setup = record.phase() == client::SETUP;
+    view.recovering = machine.recovering();
+    view.interruptible = machine.interruptible();
     return view;
 }
 

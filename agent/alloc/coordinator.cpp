@@ -2,6 +2,7 @@
 #include "agent/alloc/coordinator.h"
 
 #include <algorithm>
+#include <optional>
 
 namespace drover::agent {
 namespace {
@@ -59,7 +60,25 @@ void kill_in_order(const std::vector<TaskView>& tasks, bool poststop_too, const 
     }
 }
 
+std::optional<KillOrder> reason_to_end(const std::vector<TaskView>& tasks, Wanted wanted) {
+    if (wanted != Wanted::Run) return KillOrder{};
+    for (const auto& task : tasks)
+        if (task.dead && task.failed && task.role != TaskRole::Poststop)
+            return KillOrder{"", KillOrder::Why::SiblingFailed, task.name};
+    if (std::ranges::any_of(tasks, [](const TaskView& task) { return task.leader && task.dead; }))
+        return KillOrder{"", KillOrder::Why::LeaderDead, ""};
+    const bool main_dead = std::ranges::all_of(tasks, [](const TaskView& task) {
+        return task.dead || is_sidecar(task) || task.role == TaskRole::Poststop;
+    });
+    if (main_dead) return KillOrder{"", KillOrder::Why::MainDead, ""};
+    return std::nullopt;
+}
+
 }  // namespace
+
+bool is_ending(const std::vector<TaskView>& tasks, Wanted wanted) {
+    return reason_to_end(tasks, wanted).has_value();
+}
 
 TaskRole task_role(const std::string& hook, bool sidecar) {
     if (hook == "prestart") return sidecar ? TaskRole::PrestartSidecar : TaskRole::Prestart;
@@ -82,28 +101,9 @@ bool all_dead(const std::vector<TaskView>& tasks) {
 
 Coordination coordinate(const std::vector<TaskView>& tasks, Wanted wanted) {
     Coordination out;
-    const bool ending = wanted != Wanted::Run;
-    bool winding_down = ending;
-    if (ending) {
-        kill_in_order(tasks, wanted == Wanted::Abandon, KillOrder{}, out);
-    } else {
-        const auto failed = std::find_if(tasks.begin(), tasks.end(), [](const TaskView& task) {
-            return task.dead && task.failed && task.role != TaskRole::Poststop;
-        });
-        const auto leader = std::find_if(tasks.begin(), tasks.end(),
-                                         [](const TaskView& task) { return task.leader && task.dead; });
-        const bool main_dead = std::all_of(tasks.begin(), tasks.end(), [](const TaskView& task) {
-            return task.dead || is_sidecar(task) || task.role == TaskRole::Poststop;
-        });
-        winding_down = failed != tasks.end() || leader != tasks.end() || main_dead;
-        if (failed != tasks.end()) {
-            kill_in_order(tasks, false, KillOrder{"", KillOrder::Why::SiblingFailed, failed->name}, out);
-        } else if (leader != tasks.end()) {
-            kill_in_order(tasks, false, KillOrder{"", KillOrder::Why::LeaderDead, ""}, out);
-        } else if (main_dead) {
-            kill_in_order(tasks, false, KillOrder{"", KillOrder::Why::MainDead, ""}, out);
-        }
-    }
+    const auto reason = reason_to_end(tasks, wanted);
+    const bool winding_down = reason.has_value();
+    if (reason) kill_in_order(tasks, wanted == Wanted::Abandon, *reason, out);
     if (std::any_of(tasks.begin(), tasks.end(), [](const TaskView& task) { return task.restarting; }))
         return out;
     for (const auto& task : tasks) {

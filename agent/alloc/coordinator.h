@@ -23,12 +23,15 @@ struct TaskView {
     bool killing = false;  // already asked to end
     bool paused = false;   // by its schedule or an operator: its gate stays closed
     // The machine's own:
-    bool by_operator = false;   // paused or not, its schedule has no say
-    bool steady = false;        // runs, and is not to begin again
-    bool attached = false;      // its driver has it in hand
-    bool held = false;          // a driver may have an instance of it
-    bool rebooted = false;      // it was begun before the machine was restarted
-    int64_t started_at_ns = 0;  // of the present run, or of the last one
+    bool by_operator = false;    // paused or not, its schedule has no say
+    bool steady = false;         // runs, and is not to begin again
+    bool attached = false;       // its driver has it in hand
+    bool held = false;           // a driver may have an instance of it
+    bool rebooted = false;       // it was begun before the machine was restarted
+    int64_t started_at_ns = 0;   // of the present run, or of the last one
+    bool in_setup = false;       // its hooks are running
+    bool recovering = false;     // the driver has not confirmed yet that it still runs
+    bool interruptible = false;  // see TaskMachine::interruptible()
 };
 
 struct KillOrder {
@@ -54,6 +57,9 @@ enum class Wanted {
 };
 
 Coordination coordinate(const std::vector<TaskView>& tasks, Wanted wanted);
+
+// Returns true if the allocation's tasks are being stopped for good.
+bool is_ending(const std::vector<TaskView>& tasks, Wanted wanted);
 
 // Whose turn it is to end, when all that are not dead shall: the leader, then everything but sidecars, then
 // those. Empty while the end of one that was asked already is awaited.

@@ -37,6 +37,12 @@ inline void complete_directories(agentconfig::Client& client, const std::string&
         if (dir->empty()) *dir = data_dir + fallback;
 }
 
+// Returns the directory of external plugins, or "" if the default one does not exist.
+inline std::string external_plugin_dir(const std::string& configured, const std::string& data_dir) {
+    if (!configured.empty()) return configured;
+    return path_exists(data_dir + "/plugins") ? data_dir + "/plugins" : "";
+}
+
 // Returns the directory in which drivers record their tasks.
 inline std::string task_state_dir(const agentconfig::Client& client) {
     return client.state_dir() + "/tasks";

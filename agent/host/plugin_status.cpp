@@ -47,6 +47,10 @@ Status check_driver_enabled(const PluginHostOptions& options, const std::string&
     return {};
 }
 
+bool is_disabled_driver(std::string_view reason) {
+    return reason.ends_with(" is in driver.denylist") || reason.ends_with(" is not in driver.allowlist");
+}
+
 std::string to_json(const std::vector<PluginStatus>& plugins, const std::vector<DriverStatus>& drivers,
                     const PluginHostOptions& options) {
     nlohmann::json doc{{"Plugins", nlohmann::json::array()}, {"Drivers", nlohmann::json::object()}};

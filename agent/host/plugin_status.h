@@ -13,5 +13,7 @@ std::string to_json(const std::vector<PluginStatus>& plugins, const std::vector<
                     const PluginHostOptions& options);
 // Fails if the client's driver.denylist or driver.allowlist excludes the driver.
 Status check_driver_enabled(const PluginHostOptions& options, const std::string& name);
+// Returns true if a plugin's failure reason is such an error.
+bool is_disabled_driver(std::string_view reason);
 
 }  // namespace drover::agent

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "agent/common/strand.h"
+#include "agent/host/plugin_status.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -221,9 +222,12 @@ void PluginSupervisor::lost(std::string reason, Retry retry) {
     if (process_) kill_process(was_healthy);  // reaped by its own watch, which lives on
     forget_process();
     const bool final = retry == Retry::No || spec_.file.empty();
-    log::write(was_healthy ? log::Level::Error : log::Level::Warn, kDriverLog,
-               final ? "plugin failed" : "plugin is down, it will be restarted",
-               {{"plugin", key_}, {"reason", reason}});
+    if (is_disabled_driver(reason))
+        log::info(kDriverLog, "plugin is disabled", {{"plugin", key_}, {"reason", reason}});
+    else
+        log::write(was_healthy ? log::Level::Error : log::Level::Warn, kDriverLog,
+                   final ? "plugin failed" : "plugin is down, it will be restarted",
+                   {{"plugin", key_}, {"reason", reason}});
     if (final || shown_unhealthy_)  // what is shown keeps up with the reason
         set_unhealthy(fmt::format("plugin {}", reason));
     else if (was_healthy)

@@ -7,6 +7,7 @@
 
 #include "agent/host/limits.h"
 #include "base/launch.h"
+#include "base/systemd.h"
 
 namespace drover::agent {
 namespace {
@@ -64,14 +65,6 @@ std::map<std::string, std::string> scrubbed_environment(char** environment) {
                                                     "PLUGIN_MIN_PORT",
                                                     "PLUGIN_MAX_PORT",
                                                     "PLUGIN_PROTOCOL_VERSIONS",
-                                                    "NOTIFY_SOCKET",
-                                                    "LISTEN_FDS",
-                                                    "LISTEN_PID",
-                                                    "LISTEN_FDNAMES",
-                                                    "WATCHDOG_PID",
-                                                    "WATCHDOG_USEC",
-                                                    "JOURNAL_STREAM",
-                                                    "INVOCATION_ID",
                                                     "NOMAD_TOKEN",
                                                     "NOMAD_CLIENT_INTRO_TOKEN",
                                                     "DROVER_TOKEN",
@@ -84,6 +77,7 @@ std::map<std::string, std::string> scrubbed_environment(char** environment) {
         if (equals == std::string_view::npos || equals == 0) continue;
         const auto key = text.substr(0, equals);
         if (std::find(std::begin(kDropped), std::end(kDropped), key) != std::end(kDropped)) continue;
+        if (systemd::is_unit_variable(key)) continue;
         out[std::string(key)] = text.substr(equals + 1);
     }
     return out;

@@ -491,10 +491,10 @@ ServerLink::Figures ServerLink::figures() const {
     auto promise = std::make_shared<std::promise<Figures>>();
     auto future = promise->get_future();
     run_on(impl_->strand, [impl = impl_, promise] {
-        promise->set_value({impl->registered, impl->ttl, impl->last_beat, impl->servers});
+        const bool unsent = impl->flushing || !impl->pending.empty();
+        promise->set_value({impl->registered, impl->ttl, impl->last_beat, impl->servers, unsent});
     });
-    if (future.wait_for(std::chrono::seconds(1)) != std::future_status::ready) return {};
-    return future.get();
+    return future.wait_for(std::chrono::seconds(1)) == std::future_status::ready ? future.get() : Figures{};
 }
 
 }  // namespace drover::agent

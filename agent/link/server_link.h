@@ -72,6 +72,7 @@ class ServerLink {
         int64_t heartbeat_ttl_ns = 0;
         int64_t last_heartbeat_mono_ns = 0;
         std::vector<std::string> servers;
+        bool has_unsent_updates = false;
     };
 
     ServerLink(boost::asio::io_context& io, ports::ClusterPort& cluster, Callbacks callbacks, Timing timing);

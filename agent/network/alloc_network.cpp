@@ -384,13 +384,18 @@ Result<AllocNetwork> AllocNetworks::set_up(const model::Allocation& alloc,
     failpoint("netns_made");
     record.attachment.netns = record.netns;
     if (record.builtin) {
-        const net::Endpoint endpoint{bridge_of(client_), alloc.id(), "", record.attachment.ports};
+        const net::Endpoint endpoint{bridge_of(client_), alloc.id(), "", record.attachment.ports,
+                                     static_cast<int>(client_.bridge_network_mtu())};
         const auto what =
             fmt::format("failed to configure networking for alloc: bridge {:?}", endpoint.bridge.name);
         DROVER_CHECK(mirror_leases(endpoint.bridge.name));
         DROVER_TRY(const auto addresses, net::attach(endpoint, record.netns).context(what));
         DROVER_CHECK(mirror_leases(endpoint.bridge.name));
         record.result = as_cni_result(addresses, record.netns);
+        for (const auto& server : client_.bridge_network_dns())
+            record.result["dns"]["nameservers"].push_back(server);
+        if (!endpoint.bridge.resolver.empty())
+            record.result["dns"]["nameservers"].push_back(net::kResolverAddress);
     } else if (record.config) {
         const auto add = [&] {
             return runner_.add(*record.config, record.attachment, [&](const Json& known) {

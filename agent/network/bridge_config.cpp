@@ -2,6 +2,7 @@
 #include "agent/network/bridge_config.h"
 
 #include "agent/network/leases.h"
+#include "drover/resolv_conf.h"
 #include "net/firewall.h"
 #include "proto/agent/config.pb.h"
 
@@ -10,11 +11,15 @@ namespace drover::agent {
 using cni::Json;
 
 net::Bridge bridge_of(const agentconfig::Client& client) {
+    const auto resolvers = sdk::host_resolvers();
+    const bool forwards_dns = client.bridge_network_dns().empty() &&
+                              resolvers.need_forwarding(!client.bridge_network_subnet_ipv6().empty());
     return {.name = client.bridge_network_name(),
             .subnet = client.bridge_network_subnet(),
             .subnet_ipv6 = client.bridge_network_subnet_ipv6(),
             .hairpin = client.bridge_network_hairpin_mode(),
-            .routable = true};
+            .routable = true,
+            .resolver = forwards_dns ? resolvers.loopback : ""};
 }
 
 cni::Config bridge_config(const agentconfig::Client& client) {

@@ -5,6 +5,7 @@ drover_room(NAME agent_task_machine ROOM agent PCH FULL DEPS base model LIBS dro
     events.cpp
     restart_policy.cpp
     task_machine.cpp
+    task_machine_shutdown.cpp
     task_machine_stop.cpp
 )
 drover_test(NAME agent_task_machine PCH FULL DEPS agent_task_machine
@@ -17,7 +18,7 @@ drover_test(NAME agent_task_machine PCH FULL DEPS agent_task_machine
 
 drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model oneshot ports SUBS agent_artifacts
   agent_csi agent_common agent_task_machine agent_store agent_allocdir agent_logs agent_services agent_templates
-  agent_volumes LIBS drover_adopt
+  agent_volumes LIBS drover_adopt drover_sdk_process
   SRCS
     env.cpp
     hooks/adoption_hook.cpp
@@ -46,6 +47,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     prefetch.cpp
     reserved_devices.cpp
     shared_cores.cpp
+    shutdown_times.cpp
     sign_identity.cpp
     start_environment.cpp
     start_limiter.cpp

@@ -133,6 +133,10 @@ model::TaskEvent restart_signaled(int64_t now_ns, std::string_view reason) {
     return event;
 }
 
+model::TaskEvent interrupted(int64_t now_ns) {
+    return make(now_ns, "Interrupted", "The node is shutting down; the task starts again when it is back");
+}
+
 model::TaskEvent pausing(int64_t now_ns, std::string_view message) {
     return make(now_ns, "Pausing", message);
 }

@@ -33,6 +33,7 @@ model::TaskEvent terminated(int64_t now_ns, const client::ExitResult& exit);
 model::TaskEvent restarting(int64_t now_ns, int64_t delay_ns, std::string_view reason);
 model::TaskEvent not_restarting(int64_t now_ns, std::string_view reason);
 model::TaskEvent restart_signaled(int64_t now_ns, std::string_view reason);
+model::TaskEvent interrupted(int64_t now_ns);
 model::TaskEvent pausing(int64_t now_ns, std::string_view message);
 model::TaskEvent resuming(int64_t now_ns, std::string_view message);
 model::TaskEvent signaling(int64_t now_ns, std::string_view signal, std::string_view reason);

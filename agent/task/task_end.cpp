@@ -49,22 +49,6 @@ void TaskRunner::perform(const task_action::Destroy& action) {
     });
 }
 
-void TaskRunner::end_instance(std::function<void()> done) {
-    if (!machine_ || !machine_->holds_instance()) return;
-    const auto found = driver();
-    if (!found) return;
-    const TaskSpec task = spec();
-    const std::string id = machine_->record().task_id();
-    (*found)->inspect_task(id, [driver = *found, id, task, done](const Result<sdk::TaskStatus>& now) {
-        if (now && now->state == sdk::TaskState::Exited)
-            return done();  // by itself: the next agent hears of it
-        driver->stop_task(
-            id, task.kill_timeout_ns, task.kill_signal, [driver, id, done](const Result<void>&) {
-                driver->destroy_task(id, Driver::Destroy::Force, [done](const Result<void>&) { done(); });
-            });
-    });
-}
-
 // A dead task needs neither its secrets nor its FIFOs any more. What cannot go yet (FIFOs that a full disk
 // keeps from being emptied), or is there when the agent dies here, goes with the allocation.
 void TaskRunner::release_all() {

@@ -54,13 +54,15 @@ bool TaskMachine::holds_instance() const {
 
 // ---- starting
 
-void TaskMachine::on(const task_event::GateOpened&) {
+void TaskMachine::on(const task_event::GateOpened& gate) {
     if (record_.phase() != client::WAITING) return;
+    record_.set_interrupted(gate.for_shutdown);
     show(events::task_setup(tick_.now_ns, "Building Task Directory"));
     begin_setup();
 }
 
 void TaskMachine::begin_setup() {
+    if (shutting_down_) return await_next_agent();
     if (paused()) return enter(client::WAITING);
     enter(client::SETUP);
     record_.clear_exit();
@@ -69,8 +71,9 @@ void TaskMachine::begin_setup() {
     record_.clear_devices();
     record_.set_unrecoverable(false);
     record_.set_start_failed(false);
-    // After a reboot a server is heard first: the allocation may have been replaced meanwhile.
-    if (of_earlier_boot() && !server_contacted_) return;
+    // After a reboot or a shutdown, wait for a server: the allocation may have been replaced meanwhile.
+    if ((of_earlier_boot() || record_.resumes()) && !server_contacted_ && !record_.interrupted()) return;
+    record_.set_resumes(false);
     record_.set_boot_id(spec_.boot_id);
     setup_running_ = true;
     actions_.emplace_back(task_action::RunSetup{});
@@ -80,6 +83,7 @@ void TaskMachine::on(const task_event::SetupDone& done) {
     if (record_.phase() != client::SETUP) return;
     setup_running_ = false;
     if (record_.kill()) return die();
+    if (shutting_down_) return await_next_agent();
     if (paused()) {
         enter(client::WAITING);
         return persist();
@@ -99,6 +103,7 @@ void TaskMachine::on(const task_event::SetupFailed& failed) {
     if (record_.phase() != client::SETUP) return;
     setup_running_ = false;
     if (record_.kill()) return die();  // it was told to give up
+    if (shutting_down_) return await_next_agent();
     show(failed.event);
     record_.set_start_failed(true);
     record_.set_unrecoverable(failed.retry == Retry::No);
@@ -126,7 +131,8 @@ void TaskMachine::on(const task_event::Started& started) {
 
 void TaskMachine::on(const task_event::StartFailed& failed) {
     if (record_.phase() != client::STARTING) return;
-    if (!record_.kill()) show(events::driver_failure(tick_.now_ns, failed.error));  // else it was told to give up
+    if (!record_.kill() && !stops_for_shutdown())  // otherwise the start was cancelled
+        show(events::driver_failure(tick_.now_ns, failed.error));
     record_.set_start_failed(true);
     record_.set_unrecoverable(failed.retry == Retry::No);
     if (failed.asked) return end_instance();  // a failed start may have left something behind
@@ -150,6 +156,7 @@ void TaskMachine::on(const task_event::Restarted&) {
         case client::DEAD:
             break;
         case client::SETUP:
+            if (record_.interrupted()) return await_next_agent();
             begin_setup();
             break;
         case client::STARTING:
@@ -179,6 +186,7 @@ void TaskMachine::on(const task_event::Restarted&) {
 void TaskMachine::on(const task_event::Recovered& recovered) {
     if (link_ != Link::Recovering) return;
     link_ = Link::Attached;
+    exited_earlier_ = recovered.exited;
     const bool other_build = !recovered.build.empty() && record_.handle().plugin_build() != recovered.build;
     if (other_build) record_.mutable_handle()->set_plugin_build(recovered.build);
     const bool rebooted = of_earlier_boot();
@@ -239,7 +247,7 @@ void TaskMachine::on(const task_event::RecoverFailed& failed) {
         return;
     }
     record_.set_last_error(failed.error);
-    show(events::restore_failed(tick_.now_ns, failed.error));
+    if (!record_.interrupted()) show(events::restore_failed(tick_.now_ns, failed.error));
     show_state(kPending);
     record_.mutable_exit()->set_error(fmt::format("task was lost: {}", failed.error));
     end_instance();
@@ -290,6 +298,7 @@ void TaskMachine::wait_out_delay() {
 
 void TaskMachine::on(const task_event::Exited& exited) {
     if (record_.phase() != client::RUNNING && record_.phase() != client::STOPPING) return;
+    keep_own_exit();
     link_ = Link::None;
     *record_.mutable_exit() = exited.exit;
     show(events::terminated(tick_.now_ns, exited.exit));
@@ -307,7 +316,7 @@ void TaskMachine::end_instance() {
 void TaskMachine::on(const task_event::Destroyed&) {
     if (record_.phase() != client::EXITED) return;
     const bool lost = !record_.last_error().empty();
-    if (lost && !server_contacted_ && !record_.kill()) {
+    if (lost && !server_contacted_ && !record_.kill() && !record_.interrupted()) {
         // Without a server nobody can say whether it was replaced meanwhile, so it must not run again yet.
         enter(client::LOST);
         show_state(kPending);
@@ -320,6 +329,7 @@ void TaskMachine::on(const task_event::Destroyed&) {
 
 void TaskMachine::decide() {
     if (record_.kill()) return die();
+    if (record_.interrupted()) return await_next_agent();
     record_.clear_last_error();
     const bool failure = record_.restart_counts();
     record_.set_restart_counts(false);
@@ -342,6 +352,11 @@ void TaskMachine::decide() {
     record_.set_restart_requested(false);
     const bool success = !failure && !record_.start_failed() && exit.exit_code() == 0 && exit.signal() == 0 &&
                          exit.error().empty();
+    // The shutdown may have caused a failure indirectly, by stopping a task that this one needs.
+    if (shutting_down_ && !exited_earlier_ && (!success || spec_.restart.on_success)) {
+        show(events::interrupted(tick_.now_ns));
+        return await_next_agent();
+    }
     const EndKind end = record_.unrecoverable() ? EndKind::Unrecoverable
                         : success               ? EndKind::Success
                                                 : EndKind::Failure;
@@ -372,6 +387,7 @@ void TaskMachine::die() {
     if (record_.kill() && record_.phase() != client::DEAD)
         show(events::killed(tick_.now_ns, record_.last_error()));
     enter(client::DEAD);
+    record_.set_interrupted(false);
     link_ = Link::None;
     show_state(kDead);
     record_.mutable_state()->clear_paused();

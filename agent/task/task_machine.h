@@ -10,7 +10,8 @@
 //      DEAD) |                                     ^         \ nobody knows it any more
 //      +- operator's restart of all          +-server- LOST
 //
-// A paused task ends as for a restart, and goes back to WAITING wherever it would begin again.
+// A paused task ends as for a restart, and goes back to WAITING wherever it would begin again. So does a
+// task that its node's shutdown interrupts.
 //
 // Intent before act: entering STARTING stores the task id before StartTask is sent, and RUNNING stores the
 // handle. A restart in STARTING asks the driver by that id; what it does not know is destroyed by force
@@ -46,7 +47,9 @@ struct TaskSpec {
 
 namespace task_event {
 struct Restarted {};   // first event after loading a stored record
-struct GateOpened {};  // its turn in the lifecycle has come
+struct GateOpened {    // its turn in the lifecycle has come
+    bool for_shutdown = false;  // a poststop task runs now, and again when its allocation ends
+};
 struct SetupDone {
     client::ReservedDevices devices;
     uint32_t dynamic_user = 0;
@@ -68,6 +71,7 @@ struct StartUnknown {};  // the driver died during StartTask
 struct Recovered {
     std::string build;  // of the plugin that has it now; empty: not known
     client::NetworkOverride network = {};  // used only if the response to StartTask was lost
+    bool exited = false;                   // reported only during the node's shutdown
 };
 struct RecoverFailed {
     std::string error;
@@ -98,6 +102,10 @@ struct Pause {          // or its end; the allocation opens the gate then
     std::string state;  // as TaskState.paused
     std::string message;
 };
+struct NodeShutdown {};  // this agent must not start the task any more
+struct Interrupt {       // stops the task for the node's shutdown
+    bool no_shutdown_delay = false;
+};
 struct Signal {
     std::string signal;
     std::string reason;
@@ -122,7 +130,8 @@ using TaskInput =
                  task_event::RecoverRefused, task_event::DriverLost, task_event::DriverReady,
                  task_event::Exited, task_event::Destroyed, task_event::TimerFired, task_event::StopFailed,
                  task_event::Kill, task_event::Restart, task_event::Pause, task_event::Signal,
-                 task_event::ServerContact, task_event::Note, task_event::Remember, task_event::Abort>;
+                 task_event::ServerContact, task_event::Note, task_event::Remember, task_event::Abort,
+                 task_event::NodeShutdown, task_event::Interrupt>;
 
 // ---- actions, to be performed in order
 
@@ -201,6 +210,10 @@ class TaskMachine {
     bool holds_instance() const;
     // The driver has it in hand: not while its plugin comes back.
     bool attached() const { return link_ == Link::Attached; }
+    bool recovering() const { return link_ == Link::Recovering || link_ == Link::AwaitingDriver; }
+    bool shutting_down() const { return shutting_down_; }
+    // Returns true if an instance may be running, and nothing has stopped it for good or for the shutdown.
+    bool interruptible() const;
     // The machine was restarted since: whatever driver is asked, it does not run any more.
     bool of_earlier_boot() const { return !record_.boot_id().empty() && record_.boot_id() != spec_.boot_id; }
 
@@ -232,6 +245,8 @@ class TaskMachine {
     void on(const task_event::Note&);
     void on(const task_event::Remember&);
     void on(const task_event::Abort&);
+    void on(const task_event::NodeShutdown&);
+    void on(const task_event::Interrupt&);
 
     void enter(client::TaskPhase phase) { record_.set_phase(phase); }
     void show(model::TaskEvent event);
@@ -247,6 +262,9 @@ class TaskMachine {
     void end_instance();  // EXITED: report, store, destroy
     void decide();        // what follows EXITED
     void die();
+    bool stops_for_shutdown() const { return record_.interrupted() && record_.restart_requested(); }
+    void keep_own_exit();
+    void await_next_agent();
 
     TaskSpec spec_;
     client::TaskRecord record_;
@@ -258,6 +276,8 @@ class TaskMachine {
     int lost_starts_ = 0;  // one after the other: of which the driver knew nothing afterwards
     bool setup_running_ = false;
     bool server_contacted_ = false;
+    bool shutting_down_ = false;
+    bool exited_earlier_ = false;  // before the shutdown, while no agent was running
 
     Tick tick_;  // of the step under way
     TaskActions actions_;

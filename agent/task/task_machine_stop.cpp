@@ -149,10 +149,12 @@ void TaskMachine::on(const task_event::TimerFired&) {
     if (record_.phase() == client::DELAY) {
         begin_setup();
         persist();
-    } else if (record_.phase() == client::STARTING && record_.kill() && link_ == Link::None) {
+    } else if (record_.phase() == client::STARTING && (record_.kill() || stops_for_shutdown()) &&
+               link_ == Link::None) {
         stop_start();
     } else if (record_.phase() == client::STOPPING && link_ == Link::Attached && stop_due) {
         record_.set_stop_delayed(true);
+        if (record_.interrupted()) persist();  // see keep_own_exit()
         send_stop();
     }
 }

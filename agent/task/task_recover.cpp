@@ -6,6 +6,7 @@
 #include "agent/task/adopted.h"
 #include "agent/task/hooks/adoption_hook.h"
 #include "agent/task/reserved_devices.h"
+#include "agent/task/shutdown_times.h"
 #include "agent/task/start_environment.h"
 #include "agent/task/task_runner.h"
 #include "base/log.h"
@@ -82,17 +83,30 @@ void TaskRunner::recover_with(const std::string& task_id, Result<sdk::Capabiliti
         if (!result) return self.recover_failed(*driver, instance.generation, result.error());
         self.connect_tries_ = self.recover_silences_ = self.recover_deaths_ = 0;
         self.absence_told_ = false;
-        if (self.machine_->record().phase() == client::STARTING)
-            return self.recover_network(*driver, instance.build);
-        self.input(task_event::Recovered{instance.build});
+        self.finish_recovery(*driver, instance.build);
     });
     (*found)->recover_task(std::move(handle), std::move(answered));
 }
 
-// The task's address was in the response to StartTask, which never arrived. Not every driver can repeat it.
-void TaskRunner::recover_network(Driver& driver, const std::string& build) {
-    auto answered = on_strand([build](TaskRunner& self, Result<sdk::TaskStatus> status) {
-        self.input(task_event::Recovered{build, network_record(status ? status->network : std::nullopt)});
+// Returns when the shutdown began that ended the boot in which the task ran, or 0.
+int64_t TaskRunner::earlier_shutdown_ns() const {
+    return machine_->of_earlier_boot() ? shutdown_time(record().boot_id()) : 0;
+}
+
+// Inspects the task in two cases. If the response to StartTask never arrived, the task's address is needed.
+// Around a shutdown, it matters whether the task had exited before.
+void TaskRunner::finish_recovery(Driver& driver, const std::string& build) {
+    const int64_t shutdown_ns = earlier_shutdown_ns();
+    if (record().phase() != client::STARTING && !machine_->shutting_down() && shutdown_ns == 0)
+        return input(task_event::Recovered{build});
+    auto answered = on_strand([build, shutdown_ns](TaskRunner& self, Result<sdk::TaskStatus> status) {
+        const bool exited = status && status->state == sdk::TaskState::Exited;
+        // A driver that does not know the time of the exit cannot show that it was the task's own.
+        const bool before_shutdown =
+            exited && status->completed_unix_ns > 0 && status->completed_unix_ns < shutdown_ns;
+        if (shutdown_ns != 0 && !before_shutdown) self.input(task_event::Interrupt{true});
+        self.input(task_event::Recovered{build, network_record(status ? status->network : std::nullopt),
+                                         exited && self.machine_->shutting_down()});
     });
     driver.inspect_task(machine_->record().task_id(), std::move(answered));
 }
@@ -122,8 +136,10 @@ void TaskRunner::recover_failed(Driver& driver, uint64_t asked, const Error& err
     const auto status = driver.status();
     // Replaced meanwhile: a refusal counts for the executable that gave it, so the next one is asked as well.
     if (status.generation != asked) return input(task_event::DriverLost{});
-    if (machine_->of_earlier_boot())
+    if (machine_->of_earlier_boot()) {
+        if (earlier_shutdown_ns() != 0) input(task_event::Interrupt{true});
         return input(task_event::RecoverFailed{"the machine was restarted: " + error.message()});
+    }
     const auto& ran_by = machine_->record().handle().plugin_build();
     if (ran_by.empty() || status.build == ran_by || error.code() == Code::NotFound)
         return input(task_event::RecoverFailed{error.message()});

@@ -84,10 +84,6 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
 
     // Ends open calls and timers; the task goes on. Nothing happens here any more.
     void detach();
-    // After detach(): the task ends, with its signal and within its kill timeout, and its driver forgets it.
-    // The record goes on saying that it runs, so the next agent finds it gone, as after a reboot. `done` is
-    // called, or destroyed.
-    void end_instance(std::function<void()> done);
 
     const TaskMachine& machine() const { return *machine_; }
     // An instance was started once, so there may be logs; false before begin_*().
@@ -156,7 +152,8 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     std::shared_ptr<TaskContext> context_of_running(sdk::Capabilities capabilities) const;
     void setup_failed(model::TaskEvent event, Retry retry);
     void recover_with(const std::string& task_id, Result<sdk::Capabilities> capabilities);
-    void recover_network(Driver& driver, const std::string& build);
+    void finish_recovery(Driver& driver, const std::string& build);
+    int64_t earlier_shutdown_ns() const;
     static client::NetworkOverride network_record(const std::optional<sdk::DriverNetwork>& network);
     void recover_failed(Driver& driver, uint64_t asked, const Error& error);  // asked: which instance
     void destroy_in_driver(const std::string& task_id);

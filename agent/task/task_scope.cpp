@@ -5,6 +5,7 @@
 #include "agent/task/hooks/hook.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "cgroup/delegation.h"
 
 namespace drover::agent {
 namespace {
@@ -40,21 +41,24 @@ Result<std::string> make_task_scope(const std::string& cgroup_parent, const std:
 Status confine_task_scope(const std::string& cgroup_parent, const std::string& alloc_id,
                           const std::string& task, const std::string& shared_cpus) {
     if (cgroup_parent.empty()) return {};
-    auto group = cgroup::Cgroup::open(scope(cgroup_parent, kShared, alloc_id, task));
-    return group && group->exists() ? group->confine(shared_cpus) : Status();
+    for (const auto& parent : cgroup::current_and_former_parents(cgroup_parent))
+        if (auto group = cgroup::Cgroup::open(scope(parent, kShared, alloc_id, task));
+            group && group->exists())
+            DROVER_CHECK(group->confine(shared_cpus));
+    return {};
 }
 
 Status remove_task_scopes(const std::string& cgroup_parent, const std::string& alloc_id,
                           const std::vector<std::string>& tasks, const cgroup::Layout& layout) {
     if (cgroup_parent.empty() || layout.version != cgroup::Version::V2) return {};
-    for (const auto& task : tasks) {
-        for (const char* slice : {kShared, kReserved}) {
-            auto group = cgroup::Cgroup::open(scope(cgroup_parent, slice, alloc_id, task), layout);
-            if (!group || !group->exists()) continue;
-            DROVER_CHECK(group->kill_tree(kKillNs));  // what the driver has forgotten
-            DROVER_CHECK(group->remove(kKillNs));
-        }
-    }
+    for (const auto& parent : cgroup::current_and_former_parents(cgroup_parent))
+        for (const auto& task : tasks)
+            for (const char* slice : {kShared, kReserved}) {
+                auto group = cgroup::Cgroup::open(scope(parent, slice, alloc_id, task), layout);
+                if (!group || !group->exists()) continue;
+                DROVER_CHECK(group->kill_tree(kKillNs));  // what the driver has forgotten
+                DROVER_CHECK(group->remove(kKillNs));
+            }
     return {};
 }
 

@@ -77,11 +77,11 @@ AgentFlag list(std::string_view name, std::string_view help,
             }};
 }
 
-AgentFlag dev_mode(std::string_view name, std::string_view help, bool AgentFlags::*mode) {
-    return {name, kBool, help, [name, mode](AgentFlags& f, AgentConfig&, const std::string& v) -> Status {
+AgentFlag mode(std::string_view name, std::string_view help, bool AgentFlags::*member) {
+    return {name, kBool, help, [name, member](AgentFlags& f, AgentConfig&, const std::string& v) -> Status {
                 auto value = parse_bool(v);
                 if (!value) return bad(name, "true or false", v);
-                f.*mode = *value;
+                f.*member = *value;
                 return {};
             }};
 }
@@ -110,13 +110,13 @@ std::vector<AgentFlag> make_rows() {
              f.config_paths.push_back(v);
              return {};
          }},
-        dev_mode("dev", "Run a server and a client on the loopback interface, with temporary state.",
-                 &AgentFlags::dev),
-        dev_mode("dev-connect", "Like -dev, with the local Consul, and task ports on the default interface.",
-                 &AgentFlags::dev_connect),
-        dev_mode("dev-consul", "Like -dev, with the local Consul and workload identities for it.",
-                 &AgentFlags::dev_consul),
-        dev_mode("dev-vault", "Like -dev, with the Vault at http://localhost:8200.", &AgentFlags::dev_vault),
+        mode("dev", "Run a server and a client on the loopback interface, with temporary state.",
+             &AgentFlags::dev),
+        mode("dev-connect", "Like -dev, with the local Consul, and task ports on the default interface.",
+             &AgentFlags::dev_connect),
+        mode("dev-consul", "Like -dev, with the local Consul and workload identities for it.",
+             &AgentFlags::dev_consul),
+        mode("dev-vault", "Like -dev, with the Vault at http://localhost:8200.", &AgentFlags::dev_vault),
         toggle("server", "Run a server.", [](AgentConfig& c, bool v) { c.mutable_server()->set_enabled(v); }),
         toggle("client", "Run a client.", [](AgentConfig& c, bool v) { c.mutable_client()->set_enabled(v); }),
         number("bootstrap-expect",
@@ -137,6 +137,9 @@ std::vector<AgentFlag> make_rows() {
              [](AgentConfig& c) { return c.mutable_client()->mutable_node_class(); }),
         text("node-pool", "The node's pool. Default: default.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_node_pool(); }),
+        mode("stop-tasks",
+             "Stop the tasks that a stopped agent left running, as 'node shutdown' does, and exit.",
+             &AgentFlags::stop_tasks),
         {"client-intro-token", kText,
          "A token from 'node intro create'. NOMAD_CLIENT_INTRO_TOKEN overrides it; without either, the "
          "client reads intro_token.jwt in its state directory.",

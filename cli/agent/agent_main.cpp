@@ -2,9 +2,7 @@
 #include "cli/agent/agent_main.h"
 
 #include <fcntl.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -15,6 +13,7 @@
 
 #include "agent/agent.h"
 #include "agent/common/identity.h"
+#include "agent/common/shutdown_limits.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/host_port.h"
@@ -22,6 +21,7 @@
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "base/sys/journal.h"
+#include "base/systemd.h"
 #include "base/version.h"
 #include "cli/agent/agent_flags.h"
 #include "cli/framework/flags.h"
@@ -32,6 +32,7 @@
 #include "daemon/agent_protection.h"
 #include "daemon/dev_docker.h"
 #include "daemon/syslog_writer.h"
+#include "daemon/tasks_unit.h"
 #include "jobspec/agent_config.h"
 #include "migrate/node/journal.h"
 
@@ -42,22 +43,6 @@ using agentconfig::AgentConfig;
 using daemon::AgentFlags;
 using daemon::AgentProcess;
 using daemon::AgentSettings;
-
-// systemd's readiness protocol: one datagram to the socket it names; nothing without it.
-void notify_systemd(std::string_view message) {
-    const char* path = std::getenv("NOTIFY_SOCKET");
-    if (!path || !*path) return;
-    sockaddr_un address{};
-    address.sun_family = AF_UNIX;
-    size_t length = std::strlen(path);
-    if (length >= sizeof address.sun_path) return;
-    std::memcpy(address.sun_path, path, length);
-    if (address.sun_path[0] == '@') address.sun_path[0] = 0;
-    UniqueFd fd(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));
-    if (!fd) return;
-    ::sendto(fd.get(), message.data(), message.size(), MSG_NOSIGNAL, reinterpret_cast<sockaddr*>(&address),
-             static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + length));
-}
 
 // On SIGHUP again: a log file that was renamed by a rotation is made anew.
 Status configure_log(const AgentConfig& config, bool terminal, daemon::SyslogWriter& syslog) {
@@ -195,9 +180,14 @@ Status make_dev_dir(AgentSettings& settings) {
 // `systemctl stop` leaves the tasks running. When the machine goes down they end in order, or systemd would
 // kill them.
 bool machine_goes_down() {
-    if (!std::getenv("NOTIFY_SOCKET")) return false;
+    if (!systemd::runs_as_unit()) return false;
     const auto state = run_command({"/bin/systemctl", "is-system-running"}, {.timeout_ns = 5 * kSecond});
     return state && trim(state->output) == "stopping";
+}
+
+void extend_stop_timeout(const AgentConfig& config) {
+    const int64_t needed_ns = agent::shutdown_limits(config.client().max_kill_timeout()).total_ns + kMinute;
+    systemd::notify(fmt::format("EXTEND_TIMEOUT_USEC={}", needed_ns / kMicrosecond));
 }
 
 constexpr int64_t kSameNs = kSecond;  // sudo and the terminal may both pass one Ctrl-C on
@@ -237,7 +227,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     AgentFlags flags;
     AgentConfig layer;
     auto fail = [&](const Error& error) {
-        notify_systemd(fmt::format("STATUS={}", split(error.message(), '\n')[0]));
+        systemd::notify(fmt::format("STATUS={}", split(error.message(), '\n')[0]));
         streams.error_line(
             fmt::format("{}==> {}", sys::is_journal(STDERR_FILENO) ? "<3>" : "", error.message()));
         return kExitError;
@@ -259,15 +249,25 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     auto config = daemon::read_config(flags, layer, settings.config_files, unenforced);
     settings.config_paths = flags.config_paths;
     if (!config) return fail(config.error());
+    AgentConfig current = *config;
+    settings.stop_tasks = flags.stop_tasks;
+    if (flags.stop_tasks && !daemon::may_have_tasks(*config)) {
+        streams.line("==> No tasks are running");
+        return kExitOk;
+    }
+    if (flags.stop_tasks) extend_stop_timeout(*config);
+    const auto unit_warnings =
+        flags.stop_tasks ? std::vector<std::string>() : daemon::prepare_under_systemd(*config);
+    if (!unit_warnings) return fail(unit_warnings.error());
     if (auto usable = daemon::check_no_nomad_state(*config); !usable) return fail(usable.error());
     const auto nomad_lock = migrate::admit_agent(*config);
     if (!nomad_lock) return fail(nomad_lock.error());
     settings.config = std::move(*config);
-    AgentConfig current = settings.config;
     settings.data_dir = settings.config.data_dir();
     daemon::SyslogWriter syslog;
     if (auto opened = configure_log(settings.config, streams.out_is_terminal, syslog); !opened)
         return fail(opened.error());
+    for (const auto& warning : *unit_warnings) log::warn("agent", warning);
     if (auto allowed = daemon::check_protection(settings.config, flags.dev, unenforced); !allowed)
         return fail(allowed.error());
     if (const auto warning = daemon::unused_servers_warning(settings.config); !warning.empty())
@@ -315,7 +315,8 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     AgentProcess& process = **started;
     streams.out(fmt::format("==> drover agent configuration:\n\n{}\n", banner(shown, process.node_id())));
     streams.line("==> drover agent started! Log data will stream in below:\n");
-    notify_systemd("READY=1");
+    systemd::notify("READY=1");
+    if (flags.stop_tasks) ::kill(::getpid(), SIGPWR);
 
     for (;;) {
         siginfo_t info{};
@@ -326,13 +327,13 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
             continue;
         }
         if (signal_number == SIGHUP) {
-            notify_systemd("RELOADING=1");
+            systemd::notify("RELOADING=1");
             // A broken file must not take a running agent down: it goes on with what it has.
             if (auto done =
                     reload(process, flags, layer, streams.out_is_terminal, syslog, unenforced, current);
                 !done)
                 log::error("agent", "configuration not reloaded", {{"error", done.error().message()}});
-            notify_systemd("READY=1");
+            systemd::notify("READY=1");
             continue;
         }
         const bool ends_node = !flags.dev && (signal_number == SIGPWR || machine_goes_down());
@@ -341,11 +342,9 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
                                                           : signal_number == SIGPWR ? "power"
                                                                                     : "terminated"));
         if (graceful) streams.line("==> Gracefully shutting down agent...");
-        if (ends_node) streams.line("==> Ending the tasks, plugins and log collection of this node...");
-        const int64_t extra_us =
-            ends_node ? (current.client().max_kill_timeout() + kMinute) / kMicrosecond : 0;
-        notify_systemd(ends_node ? fmt::format("STOPPING=1\nEXTEND_TIMEOUT_USEC={}", extra_us)
-                                 : "STOPPING=1");
+        if (ends_node) streams.line("==> Stopping the tasks, plugins and log collection of this node...");
+        systemd::notify("STOPPING=1");
+        if (ends_node) extend_stop_timeout(current);
         if (graceful && !flags.dev && signal_number != SIGPWR)
             process.leave([&, asked_at = mono_now()](int64_t ns) {
                 const timespec time{ns / kSecond, ns % kSecond};

@@ -45,6 +45,16 @@ void save_local_profile(const Invocation& in, const Profile& profile) {
         in.io.warn_line("Cannot save the CLI profile: " + saved.error().message());
 }
 
+// A profile for this machine's address is from its former cluster or role, unless the command is repeated.
+void update_profile_after_join(const Invocation& in, const Profile& own, bool repeated) {
+    if (!path_exists(profile_path())) return save_local_profile(in, own);
+    if (repeated) return;
+    if (const auto old = load_profile().value_or(std::nullopt); old && old->address == own.address)
+        return save_local_profile(in, own);
+    in.io.warn_line(
+        fmt::format("The CLI keeps its profile {}, which names another address.", profile_path()));
+}
+
 void warn_of_overriding_variables(const Invocation& in) {
     for (const char* prefix : {"DROVER_", "NOMAD_"})
         for (const char* suffix : {"ADDR", "TOKEN", "CACERT"})
@@ -110,7 +120,7 @@ Status run_cluster_join(Invocation& in) {
     const bool repeated = machine->is_committed();
     DROVER_CHECK(join_cluster(*machine, origin, token,
                               [&](std::string_view message) { in.io.warn_line(std::string(message)); }));
-    if (!path_exists(profile_path())) save_local_profile(in, machine->profile(""));
+    update_profile_after_join(in, machine->profile(""), repeated);
     in.io.line(fmt::format("This machine {} as a {}. Its configuration is in {}.\n{}",
                            repeated ? "is already set up" : "joined the cluster", parsed.role,
                            machine->cluster_file(), machine->service().describe()));

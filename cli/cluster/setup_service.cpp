@@ -18,6 +18,7 @@
 #include "base/search_path.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
+#include "cgroup/delegation.h"
 #include "cli/cluster/setup_remote.h"
 
 namespace drover::cli {
@@ -25,7 +26,7 @@ namespace {
 
 constexpr const char* kServerUser = "drover";
 constexpr const char* kUnitName = "drover.service";
-constexpr const char* kLocalUnitFile = "/etc/systemd/system/drover.service";
+constexpr const char* kLocalUnitDir = "/etc/systemd/system";
 constexpr const char* kDropInDir = "/etc/systemd/system/drover.service.d";
 constexpr Owner kNobody{65534, 65534};
 
@@ -84,14 +85,18 @@ Status check_can_listen(std::string_view name, const std::string& host, int64_t 
                       name);
 }
 
-bool has_unit() {
-    return run_system_program({"systemctl", "cat", kUnitName}).has_value();
+std::vector<std::string> missing_units() {
+    std::vector<std::string> names{kUnitName, cgroup::kTasksUnit};
+    std::erase_if(names, [](const auto& name) {
+        return run_system_program({"systemctl", "cat", name}).has_value();
+    });
+    return names;
 }
 
 // Returns the installation's unit file, adapted to the place of this executable.
-Result<std::string> relocated_unit() {
+Result<std::string> relocated_unit(const std::string& name) {
     const auto program = own_executable();
-    DROVER_TRY(const auto unit, read_file(program.parent_path().parent_path() / "share/drover" / kUnitName)
+    DROVER_TRY(const auto unit, read_file(program.parent_path().parent_path() / "share/drover" / name)
                                     .context("no systemd unit found; install drover's package or archive"));
     return replace_all(unit, "=/usr/bin/drover ",
                        fmt::format("=\"{}\" ", replace_all(program.string(), "%", "%%")));
@@ -119,7 +124,8 @@ Status AgentService::check() const {
     if (const auto path = socket().options.unix_socket; path.size() >= sizeof(sockaddr_un::sun_path))
         return make_error(Code::InvalidArgument, "{} is too long for a socket: choose a shorter data_dir",
                           path);
-    if (runs_under_systemd(directory_) && !has_unit()) DROVER_CHECK(relocated_unit());
+    if (runs_under_systemd(directory_))
+        for (const auto& name : missing_units()) DROVER_CHECK(relocated_unit(name));
     if (!is_unprivileged()) return {};
     const auto user = find_server_user();
     if (!user && !find_system_program("useradd"))
@@ -144,9 +150,9 @@ Result<Owner> AgentService::ensure_user() const {
 
 Status AgentService::install() const {
     if (!runs_under_systemd(directory_)) return {};
-    if (!has_unit()) {
-        DROVER_TRY(const auto unit, relocated_unit());
-        DROVER_CHECK(write_file_durable(kLocalUnitFile, unit, 0644));
+    for (const auto& name : missing_units()) {
+        DROVER_TRY(const auto unit, relocated_unit(name));
+        DROVER_CHECK(write_file_durable(join_path(kLocalUnitDir, name), unit, 0644));
     }
     const auto drop_in = join_path(kDropInDir, "server.conf");
     if (is_unprivileged()) {
@@ -162,7 +168,7 @@ Status AgentService::install() const {
 
 Status AgentService::start() const {
     const bool systemd = runs_under_systemd(directory_);
-    if (systemd) DROVER_CHECK(run_system_program({"systemctl", "enable", kUnitName}));
+    if (systemd) DROVER_CHECK(run_system_program({"systemctl", "enable", kUnitName, cgroup::kTasksUnit}));
     if (const auto pid = listening_pid()) {
         // The PID is 0 if the agent is in another PID namespace.
         if (*pid > 0 && ::kill(*pid, SIGHUP) != 0) return Error::from_errno("reload the agent");

@@ -34,8 +34,8 @@ std::vector<Command> node_shutdown_commands() {
         {.name = "node shutdown",
          .synopsis = "Stops an agent and everything on its node",
          .usage = "[options]",
-         .description = "Stops the tasks on the addressed agent's node, using their kill signals and "
-                        "timeouts. Then stops the plugins, the log collector and the agent, including its "
+         .description = "Stops the tasks on the addressed agent's node, in the usual order and with their "
+                        "delays. Then stops the plugins, the log collector and the agent, including its "
                         "server. State and files are kept: the next agent restarts the tasks unless they "
                         "were rescheduled. Use 'node drain' to move them first.",
          .flags = {kYes},

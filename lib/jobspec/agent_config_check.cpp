@@ -2,6 +2,7 @@
 // What a configuration must fulfil beside its syntax, with all files merged.
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/ip_address.h"
 #include "base/log.h"
 #include "jobspec/agent_config.h"
 #include "jobspec/telemetry_config.h"
@@ -218,6 +219,13 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
         c.client().min_dynamic_port() > c.client().max_dynamic_port())
         findings += fmt::format("client: dynamic ports {} to {} are no range within 1 to 65535\n",
                                 c.client().min_dynamic_port(), c.client().max_dynamic_port());
+    if (const int64_t mtu = c.client().bridge_network_mtu(); mtu != 0 && (mtu < 576 || mtu > 65535))
+        findings += fmt::format("client: bridge_network_mtu: expected 576 to 65535, found {}\n", mtu);
+    for (const auto& server : c.client().bridge_network_dns())
+        if (ip_address_bytes(server).empty() || server.starts_with("127.") || server == "::1")
+            findings += fmt::format(
+                "client: bridge_network_dns: expected an IP address other than loopback, found {:?}\n",
+                server);
     if (c.client().has_docker_driver() && !model::takes_docker_config(c.client().docker_driver()))
         findings += fmt::format("client: docker_driver: expected \"docker\" or \"oci\", found {:?}\n",
                                 c.client().docker_driver());

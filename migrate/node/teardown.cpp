@@ -118,7 +118,7 @@ Result<std::vector<std::string>> stop_own_processes(const agentconfig::AgentConf
     std::vector<std::string> stopped;
     auto client = config.client();
     if (!path_exists(agent::task_state_dir(client))) return stopped;  // no agent has run
-    agent::give_up_refused_cgroups(client);
+    agent::prepare_cgroup_parent(client);
     agent::PluginHostOptions options;
     options.state_dir = client.state_dir();
     options.plugin_dir = path_exists(config.plugin_dir()) ? config.plugin_dir() : "";

@@ -100,6 +100,16 @@ class MachineSetup(MachinesTest):
         self.assertIn(str(server.profile), server.error("drover node status"))
         server.ok(elsewhere, NOMAD_TOKEN=printed.token)
 
+    def test_join_replaces_a_former_profile_of_this_machine(self) -> None:
+        server, reused, workstation = self.machines("server", "reused", "workstation")
+        printed = Printed(server.ok("drover cluster init"))
+        reused.profile.parent.mkdir(parents=True)
+        reused.profile.write_text(server.profile.read_text())  # names 127.0.0.1 and a server's certificate
+        reused.ok(printed.join_client)
+        self.assertIn("reused", reused.ok("drover node status", NOMAD_TOKEN=printed.token))
+        workstation.ok(printed.connect)
+        self.assertIn("keeps its profile", workstation.run(printed.join_client).stderr)
+
     def test_ipv6_server_is_listed_as_the_leader(self) -> None:
         server, = self.machines("server")
         server.ok("drover cluster init -advertise ::1")

@@ -236,7 +236,7 @@ client {{
                                and nodes[0]["Drivers"])
             self.assertEqual((drivers["exec"]["Healthy"], drivers["exec"]["HealthDescription"]),
                              (False, "requires root privileges"))
-            self.assertIn("no control groups can be made", agent.log())
+            self.assertIn("cannot create cgroups", agent.log())
             for name, user in ("mine", ""), ("mine-by-name", "nobody"):
                 agent.run_job(job(name, [task(command="/usr/bin/id", args=["-u"], User=user)], kind="batch"))
                 alloc = agent.wait_status(name, "complete")[0]

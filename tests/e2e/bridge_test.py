@@ -67,7 +67,7 @@ class NftBackend(unittest.TestCase):
         for each in self.agent.get("/v1/jobs"):
             self.stop(each["ID"])
         self.assertNotRegex(shell("iptables-save; ip6tables-save; ip link; ls /run/cni/nomad /run/drover-net/*"),
-                            r"to-destination|alloc |veth|\n172\.|\nfd00")
+                            r"to-destination (?!127)|alloc |veth|\n172\.|\nfd00")
 
     def submit(self, name: str, port: int, host_network: str = "default") -> None:
         ports = [{"Label": "p", "Value": port, "To": 80, "HostNetwork": host_network}]
@@ -146,6 +146,44 @@ class NftBackend(unittest.TestCase):
             arrives(self.start(name, 8006), 80)
             self.stop(name)
             arrives(HOST, 8006)
+
+    def test_a_udp_peer_that_the_task_spoke_to_first_reaches_its_successor(self) -> None:
+        peer = self.open(PEER, socket.SOCK_DGRAM, 7946)
+        for name in ("first", "second"):
+            with self.open(self.start(name, 8014), socket.SOCK_DGRAM, 80) as member:
+                for ip in ("::ffff:10.99.0.2", "fd00:99::2"):
+                    member.sendto(b"x", (ip, 7946))
+                    sender = peer.recvfrom(1)[1]
+                    self.assertEqual(sender[1], 80, "the predecessor's flow still holds the port")
+                    peer.sendto(b"y", sender)
+                    self.assertEqual(member.recv(1), b"y")
+            self.stop(name)
+
+    def test_a_loopback_resolver_serves_tasks(self) -> None:
+        Path("/run/resolv.conf").write_text("nameserver 127.0.0.2\n")
+        shell("mount --bind /run/resolv.conf /etc/resolv.conf; iptables -I INPUT -i nomad -j DROP")
+        self.addCleanup(shell, "umount /etc/resolv.conf; iptables -D INPUT -i nomad -j DROP")
+        web = self.start("web", 8015)
+        server, = self.agent.get(f"/v1/allocation/{Path(web).name}")["NetworkStatus"]["DNS"]["Servers"]
+        with socket.socket(type=socket.SOCK_DGRAM) as resolver, self.open(web, socket.SOCK_DGRAM) as client:
+            resolver.bind(("127.0.0.2", 53))
+            resolver.settimeout(20)
+            client.connect((f"::ffff:{server}", 53))
+            client.send(b"q")
+            query, sender = resolver.recvfrom(1)
+            self.assertEqual(sender[0], "127.0.0.1")
+            resolver.sendto(query, sender)
+            self.assertEqual(client.recv(1), b"q")
+
+    def test_node_wide_mtu_and_name_servers(self) -> None:
+        with Agent('client {\nbridge_network_name = "other0"\nbridge_network_subnet = "10.98.0.0/24"\n'
+                   'bridge_network_mtu = 1400\nbridge_network_dns = ["10.99.0.53"]\n}') as agent:
+            script = "echo $(cat /sys/class/net/eth0/mtu /etc/resolv.conf) > /alloc/data/seen"
+            agent.run_job(job("seen", [task(driver="exec", command="/bin/sh", args=["-c", script])], kind="batch",
+                              Networks=[{"Mode": "bridge", "DNS": {"Searches": ["own.test"]}}]))
+            alloc, = wait_for("its end", lambda: [a for a in agent.allocs("seen") if a["ClientStatus"] == "complete"])
+            self.assertRegex(Path(agent.data_dir, "alloc", alloc["ID"], "alloc/data/seen").read_text(),
+                             "^1400 nameserver 10.99.0.53 search own.test")
 
     def test_other_udp_flows_survive(self) -> None:
         client, server = self.open(self.start("web", 8013), socket.SOCK_DGRAM), self.open(PEER, socket.SOCK_DGRAM, 53)

@@ -481,11 +481,10 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
         plain = Agent(config(cni_path="/nosuch"))
         try:
             plain.start()
-            plain.run_job(self.group("bridge"))
-            placed = wait_for("an evaluation", lambda: [e for e in plain.get("/v1/job/net/evaluations")
-                                                        if e.get("FailedTGAllocs")])
-            self.assertIn("${attr.plugins.cni.version.bridge} semver >= 0.4.0",
-                          placed[0]["FailedTGAllocs"]["g"]["ConstraintFiltered"])
+            plain.run_job(self.group("bridge"))  # needs no CNI plugin
+            alloc = plain.wait_running("net", 1)[0]["ID"]
+            plain.delete("/v1/job/net")
+            wait_for("its end", lambda: plain.get(f"/v1/allocation/{alloc}")["ClientStatus"] == "complete")
         finally:
             plain.destroy()
 

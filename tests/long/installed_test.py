@@ -96,7 +96,8 @@ class Installation(InRoot):
     def test_the_manual_and_the_licences_are_included(self) -> None:
         share = self.root / self.prefix / "share"
         pages = [f"doc/drover/{page.relative_to(SOURCE)}" for page in SOURCE.glob("docs/**/*.md")]
-        for name in (*pages, "doc/drover/LICENSE", "drover/drover.service", "man/man1/drover.1.gz"):
+        for name in (*pages, "doc/drover/LICENSE", "drover/drover.service", "drover/drover-tasks.service",
+                     "man/man1/drover.1.gz"):
             self.assertTrue((share / name).is_file(), name)
         notices = share / "doc/drover/notices"
         sources = {line.partition("=")[0] for line in (notices / "SOURCES").read_text().splitlines()}

@@ -42,7 +42,8 @@ Status guard_adopted_logs(const TaskContext& context, const std::string& leftove
     if (context.logs_disabled()) return {};
     DROVER_TRY(const auto task, migrate::parse_adopted_task(leftovers));
     DROVER_CHECK(add_log_streams(context, logs));
-    return migrate::start_log_relay(task, [&](const char* stream) { return context.fifo(stream); });
+    return migrate::start_log_relay(
+        task, [&](const char* stream) { return context.fifo(stream); }, context.cgroup_parent);
 }
 
 std::shared_ptr<LifecycleHook> make_adoption_hook(TaskControl& control, boost::asio::thread_pool& pool) {

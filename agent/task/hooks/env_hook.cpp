@@ -10,6 +10,7 @@
 #include "agent/task/hooks/hook.h"
 #include "base/search_path.h"
 #include "base/strings.h"
+#include "base/systemd.h"
 #include "proto/agent/config.pb.h"
 
 extern char** environ;  // NOLINT: POSIX
@@ -32,7 +33,8 @@ std::map<std::string, std::string> host_environment(const agentconfig::Client& c
         const auto equals = text.find('=');
         if (equals == std::string_view::npos || equals == 0) continue;
         const std::string key(text.substr(0, equals));
-        if (starts_with(key, "DROVER_") || starts_with(key, "NOMAD_") || key == "NOTIFY_SOCKET") continue;
+        if (starts_with(key, "DROVER_") || starts_with(key, "NOMAD_") || systemd::is_unit_variable(key))
+            continue;
         if (configured == options.end() && starts_with(key, "CONSUL_HTTP_TOKEN_"))
             continue;  // of named clusters
         if (std::find(denied.begin(), denied.end(), key) != denied.end()) continue;

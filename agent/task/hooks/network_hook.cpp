@@ -4,9 +4,31 @@
 #include "agent/integrations/consul/attributes.h"
 #include "agent/task/hooks/hook.h"
 #include "base/files.h"
+#include "drover/resolv_conf.h"
 #include "model/connect.h"
 
 namespace drover::agent {
+namespace {
+
+// Fills in what the job leaves open, from the network's settings. Drivers take the rest from the host, but
+// cannot tell whether IPv6 name servers are reachable.
+void add_name_servers(const model::AllocNetworkStatus& network, std::optional<sdk::DnsConfig>& dns) {
+    if (dns && !dns->servers.empty()) return;
+    std::vector<std::string> servers(network.dns().servers().begin(), network.dns().servers().end());
+    if (servers.empty() && !network.address_ipv6().empty()) {
+        auto host = sdk::host_resolvers();
+        if (host.ipv4.empty() || network.address() == network.address_ipv6()) servers = std::move(host.ipv6);
+    }
+    if (servers.empty()) return;
+    if (!dns) dns.emplace();
+    dns->servers = std::move(servers);
+    if (dns->searches.empty())
+        dns->searches.assign(network.dns().searches().begin(), network.dns().searches().end());
+    if (dns->options.empty())
+        dns->options.assign(network.dns().options().begin(), network.dns().options().end());
+}
+
+}  // namespace
 
 Status network_hook(TaskContext& context) {
     if (!context.network) return {};
@@ -25,12 +47,7 @@ Status network_hook(TaskContext& context) {
             !service->connect().sidecar_service().proxy().transparent_proxy().no_dns())
             config.dns = sdk::DnsConfig{{consul->second}, {}, {}};
     }
-    // What CNI plugins say of name servers, unless the job says something itself.
-    const auto& dns = context.alloc->network_status().dns();
-    if (config.dns || dns.servers().empty()) return {};
-    config.dns = sdk::DnsConfig{{dns.servers().begin(), dns.servers().end()},
-                                {dns.searches().begin(), dns.searches().end()},
-                                {dns.options().begin(), dns.options().end()}};
+    add_name_servers(context.alloc->network_status(), config.dns);
     return {};
 }
 

@@ -1,0 +1,254 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs an allocation's machine with its tasks' machines through a node's shutdown and the next boot.
+#include <gtest/gtest.h>
+
+#include <deque>
+
+#include "agent/alloc/alloc_machine.h"
+#include "agent/alloc/alloc_spec.h"
+#include "base/clock.h"
+#include "base/strings.h"
+
+namespace drover::agent {
+namespace {
+
+using Urgency = alloc_event::NodeShutdown::Urgency;
+
+// Performs the actions at once. A task runs until the test ends it.
+class ShutdownNode {
+ public:
+    ShutdownNode& add(const std::string& name, const std::string& hook = "", bool sidecar = false) {
+        auto& task = tasks_[name];
+        task.job.set_name(name);
+        task.job.mutable_lifecycle()->set_hook(hook);
+        task.job.mutable_lifecycle()->set_sidecar(sidecar);
+        task.spec.name = name;
+        task.spec.restart = {0, kHour, kSecond, RestartMode::Fail, sidecar};
+        return *this;
+    }
+    model::Task& job(const std::string& name) { return tasks_.at(name).job; }
+    TaskSpec& task_spec(const std::string& name) { return tasks_.at(name).spec; }
+
+    std::string start() {
+        for (auto& [name, task] : tasks_) {
+            task.spec.boot_id = "first";
+            task.machine = std::make_unique<TaskMachine>(TaskMachine::fresh(task.spec, {now_, 1}));
+        }
+        machine_ = AllocMachine(spec);
+        send(alloc_event::ServerContact{});
+        return send(alloc_event::Begin{"first"});
+    }
+    // Starts another agent from the stored records, which is told to shut down at once if `stopping`.
+    std::string next_agent(const std::string& boot_id, bool stopping = false) {
+        for (auto& [name, task] : tasks_) {
+            task.spec.boot_id = boot_id;
+            task.machine = std::make_unique<TaskMachine>(TaskMachine::loaded(task.spec, task.stored));
+        }
+        machine_ = AllocMachine(spec, machine_.record());
+        if (stopping) send(alloc_event::NodeShutdown{});
+        return send(alloc_event::Restarted{});
+    }
+    // These return what happened as a result.
+    std::string send(const AllocInput& input) {
+        queue_.emplace_back([this, input] { step(input); });
+        return settle();
+    }
+    std::string send(const std::string& name, const TaskInput& input) {
+        queue_.emplace_back([this, name, input] { step(name, input); });
+        return settle();
+    }
+    std::string exit(const std::string& name, int code = 0) {
+        task_event::Exited exited;
+        exited.exit.set_exit_code(code);
+        return send(name, exited);
+    }
+    std::string wait(int64_t ns) {
+        now_ += ns;
+        return send(alloc_event::TimerFired{});
+    }
+
+    bool stopped() const { return machine_.stopped_for_shutdown(views()); }
+    std::string status() const { return machine_.status(views()).status; }
+    std::string last_event(const std::string& name) const {
+        return tasks_.at(name).stored.state().events().rbegin()->type();
+    }
+
+    AllocSpec spec;
+
+ private:
+    struct Task {
+        model::Task job;
+        TaskSpec spec;
+        std::unique_ptr<TaskMachine> machine;
+        client::TaskRecord stored;
+    };
+
+    std::vector<TaskView> views() const {
+        std::vector<TaskView> all;
+        all.reserve(tasks_.size());
+        for (const auto& [name, task] : tasks_) all.push_back(view_of(task.job, *task.machine));
+        return all;
+    }
+    std::string settle() {
+        for (int steps = 0; !queue_.empty(); queue_.pop_front()) {
+            if (++steps > 1000) return "an endless loop";
+            queue_.front()();
+        }
+        return join(std::exchange(log_, {}), ", ");
+    }
+    void step(const AllocInput& input) {
+        const auto later = [this](const AllocInput& next) {
+            queue_.emplace_back([this, next] { step(next); });
+        };
+        for (const auto& action : machine_.step(input, views(), now_)) {
+            if (std::holds_alternative<alloc_action::Persist>(action)) later(alloc_event::Stored{});
+            if (std::holds_alternative<alloc_action::BuildDirs>(action)) later(alloc_event::DirsBuilt{});
+            if (std::holds_alternative<alloc_action::PrepareHooks>(action)) later(alloc_event::HooksReady{});
+            if (std::holds_alternative<alloc_action::StopHooks>(action)) later(alloc_event::HooksStopped{});
+            if (const auto* to = std::get_if<alloc_action::SendToTask>(&action)) step(to->task, to->input);
+            if (const auto* hooks = std::get_if<alloc_action::NotifyHooks>(&action);
+                hooks != nullptr && hooks->stage == alloc_action::NotifyHooks::Stage::BeforeKill)
+                log_.emplace_back("deregister");
+        }
+    }
+    void step(const std::string& name, const TaskInput& input) {
+        const auto later = [&](const TaskInput& next) {
+            queue_.emplace_back([this, name, next] { step(name, next); });
+        };
+        auto& task = tasks_.at(name);
+        for (const auto& action : task.machine->step(input, {now_, 1})) {
+            if (const auto* persist = std::get_if<task_action::Persist>(&action))
+                task.stored.ParseFromString(persist->record);
+            if (std::holds_alternative<task_action::RunSetup>(action)) later(task_event::SetupDone{});
+            if (std::holds_alternative<task_action::Destroy>(action)) later(task_event::Destroyed{});
+            if (std::holds_alternative<task_action::StopTask>(action)) log_.push_back("signal " + name);
+            if (!std::holds_alternative<task_action::StartTask>(action)) continue;
+            log_.push_back("start " + name);
+            later(task_event::Started{});
+        }
+        queue_.emplace_back([this] { step(alloc_event::TasksChanged{}); });
+    }
+
+    std::map<std::string, Task> tasks_;
+    AllocMachine machine_{AllocSpec{}};
+    std::deque<std::function<void()>> queue_;
+    std::vector<std::string> log_;
+    int64_t now_ = kHour;
+};
+
+TEST(NodeShutdown, StopsInTheUsualOrderAndStartsAgainInLifecycleOrder) {
+    ShutdownNode node;
+    node.add("init", "prestart")
+        .add("proxy", "prestart", true)
+        .add("leader")
+        .add("web")
+        .add("tidy", "poststop");
+    node.job("leader").set_leader(true);
+    node.spec.shutdown_delay_ns = 8 * kSecond;
+    node.task_spec("web").shutdown_delay_ns = kSecond;
+    node.start();
+    EXPECT_EQ(node.exit("init"), "start leader, start web");
+
+    EXPECT_EQ(node.send(alloc_event::NodeShutdown{}), "deregister");
+    EXPECT_EQ(node.wait(7 * kSecond), "");
+    EXPECT_EQ(node.wait(kSecond), "signal leader");
+    EXPECT_EQ(node.exit("leader"), "");
+    EXPECT_EQ(node.send("web", task_event::TimerFired{}), "signal web");
+    EXPECT_EQ(node.exit("web", 130), "signal proxy");
+    EXPECT_EQ(node.exit("proxy"), "start tidy");
+    EXPECT_FALSE(node.stopped());
+    EXPECT_EQ(node.exit("tidy"), "");
+    EXPECT_TRUE(node.stopped());
+    EXPECT_EQ(node.status(), "running");
+
+    EXPECT_EQ(node.next_agent("second"), "");
+    EXPECT_EQ(node.send(alloc_event::ServerContact{}), "start init, start proxy");
+    EXPECT_EQ(node.exit("init"), "start leader, start web");
+}
+
+TEST(NodeShutdown, ABatchTaskThatExitsWithZeroOnItsSignalRunsAgainWithoutAnAttempt) {
+    ShutdownNode node;
+    node.add("init", "prestart").add("work").start();
+    node.exit("init");
+    for (const char* boot : {"first", "second", "third"}) {
+        EXPECT_EQ(node.send(alloc_event::NodeShutdown{}), "deregister, signal work");
+        node.exit("work");
+        EXPECT_TRUE(node.stopped());
+        EXPECT_EQ(node.next_agent(boot), "") << "the allocation may have been replaced";
+        EXPECT_EQ(node.send(alloc_event::ServerContact{}), "start work");
+    }
+    node.exit("work");
+    EXPECT_EQ(node.status(), "complete");
+}
+
+TEST(NodeShutdown, ATaskThatFinishesBeforeItsSignalIsComplete) {
+    ShutdownNode in_delay;
+    in_delay.add("work").task_spec("work").shutdown_delay_ns = kMinute;
+    in_delay.start();
+    in_delay.send(alloc_event::NodeShutdown{});
+    in_delay.exit("work");
+    EXPECT_EQ(in_delay.status(), "complete");
+    EXPECT_TRUE(in_delay.stopped());
+
+    ShutdownNode without_agent;
+    without_agent.add("work").start();
+    without_agent.next_agent("first", true);
+    EXPECT_FALSE(without_agent.stopped());
+    EXPECT_EQ(without_agent.send("work", task_event::Recovered{.exited = true}), "");
+    without_agent.exit("work");
+    EXPECT_EQ(without_agent.status(), "complete");
+}
+
+TEST(NodeShutdown, AnAgentThatDiesAfterTheSignalStillLeavesTheTaskInterrupted) {
+    ShutdownNode node;
+    node.add("work").task_spec("work").shutdown_delay_ns = kSecond;
+    node.start();
+    node.send(alloc_event::NodeShutdown{});
+    EXPECT_EQ(node.send("work", task_event::TimerFired{}), "signal work");
+    node.next_agent("first", true);
+    node.send("work", task_event::Recovered{.exited = true});
+    node.exit("work");
+    EXPECT_TRUE(node.stopped());
+    node.next_agent("second");
+    EXPECT_EQ(node.send(alloc_event::ServerContact{}), "start work");
+}
+
+TEST(NodeShutdown, AFailureDuringTheShutdownUsesNoAttempt) {
+    ShutdownNode node;
+    node.spec.shutdown_delay_ns = kMinute;
+    node.add("work").start();
+    node.send(alloc_event::NodeShutdown{});
+    EXPECT_EQ(node.exit("work", 1), "");
+    EXPECT_EQ(node.last_event("work"), "Interrupted");
+    EXPECT_TRUE(node.stopped());
+    EXPECT_EQ(node.status(), "running");
+}
+
+TEST(NodeShutdown, UrgencyEndsTheDelaysAndThenTheOrder) {
+    ShutdownNode node;
+    node.add("proxy", "prestart", true).add("web").add("tidy", "poststop");
+    node.task_spec("web").shutdown_delay_ns = kHour;
+    node.start();
+    EXPECT_EQ(node.send(alloc_event::NodeShutdown{}), "deregister");
+    EXPECT_EQ(node.send(alloc_event::NodeShutdown{Urgency::SkipDelays}), "signal web");
+    EXPECT_EQ(node.send(alloc_event::NodeShutdown{Urgency::AllAtOnce}), "signal proxy");
+    node.exit("web");
+    EXPECT_EQ(node.exit("proxy"), "");
+    EXPECT_TRUE(node.stopped());
+}
+
+TEST(NodeShutdown, AnAllocationThatIsBeingStoppedEndsForGood) {
+    ShutdownNode node;
+    node.add("proxy", "prestart", true).add("web").add("tidy", "poststop").start();
+    node.spec.stop = true;
+    EXPECT_EQ(node.send(alloc_event::Updated{node.spec}), "deregister, signal web");
+    EXPECT_EQ(node.send(alloc_event::NodeShutdown{}), "");
+    EXPECT_EQ(node.exit("web"), "signal proxy");
+    EXPECT_EQ(node.exit("proxy"), "start tidy");
+    node.exit("tidy");
+    EXPECT_EQ(node.status(), "complete");
+    EXPECT_TRUE(node.stopped());
+}
+
+}  // namespace
+}  // namespace drover::agent

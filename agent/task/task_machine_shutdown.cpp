@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+// TaskMachine during its node's shutdown. An interrupted task goes back to WAITING without consulting its
+// restart policy, and the next agent starts it in lifecycle order.
+#include "agent/task/events.h"
+#include "agent/task/task_machine.h"
+#include "model/status.h"
+
+namespace drover::agent {
+
+bool TaskMachine::interruptible() const {
+    return holds_instance() && record_.phase() != client::EXITED && !record_.kill() &&
+           !stops_for_shutdown() && !exited_earlier_;
+}
+
+void TaskMachine::on(const task_event::NodeShutdown&) {
+    shutting_down_ = true;
+    if (record_.phase() == client::DELAY) await_next_agent();
+}
+
+void TaskMachine::on(const task_event::Interrupt& interrupt) {
+    if (interruptible()) {
+        show(events::interrupted(tick_.now_ns));
+        record_.set_interrupted(true);
+        record_.set_restart_requested(true);
+        record_.set_no_shutdown_delay(interrupt.no_shutdown_delay);
+        stop_when_possible();
+        if (record_.phase() == client::STARTING && link_ == Link::None) stop_start();
+    }
+    if (interrupt.no_shutdown_delay && (record_.kill() || stops_for_shutdown())) skip_shutdown_delay();
+}
+
+// A task that exits during its shutdown delay has had no signal yet, so the result is its own.
+void TaskMachine::keep_own_exit() {
+    if (!shutting_down_ || !stops_for_shutdown() || record_.phase() != client::STOPPING ||
+        record_.stop_delayed())
+        return;
+    record_.set_interrupted(false);
+    record_.set_restart_requested(false);
+}
+
+void TaskMachine::await_next_agent() {
+    enter(client::WAITING);
+    record_.set_resumes(true);
+    record_.set_interrupted(false);
+    record_.set_restart_requested(false);
+    record_.set_restart_counts(false);
+    record_.set_await_turn(false);
+    record_.set_no_shutdown_delay(false);
+    record_.clear_last_error();
+    show_state(model::kTaskStatePending);
+    persist();
+    actions_.emplace_back(task_action::Report{});
+}
+
+}  // namespace drover::agent
