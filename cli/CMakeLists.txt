@@ -140,12 +140,14 @@ target_link_libraries(drover_cli PUBLIC drover_cli_import)
 drover_room(NAME cli_agent ROOM cli PCH FULL
   SRCS
     agent/agent_main.cpp
+    doctor/bridge_checks.cpp
     doctor/client_checks.cpp
     doctor/doctor.cpp
     doctor/network_checks.cpp
     doctor/plugin_checks.cpp
     doctor/plugin_probe.cpp
-  DEPS agent base cgroup cli daemon fingerprint jobspec ports proto tls)
+    doctor/trial_task.cpp
+  DEPS agent base cgroup cli daemon fingerprint jobspec model net ports proto tls)
 
 if(TARGET drover_agent AND TARGET drover_server-lite)
   add_executable(drover main.cpp migrate/migrate_node.cpp)

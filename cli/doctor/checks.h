@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The checks of `drover doctor`. None writes to the agent's directories or takes its locks.
+// The checks of `drover doctor`. None changes the agent's state or takes its locks.
 #pragma once
 #include <unistd.h>
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks what a client needs from the host: its node settings, cgroups and CNI.
-#include "agent/network/bridge_config.h"
-#include "base/search_path.h"
+#include "agent/network/cni.h"
 #include "cgroup/controllers.h"
+#include "cli/doctor/bridge_checks.h"
 #include "cli/doctor/plugin_probe.h"
 #include "fingerprint/detector.h"
 
@@ -11,7 +11,7 @@ namespace {
 
 void check_node(const Host& host, Report& report) {
     auto config = host.config;
-    // These detectors run external programs, or are covered by check_cni().
+    // These detectors run external programs, or are covered by the network checks.
     (*config.mutable_client()->mutable_options())["fingerprint.denylist"] +=
         ",bridge,plugins_cni,secrets_plugins,host_volume_plugins";
     const auto node = fingerprint::node_from(config, config.data_dir(), fingerprint::Clouds::Skip);
@@ -79,18 +79,6 @@ void check_cni_plugins(const std::string& mode, const agent::cni::Config& networ
 void check_cni(const Host& host, Report& report) {
     const auto& client = host.config.client();
     const fingerprint::Input input{host.config, host.config.data_dir(), ""};
-    if (!client.bridge_network_name().empty()) {
-        check_cni_plugins("bridge", agent::bridge_config(client), client.cni_path(), report);
-        if (!find_program("iptables", kDefaultPath))
-            report.problem(Severity::Warning, "cni", "network mode bridge needs iptables",
-                           "Run `apt install iptables`.");
-        model::Node unused;
-        if (!host.root)
-            report.needs_root("cni", "this user cannot create a bridge");
-        else if (const auto bridge = fingerprint::detect_bridge(input, unused); !bridge)
-            report.problem(Severity::Warning, "cni", bridge.error().message(),
-                           "Run `modprobe bridge`. Start a container with `--privileged`.");
-    }
     model::Node node;
     if (!fingerprint::detect_cni(input, node)) return;
     for (const auto& network : node.node_resources().networks()) {
@@ -114,7 +102,15 @@ void check_client(const Host& host, Report& report) {
                               "cannot check cgroups and plugins: " + probe.error().message(),
                               "Make sure that /tmp is writable and has free space.");
     check_cgroups(host, probe->cgroup_refusal, report);
+    for (const auto& [file, settings] : probe->unknown_cgconfig_settings)
+        if (!settings.empty())
+            report.problem(
+                Severity::Warning, "cgroups",
+                fmt::format("{} has settings that this host's cgroups lack: {}", file, join(settings, ", ")),
+                "Use the names of this cgroup version. Those of v2 include memory.max and cpu.weight.");
     check_plugins(host, *probe, report);
+    const auto oci = probe->drivers.find("oci");
+    check_bridges(host, oci != probe->drivers.end() && oci->second.healthy, report);
 }
 
 }  // namespace drover::cli::doctor

@@ -5,6 +5,7 @@
 
 #include <future>
 #include <set>
+#include <thread>
 
 #include "agent/link/remote_cluster.h"
 #include "base/fd.h"
@@ -168,8 +169,15 @@ AgentState check_agent(const Host& host, Report& report) {
         report.needs_root("agent", "no permission to open " + socket);
         return AgentState::Unknown;
     }
-    const auto response = http::Client({.unix_socket = socket})
-                              .call({.url = "http://localhost/v1/agent/health"}, kResponseTimeoutNs);
+    const auto ask = [&] {
+        return http::Client({.unix_socket = socket})
+            .call({.url = "http://localhost/v1/agent/health"}, kResponseTimeoutNs);
+    };
+    auto response = ask();
+    // An agent that has just started needs a moment to elect a leader and register its node.
+    for (const int64_t deadline = mono_now() + kResponseTimeoutNs;
+         response && response->status != 200 && mono_now() < deadline; response = ask())
+        std::this_thread::sleep_for(std::chrono::milliseconds(250));
     if (!response && response.error().code() != Code::DeadlineExceeded) {
         report.note("agent", "not running: nothing listens on " + socket);
         return AgentState::Stopped;

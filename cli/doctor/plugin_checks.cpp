@@ -4,6 +4,7 @@
 
 #include "base/files.h"
 #include "cli/doctor/plugin_probe.h"
+#include "cli/doctor/trial_task.h"
 
 namespace drover::cli::doctor {
 namespace {
@@ -62,6 +63,20 @@ void check_driver(const Host& host, const agent::DriverStatus& driver, Report& r
     if (driver.name == "exec" || has_block(host, driver.name))
         return report.problem(Severity::Warning, "drivers", text, driver_fix(driver));
     report.note("drivers", fmt::format("{}\nTo use it: {}", text, driver_fix(driver)));
+}
+
+void report_trial_task(const Host& host, const std::string& driver, const Status& ran, Report& report) {
+    if (ran) return report.ok("tasks", driver + " ran a task");
+    const auto text =
+        fmt::format("{} cannot run a script in the task's directory: {}", driver, ran.error().message());
+    const auto mount = noexec_mount(alloc_file_system(host));
+    if (mount.empty())
+        return report.problem(Severity::Error, "tasks", text,
+                              fmt::format("See docs/reference/drivers/{}.md.", driver));
+    report.problem(
+        Severity::Warning, "tasks", fmt::format("{}\n{} is mounted with noexec.", text, mount),
+        fmt::format("Run `mount -o remount,exec {}` and change /etc/fstab, or move client.alloc_dir.",
+                    mount));
 }
 
 // Finds GPUs whose driver is missing, which no plugin can see. Ignores those reserved for virtual machines.
@@ -133,6 +148,7 @@ void check_plugin(const Host& host, const agent::PluginStatus& plugin, const Plu
 void check_plugins(const Host& host, const PluginProbe& probe, Report& report) {
     for (const auto& group : probe.devices) check_device_group(group, report);
     for (const auto& plugin : probe.plugins) check_plugin(host, plugin, probe, report);
+    for (const auto& [driver, ran] : probe.trial_tasks) report_trial_task(host, driver, ran, report);
     for (const auto& file : probe.external_files)
         report.note("plugins", file + " is external and was not started; see `drover plugin status`");
     if (!probe.unreadable_dir.empty())

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/doctor/plugin_probe.h"
 
-#include <atomic>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
-#include <csignal>
 #include <future>
 #include <thread>
 
 #include "agent/common/client_config.h"
 #include "agent/host/discover.h"
-#include "cgroup/cgroup.h"
+#include "cgroup/services.h"
+#include "cli/doctor/deferred_signals.h"
+#include "cli/doctor/trial_task.h"
 #include "daemon/agent_config.h"
 
 namespace drover::cli::doctor {
@@ -18,23 +18,6 @@ namespace {
 
 constexpr int64_t kFingerprintTimeoutNs = kMinute;
 constexpr int64_t kCgroupRemovalNs = 10 * kSecond;
-
-// Plugins outlive their parent by design, so Ctrl-C must wait for the cleanup.
-class DeferredSignals {
- public:
-    DeferredSignals() {
-        for (const int number : {SIGINT, SIGTERM, SIGHUP})
-            previous_[number] = std::signal(number, [](int caught) { pending_ = caught; });
-    }
-    ~DeferredSignals() {
-        for (const auto& [number, handler] : previous_) std::signal(number, handler);
-        if (const int number = pending_.exchange(0)) std::raise(number);
-    }
-
- private:
-    static inline std::atomic<int> pending_ = 0;
-    std::map<int, void (*)(int)> previous_;
-};
 
 // Returns a path under the nearest existing ancestor of the agent's cgroup, where the same restrictions
 // apply.
@@ -56,13 +39,13 @@ agent::PluginBlock without_state_dir(agent::PluginBlock block) {
     return block;
 }
 
-Status collect_fingerprints(agent::PluginHostOptions options, PluginProbe& probe) {
+Status try_plugins(const Host& host, const agent::PluginHostOptions& options, PluginProbe& probe) {
     std::promise<void> settled;
     const auto done = settled.get_future();
     boost::asio::io_context io;
     const auto work = boost::asio::make_work_guard(io);
     std::thread thread([&] { io.run(); });
-    const auto started = agent::PluginHost::start(std::move(options), io);
+    const auto started = agent::PluginHost::start(options, io);
     if (started) {
         auto& plugins = **started;
         plugins.when_settled(kFingerprintTimeoutNs, [&] { settled.set_value(); });
@@ -71,6 +54,11 @@ Status collect_fingerprints(agent::PluginHostOptions options, PluginProbe& probe
         for (const auto& driver : plugins.drivers()) probe.drivers[driver.name] = driver;
         for (const auto& source : plugins.devices())
             for (auto& group : source->groups()) probe.devices.push_back(std::move(group));
+        // The other drivers need an image or a program from elsewhere.
+        for (const char* name : {"exec", "raw_exec"})
+            if (const auto driver = plugins.driver(name); driver && (*driver)->status().healthy && host.root)
+                probe.trial_tasks.emplace(
+                    name, run_trial_task(host, **driver, options.state_dir, options.cgroup_parent));
         plugins.stop(agent::StopKind::Dev);
     }
     io.stop();
@@ -118,7 +106,11 @@ Result<PluginProbe> probe_plugins(const Host& host) {
         probe.cgroup_refusal = cgroup::refusal(group);
     }
     options.cgroup_parent = probe.cgroup_refusal ? "" : group;
-    const auto collected = collect_fingerprints(std::move(options), probe);
+    const auto collected = try_plugins(host, options, probe);
+    if (const auto made = cgroup::Cgroup::open(options.cgroup_parent))
+        for (const auto& file : cgroup::cgconfig_files())
+            if (read_file(file).value_or("").find(config.client().cgroup_parent()) != std::string::npos)
+                probe.unknown_cgconfig_settings[file] = cgroup::unknown_settings(file, *made);
     // Even a refused cgroup may exist in some hierarchies.
     const auto removed = group.empty() ? Status() : remove_probe_cgroup(group);
     DROVER_CHECK(remove_tree(dir));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs private instances of the bundled plugins until they have sent their fingerprints. They get a temporary
+// Runs private instances of the bundled plugins to get their fingerprints and try tasks. They get a temporary
 // state directory and cgroup, so they know nothing of an agent's plugins and tasks. External plugins are not
 // launched, since a second instance might take over or clean up the tasks of the first.
 #pragma once
@@ -14,6 +14,8 @@ struct PluginProbe {
     std::optional<Error> cgroup_refusal;
     std::vector<agent::PluginStatus> plugins;
     std::map<std::string, agent::DriverStatus> drivers;
+    std::map<std::string, Status> trial_tasks;                                  // by driver
+    std::map<std::string, std::vector<std::string>> unknown_cgconfig_settings;  // by file
     std::vector<sdk::DeviceGroup> devices;
     std::vector<std::string> external_files;
     std::vector<std::string> discovery_warnings;

@@ -2,6 +2,7 @@
 """Tests `drover doctor`, and the health of drivers on hosts that lack a cgroup controller."""
 import glob
 import os
+import re
 import socket
 import subprocess
 import types
@@ -65,7 +66,9 @@ class Doctor(unittest.TestCase):
         Path(agent.config).write_text(f'data_dir = "{agent.data_dir}"\nbind_addr = "127.0.0.1"\n'
                                       'client { options = { "driver.allowlist" = "exec" } }\n')
         self.doctor(agent, 0, "Set it up with `drover cluster init`", "ok ports .*:4647", "ok cgroups",
-                    "ok drivers exec: healthy, with /.*runc")
+                    "ok drivers exec: healthy, with /.*runc", "ok tasks exec ran a task")
+        self.assertNotRegex(subprocess.check_output("ip link; iptables-save; ls /run", shell=True, text=True),
+                            "nomad|probe|DROVER|drover-net")
         self.assertFalse(os.path.exists(agent.data_dir))
 
     def test_an_invalid_configuration_is_an_error(self) -> None:
@@ -140,8 +143,34 @@ class Doctor(unittest.TestCase):
         append(agent, f'client {{\ncni_path = "{agent.dir}"\ncni_config_dir = "{agent.dir}"\n}}')
         agent.job_file('{"cniVersion": "1.0.0", "name": "lan", "plugins": [{"type": "macvlan"}]}', "lan.conflist")
         self.doctor(agent, 1, "warning drivers exec: no-runc is not installed.*\nFix: .*apt install runc",
-                    "warning cni network mode bridge .*host-local", "warning cni network mode cni/lan .*macvlan",
+                    "ok bridge nomad", "warning cni network mode cni/lan .*macvlan",
                     "error drivers no driver is healthy")
+
+    def test_a_noexec_mount_is_named(self) -> None:
+        agent = self.agent(drivers="raw_exec")
+        os.mkdir(agent.data_dir)
+        self.doctor(agent, 0, "warning tasks raw_exec .*noexec", f"Fix: .*remount,exec {agent.data_dir}`",
+                    prefix=with_mounts(f"mount -t tmpfs -o noexec tmpfs {agent.data_dir}"))
+
+    def test_the_first_error_of_iptables_is_reported(self) -> None:
+        agent = self.agent(drivers="raw_exec")
+        fake = Path(agent.dir, "sbin/iptables")
+        fake.parent.mkdir()
+        fake.write_text("#!/bin/sh\necho cannot create the table >&2; exit 4\n")
+        fake.chmod(0o755)
+        self.doctor(agent, 0, "warning bridge nomad: .*cannot create the table\nFix: .*update-alternatives",
+                    prefix=["unshare", "--net", *with_mounts(f"mount --bind {fake.parent} /usr/local/sbin\n"
+                                                             "mount -t tmpfs run /run; ip link set lo up")])
+
+    def test_a_blocking_chain_is_named_with_rules_that_work(self) -> None:
+        require_program("nft")
+        agent = self.agent(drivers="raw_exec")
+        table = "ip link set lo up; nft 'table inet own { chain in_transit { type filter hook forward priority 0; " \
+                "policy drop; }; }'\n"
+        output = self.doctor(agent, 0, "warning bridge nomad: tasks cannot connect", ".*`inet own in_transit`",
+                             prefix=["unshare", "--net", *with_mounts(table)])
+        fixes = "\n".join(re.findall("nft insert .*", output))
+        self.doctor(agent, 0, "ok bridge nomad", prefix=["unshare", "--net", *with_mounts(table + fixes)])
 
     def test_gpus(self) -> None:
         agent = self.agent(drivers="raw_exec")

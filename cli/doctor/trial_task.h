@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs a small script as a task, to see whether a driver that reports itself as healthy can run one.
+#pragma once
+#include "agent/host/driver.h"
+#include "cli/doctor/checks.h"
+
+namespace drover::cli::doctor {
+
+// Returns the client's alloc_dir, or its nearest ancestor if it does not exist yet.
+std::string alloc_file_system(const Host& host);
+
+// Returns the mount point at or above `path` if it has the option noexec, and otherwise "".
+std::string noexec_mount(const std::string& path);
+
+// The script is in the task's local/ directory, like an artifact, in a temporary directory on the file system
+// of alloc_dir. Blocks, and removes the task and its files.
+Status run_trial_task(const Host& host, agent::Driver& driver, const std::string& state_dir,
+                      const std::string& cgroup_parent);
+
+}  // namespace drover::cli::doctor
