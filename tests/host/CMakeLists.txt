@@ -6,11 +6,14 @@ endfunction()
 
 drover_host_test(cgroup_limits host unified_cgroup_test.py ARGS UnifiedCgroup.test_limits TIMEOUT 1800)
 drover_host_test(power host power_test.py)
+drover_host_test(resources host resources_test.py)
 drover_host_test(service_unit host service_unit_test.py)
+drover_host_test(shutdown host shutdown_test.py)
 
 drover_host_test(archive_setup host-long archive_setup_test.py)
 drover_host_test(cgroup_conformance host-long unified_cgroup_test.py ARGS UnifiedCgroup.test_conformance TIMEOUT 3600)
 drover_host_test(cgroup_plugin_check host-long unified_cgroup_test.py ARGS UnifiedCgroup.test_plugin_check)
+drover_host_test(firewall host-long firewall_test.py TIMEOUT 3600)
 drover_host_test(pressure host-long pressure_test.py)
 
 # Runs a test program of another folder in the machine. The arguments are those of in_machine.py.

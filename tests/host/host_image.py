@@ -42,12 +42,12 @@ class Image:
 
 # A machine cannot download anything, so this has busybox and the dependencies of drover's package.
 BASE = Image("base", """
-    busybox-static ca-certificates containernetworking-plugins iptables libarchive13t64 libcares2 libcjose0 libhwloc15
-    libjemalloc2 libmnl0 libsnappy1v5 libsqlite3-0 libxml2 libyaml-0-2 passwd runc skopeo tzdata
+    busybox-static ca-certificates iptables libarchive13t64 libcares2 libcjose0 libhwloc15 libjemalloc2 libmnl0
+    libnss-resolve libsnappy1v5 libsqlite3-0 libxml2 libyaml-0-2 passwd runc skopeo tzdata
 """.split())
 
 # For tests with the label host-long.
 FULL = Image("full", BASE.packages + """
-    curl default-jdk-headless docker-cli docker-registry docker.io lxc nftables nginx python3 qemu-system-x86
-    redis-tools zstd
+    containernetworking-plugins curl default-jdk-headless docker-cli docker-registry docker.io firewalld lxc nftables
+    nginx python3 qemu-system-x86 redis-tools systemd-oomd zstd
 """.split())

@@ -54,7 +54,6 @@ class Power(unittest.TestCase):
             machine.reboot()
             self.assertNotEqual(wait_until_served(machine), first_boot)
             wait("an orderly stop in the log", lambda: cluster.log(web) == ["started", "stopped", "started"])
-            wait("the first restart", lambda: cluster.task_state(web)["Restarts"] == 1)
 
             cluster.cli("var", "put", "last", "write=acknowledged")
             machine.run("sysctl vm.dirty_writeback_centisecs=0; systemd-run busybox httpd -f -p 8001 -h /srv")
@@ -66,7 +65,7 @@ class Power(unittest.TestCase):
             machine.run("test ! -s unsynced")
             machine.run(f"diff -r /srv/files /var/lib/drover/alloc/{reader}/alloc/data/files")
             wait_until_served(machine)
-            wait("the second restart", lambda: cluster.task_state(web)["Restarts"] == 2)
+            wait("a restart by the policy", lambda: cluster.task_state(web)["Restarts"] == 1)
             self.assertEqual(cluster.get("/v1/var/last")["Items"], {"write": "acknowledged"})
             self.assertCountEqual([one["ID"] for one in cluster.get("/v1/allocations")], [once, web, reader])
             self.assertEqual(machine.run("cat runs"), "ran")

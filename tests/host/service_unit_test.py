@@ -2,6 +2,7 @@
 """The package's systemd unit. However the agent is restarted, stopped or killed, a task keeps its PID and its output.
 Only a purge or a shutdown of the machine ends it."""
 import json
+import re
 import unittest
 import uuid
 
@@ -11,6 +12,7 @@ from machine import GATEWAY, Machine, wait
 # Uses Bash's timed read as a sleep, since starting processes is slow in the machine.
 COUNTER = """mkfifo /local/idle
 exec bash -c 'trap exit USR1; i=0; while :; do echo $((i++)); read -t 0.1; done' counter <> /local/idle"""
+NETWORK = {"Mode": "bridge", "ReservedPorts": [{"Label": "http", "Value": 8080}]}
 FIND_COUNTER = "pgrep --oldest -f '^bash .* counter$'"
 SLOW_TO_STOP = "trap 'sleep 2; echo done in time; exit' USR1; echo up; sleep 3600 & wait"
 LOG = "/var/lib/drover/alloc/*/alloc/logs/t.stdout.0"
@@ -54,7 +56,7 @@ class ServiceUnit(unittest.TestCase):
 
     def submit(self) -> None:
         self.job = str(uuid.uuid4())
-        self.alloc = self.cluster.run_job(shell_job(self.job, COUNTER))
+        self.alloc = self.cluster.run_job(shell_job(self.job, COUNTER, Networks=[NETWORK]))
         self.machine.wait_until(FIND_COUNTER)
         self.pids = self.task_and_plugin()
         self.assert_task_undisturbed()
@@ -99,18 +101,23 @@ class ServiceUnit(unittest.TestCase):
         self.machine.wait_until(f"! {FIND_COUNTER}")
 
     def remove_and_purge(self) -> None:
+        self.machine.write("/etc/drover.d/parent.hcl", 'client { cgroup_parent = "batch" }')
+        self.machine.run("systemctl restart drover")
         self.submit()
         self.assertIn("apt purge drover", self.machine.run("dpkg --remove drover"))
         self.assertEqual(self.task_and_plugin(), self.pids)
         self.machine.run("dpkg --purge drover")
         self.assertNotRegex(self.machine.run("ps -e -ww -o args"), "drover-| counter")
-        self.machine.run("test ! -e /var/lib/drover; test ! -e /sys/fs/cgroup/drover")
+        self.machine.run("rm /etc/drover.d/parent.hcl; rmdir /etc/drover.d")
+        left = self.machine.run("iptables-save; ip link; findmnt -rn; systemctl list-units --no-legend\n"
+                                "find /sys/fs/cgroup /run /var/lib /usr/libexec /root/.config -maxdepth 2")
+        self.assertEqual([line for line in left.splitlines() if re.search("(?i)drover|nomad|/batch", line)], [])
 
     def start_without_an_address(self) -> None:
         """Uses the container image's configuration, which leaves it to the agent to find its address."""
         machine = self.machine
         install(machine)
-        machine.run("cp /usr/share/drover/container.hcl /etc/drover.d/agent.hcl; rm -rf .config/drover")
+        machine.run("cp /usr/share/drover/container.hcl /etc/drover.d/agent.hcl")
         # One script, because the machine is unreachable meanwhile. Each automatic restart clears the status.
         output = machine.run(f"""
             systemctl mask --now systemd-networkd.socket systemd-networkd systemd-networkd-wait-online
