@@ -76,7 +76,7 @@ Status start_log_relay(const AdoptedTask& task, const std::function<std::string(
     relay.argv = {helper, "relay"};
     relay.work_dir = "/";
     relay.join = Join::IfPossible;
-    if (const auto group = cgroup::Cgroup::open(cgroup_parent + "/logd"))
+    if (const auto group = cgroup::Cgroup::create(cgroup_parent + "/relays"))
         relay.cgroup_files = group->join_files();
     relay.descriptors = {-1, -1, -1};
     for (const auto& file : files) relay.descriptors.push_back(file.get());

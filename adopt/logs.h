@@ -12,7 +12,7 @@ namespace drover::migrate {
 std::string nomad_fifo_path(const std::string& task, const std::string& stream);
 
 // Starts the task's relay, unless it is running. `destination` returns the FIFO that logd reads for a stream.
-// The relay joins logd's cgroup, so that it does not stay behind in the agent's.
+// The relay runs in the cgroup <cgroup_parent>/relays.
 Status start_log_relay(const AdoptedTask& task, const std::function<std::string(const char*)>& destination,
                        const std::string& cgroup_parent);
 

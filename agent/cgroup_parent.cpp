@@ -24,6 +24,9 @@ void prepare_cgroup_parent(agentconfig::Client& client) {
 void remove_cgroup_parent(const agentconfig::Client& client) {
     constexpr int64_t kCgroupRemoveNs = 5 * kSecond;
     if (client.cgroup_parent().empty()) return;
+    // The log relays of tasks adopted from Nomad have no purpose without logd.
+    if (auto relays = cgroup::Cgroup::open(client.cgroup_parent() + "/relays"))
+        static_cast<void>(relays->kill_tree(kCgroupRemoveNs));  // remove() reports survivors
     // Plugins, shims and logd's processes are gone or going: remove() waits for the kernel to take them out.
     auto group = cgroup::Cgroup::open(client.cgroup_parent());
     auto removed = group ? group->remove(kCgroupRemoveNs) : Status(group.error());

@@ -57,7 +57,7 @@ struct AgentSettings {
     std::string intro_token;
     std::vector<std::string> config_paths;  // the values of -config
     bool dev = false;
-    bool stop_tasks = false;                // the agent runs only for that
+    bool stop_tasks = false;                // stop the running tasks, then exit
     std::string data_dir;                   // of config, or a temporary one
     std::shared_ptr<UniqueFd> client_lock;  // of the temporary one, until that is removed at the end; else null
 };

@@ -29,25 +29,41 @@ std::vector<cgroup::Cgroup> parent_cgroups() {
     return groups;
 }
 
+// A configured parent may also hold the cgroups of other programs.
+std::vector<cgroup::Cgroup> own_cgroups() {
+    const std::set<std::string> fixed{"logd", "plugins", "relays", "reserve.slice", "share.slice", "shims"};
+    std::vector<cgroup::Cgroup> groups;
+    for (const auto& parent : parent_cgroups()) {
+        for (const auto& name : list_dir(parent.dir("freezer")).value_or(std::vector<std::string>())) {
+            const bool is_task = name.find("%2F") != std::string::npos;  // its ID has slashes
+            if (!is_task && !fixed.contains(name)) continue;
+            if (auto group = cgroup::Cgroup::open(join_path(parent.path(), name)))
+                groups.push_back(std::move(*group));
+        }
+    }
+    return groups;
+}
+
 std::vector<pid_t> all_processes() {
     std::vector<pid_t> all;
-    for (const auto& group : parent_cgroups())
+    for (const auto& group : own_cgroups())
         if (const auto pids = group.procs()) all.insert(all.end(), pids->begin(), pids->end());
     return all;
 }
 
 Status remove_processes() {
     // Plugins go first, or they would restart the shims. Shims and logd exit after their tasks.
-    for (const auto& parent : parent_cgroups())
-        if (auto plugins = cgroup::Cgroup::open(parent.path() + "/plugins"))
-            DROVER_CHECK(plugins->kill_tree(kGraceNs));
+    for (auto& group : own_cgroups())
+        if (group.path().ends_with("/plugins")) DROVER_CHECK(group.kill_tree(kGraceNs));
     for (const pid_t pid : all_processes()) ::kill(pid, SIGTERM);
     for (const int64_t deadline = mono_now() + kGraceNs; !all_processes().empty() && mono_now() < deadline;)
         std::this_thread::sleep_for(std::chrono::milliseconds(100));
-    for (auto& parent : parent_cgroups()) {
-        DROVER_CHECK(parent.kill_tree(kGraceNs));
-        DROVER_CHECK(parent.remove(kGraceNs));
+    for (auto& group : own_cgroups()) {
+        DROVER_CHECK(group.kill_tree(kGraceNs));
+        DROVER_CHECK(group.remove(kGraceNs));
     }
+    for (auto& parent : parent_cgroups())
+        if (parent.procs().value_or(std::vector{0}).empty()) DROVER_CHECK(parent.remove(kGraceNs));
     return {};
 }
 

@@ -34,7 +34,7 @@ struct MountUnit {
 };
 
 // Returns the mounts at or above `path`, outermost first, that exist or that systemd wants.
-Result<std::vector<MountUnit>> mounts_of(const std::string& path) {
+std::vector<MountUnit> mounts_of(const std::string& path) {
     std::vector<std::string> command{"show", "--property=Id,ActiveState,WantedBy,RequiredBy", "--"};
     std::error_code unreadable;
     auto dir = std::filesystem::weakly_canonical(path, unreadable);
@@ -42,7 +42,8 @@ Result<std::vector<MountUnit>> mounts_of(const std::string& path) {
     for (; dir.has_relative_path(); dir = dir.parent_path()) command.insert(command.begin() + 3, dir);
     std::vector<MountUnit> mounts;
     if (command.size() == 3) return mounts;
-    DROVER_TRY(const auto output, systemd::systemctl(command, kSystemctlNs));
+    // An unprivileged server cannot ask on a host without D-Bus, and must start all the same.
+    const auto output = systemd::systemctl(command, kSystemctlNs).value_or("");
     std::map<std::string, std::string> unit;
     for (const auto& line : split(output + "\n", '\n')) {
         if (const size_t equals = line.find('='); equals != std::string::npos) {
@@ -60,8 +61,7 @@ Result<std::vector<MountUnit>> mounts_of(const std::string& path) {
 
 Status await_mounts(const std::string& path, std::set<std::string>& units) {
     if (!path.starts_with('/')) return {};
-    DROVER_TRY(const auto mounts, mounts_of(path));
-    for (const auto& mount : mounts) {
+    for (const auto& mount : mounts_of(path)) {
         if (!mount.active) {
             systemd::notify("STATUS=Waiting for " + mount.name);
             DROVER_CHECK(systemd::systemctl({"start", "--no-ask-password", "--", mount.name}, kSystemctlNs)

@@ -181,22 +181,14 @@ TEST(NodeShutdown, ABatchTaskThatExitsWithZeroOnItsSignalRunsAgainWithoutAnAttem
     EXPECT_EQ(node.status(), "complete");
 }
 
-TEST(NodeShutdown, ATaskThatFinishesBeforeItsSignalIsComplete) {
-    ShutdownNode in_delay;
-    in_delay.add("work").task_spec("work").shutdown_delay_ns = kMinute;
-    in_delay.start();
-    in_delay.send(alloc_event::NodeShutdown{});
-    in_delay.exit("work");
-    EXPECT_EQ(in_delay.status(), "complete");
-    EXPECT_TRUE(in_delay.stopped());
-
-    ShutdownNode without_agent;
-    without_agent.add("work").start();
-    without_agent.next_agent("first", true);
-    EXPECT_FALSE(without_agent.stopped());
-    EXPECT_EQ(without_agent.send("work", task_event::Recovered{.exited = true}), "");
-    without_agent.exit("work");
-    EXPECT_EQ(without_agent.status(), "complete");
+TEST(NodeShutdown, ATaskThatFinishedWithoutAnAgentIsComplete) {
+    ShutdownNode node;
+    node.add("work").start();
+    node.next_agent("first", true);
+    EXPECT_FALSE(node.stopped());
+    EXPECT_EQ(node.send("work", task_event::Recovered{.exited = true}), "");
+    node.exit("work");
+    EXPECT_EQ(node.status(), "complete");
 }
 
 TEST(NodeShutdown, AnAgentThatDiesAfterTheSignalStillLeavesTheTaskInterrupted) {
@@ -213,15 +205,32 @@ TEST(NodeShutdown, AnAgentThatDiesAfterTheSignalStillLeavesTheTaskInterrupted) {
     EXPECT_EQ(node.send(alloc_event::ServerContact{}), "start work");
 }
 
-TEST(NodeShutdown, AFailureDuringTheShutdownUsesNoAttempt) {
-    ShutdownNode node;
-    node.spec.shutdown_delay_ns = kMinute;
-    node.add("work").start();
-    node.send(alloc_event::NodeShutdown{});
-    EXPECT_EQ(node.exit("work", 1), "");
-    EXPECT_EQ(node.last_event("work"), "Interrupted");
-    EXPECT_TRUE(node.stopped());
-    EXPECT_EQ(node.status(), "running");
+TEST(NodeShutdown, ATaskThatExitsBecauseItsLeaderWasSignalledIsInterruptedToo) {
+    for (const int code : {0, 1}) {
+        ShutdownNode node;
+        node.add("leader").add("worker").job("leader").set_leader(true);
+        node.start();
+        EXPECT_EQ(node.send(alloc_event::NodeShutdown{}), "deregister, signal leader");
+        node.exit("worker", code);
+        node.exit("leader");
+        EXPECT_EQ(node.last_event("worker"), "Interrupted");
+        node.next_agent("second");
+        EXPECT_EQ(node.send(alloc_event::ServerContact{}), "start leader, start worker");
+    }
+}
+
+TEST(NodeShutdown, TheNextAgentStartsNothingBeforeAPoststopTaskHasFinishedAndAServerHasAnswered) {
+    for (const bool server_first : {true, false}) {
+        ShutdownNode node;
+        node.add("init", "prestart").add("web").add("tidy", "poststop").start();
+        node.exit("init");
+        node.send(alloc_event::NodeShutdown{});
+        EXPECT_EQ(node.exit("web"), "start tidy");
+        EXPECT_EQ(node.next_agent("first"), "");
+        node.send("tidy", task_event::Recovered{});
+        EXPECT_EQ(server_first ? node.send(alloc_event::ServerContact{}) : node.exit("tidy"), "");
+        EXPECT_EQ(server_first ? node.exit("tidy") : node.send(alloc_event::ServerContact{}), "start init");
+    }
 }
 
 TEST(NodeShutdown, UrgencyEndsTheDelaysAndThenTheOrder) {

@@ -77,7 +77,8 @@ TaskView view_of(const model::Task& task, const TaskMachine& machine) {
     view.leader = task.leader();
     view.begun = machine.begun();
     view.running = record.state().state() == model::kTaskStateRunning;
-    view.restarting = record.await_turn();
+    // A poststop task that a shutdown started must finish before the others start again.
+    view.restarting = record.await_turn() || (view.role == TaskRole::Poststop && record.interrupted());
     view.dead = machine.dead();
     view.failed = machine.failed();
     view.killing = record.kill();

@@ -134,7 +134,8 @@ model::TaskEvent restart_signaled(int64_t now_ns, std::string_view reason) {
 }
 
 model::TaskEvent interrupted(int64_t now_ns) {
-    return make(now_ns, "Interrupted", "The node is shutting down; the task starts again when it is back");
+    return make(now_ns, "Interrupted",
+                "The node is shutting down; the task starts again when the node returns");
 }
 
 model::TaskEvent pausing(int64_t now_ns, std::string_view message) {

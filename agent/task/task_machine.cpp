@@ -72,8 +72,9 @@ void TaskMachine::begin_setup() {
     record_.set_unrecoverable(false);
     record_.set_start_failed(false);
     // After a reboot or a shutdown, wait for a server: the allocation may have been replaced meanwhile.
-    if ((of_earlier_boot() || record_.resumes()) && !server_contacted_ && !record_.interrupted()) return;
-    record_.set_resumes(false);
+    if ((of_earlier_boot() || record_.awaits_server()) && !server_contacted_ && !record_.interrupted())
+        return;
+    record_.set_awaits_server(false);
     record_.set_boot_id(spec_.boot_id);
     setup_running_ = true;
     actions_.emplace_back(task_action::RunSetup{});
@@ -298,7 +299,6 @@ void TaskMachine::wait_out_delay() {
 
 void TaskMachine::on(const task_event::Exited& exited) {
     if (record_.phase() != client::RUNNING && record_.phase() != client::STOPPING) return;
-    keep_own_exit();
     link_ = Link::None;
     *record_.mutable_exit() = exited.exit;
     show(events::terminated(tick_.now_ns, exited.exit));
@@ -338,7 +338,8 @@ void TaskMachine::decide() {
     if (record_.restart_requested() && !failure) {
         const bool retry_start = record_.start_failed();
         record_.set_restart_requested(false);
-        if (!retry_start && !paused()) show(events::restarting(tick_.now_ns, 0, ""));
+        if (shutting_down_) record_.set_awaits_server(true);
+        if (!retry_start && !paused() && !shutting_down_) show(events::restarting(tick_.now_ns, 0, ""));
         show_state(kPending);
         if (await_turn)
             enter(client::WAITING);
@@ -352,8 +353,8 @@ void TaskMachine::decide() {
     record_.set_restart_requested(false);
     const bool success = !failure && !record_.start_failed() && exit.exit_code() == 0 && exit.signal() == 0 &&
                          exit.error().empty();
-    // The shutdown may have caused a failure indirectly, by stopping a task that this one needs.
-    if (shutting_down_ && !exited_earlier_ && (!success || spec_.restart.on_success)) {
+    // The shutdown may have caused the exit indirectly, by stopping a task that this one works with.
+    if (shutting_down_ && !exited_earlier_) {
         show(events::interrupted(tick_.now_ns));
         return await_next_agent();
     }

@@ -263,7 +263,6 @@ class TaskMachine {
     void decide();        // what follows EXITED
     void die();
     bool stops_for_shutdown() const { return record_.interrupted() && record_.restart_requested(); }
-    void keep_own_exit();
     void await_next_agent();
 
     TaskSpec spec_;
@@ -277,7 +276,7 @@ class TaskMachine {
     bool setup_running_ = false;
     bool server_contacted_ = false;
     bool shutting_down_ = false;
-    bool exited_earlier_ = false;  // before the shutdown, while no agent was running
+    bool exited_earlier_ = false;  // before the shutdown began
 
     Tick tick_;  // of the step under way
     TaskActions actions_;

@@ -14,6 +14,7 @@ bool TaskMachine::interruptible() const {
 
 void TaskMachine::on(const task_event::NodeShutdown&) {
     shutting_down_ = true;
+    exited_earlier_ = exited_earlier_ || record_.phase() == client::EXITED || record_.phase() == client::LOST;
     if (record_.phase() == client::DELAY) await_next_agent();
 }
 
@@ -29,18 +30,9 @@ void TaskMachine::on(const task_event::Interrupt& interrupt) {
     if (interrupt.no_shutdown_delay && (record_.kill() || stops_for_shutdown())) skip_shutdown_delay();
 }
 
-// A task that exits during its shutdown delay has had no signal yet, so the result is its own.
-void TaskMachine::keep_own_exit() {
-    if (!shutting_down_ || !stops_for_shutdown() || record_.phase() != client::STOPPING ||
-        record_.stop_delayed())
-        return;
-    record_.set_interrupted(false);
-    record_.set_restart_requested(false);
-}
-
 void TaskMachine::await_next_agent() {
     enter(client::WAITING);
-    record_.set_resumes(true);
+    record_.set_awaits_server(true);
     record_.set_interrupted(false);
     record_.set_restart_requested(false);
     record_.set_restart_counts(false);

@@ -154,7 +154,6 @@ void TaskMachine::on(const task_event::TimerFired&) {
         stop_start();
     } else if (record_.phase() == client::STOPPING && link_ == Link::Attached && stop_due) {
         record_.set_stop_delayed(true);
-        if (record_.interrupted()) persist();  // see keep_own_exit()
         send_stop();
     }
 }

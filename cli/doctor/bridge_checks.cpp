@@ -71,6 +71,8 @@ void check_bridge(const net::Bridge& bridge, Report& report) {
                            ? Result<net::ProbeResult>(Error::from_errno("create a directory in /tmp"))
                            : net::probe_bridge(bridge, dir);
     ::rmdir(dir.c_str());
+    if (!probe && probe.error().code() == Code::AlreadyExists)
+        return report.note("bridge", fmt::format("{}: not tested: {}", bridge.name, probe.error().message()));
     if (!probe) {
         const auto& message = probe.error().message();
         return report.problem(
@@ -97,7 +99,6 @@ net::Bridge oci_bridge(const Host& host) {
         for (const auto& [key, value] : block.config().fields()) {
             if (key == "bridge_name") bridge.name = value.string_value();
             if (key == "bridge_subnet") bridge.subnet = value.string_value();
-            if (key == "bridge_subnet_ipv6") bridge.subnet_ipv6 = value.string_value();
         }
     }
     return bridge;
@@ -106,9 +107,9 @@ net::Bridge oci_bridge(const Host& host) {
 void check_name_servers(const agentconfig::Client& client, Report& report) {
     const auto resolvers = sdk::host_resolvers();
     const bool over_ipv6 = !resolvers.ipv6.empty() && !client.bridge_network_subnet_ipv6().empty();
-    // systemd-resolved's stub listens on the loopback interface only, so nothing can be forwarded to it.
-    const bool forwarded = !resolvers.loopback.empty() && resolvers.loopback != "127.0.0.53";
-    if (!client.bridge_network_dns().empty() || !resolvers.ipv4.empty() || over_ipv6 || forwarded) return;
+    if (!client.bridge_network_dns().empty() || !resolvers.ipv4.empty() || over_ipv6 ||
+        !resolvers.loopback.empty())
+        return;
     report.problem(Severity::Warning, "bridge",
                    "the host has no name server that tasks on a bridge can reach",
                    "Set client.bridge_network_dns, and bridge_dns in the oci plugin's block.");

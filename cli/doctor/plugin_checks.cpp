@@ -69,7 +69,7 @@ void report_trial_task(const Host& host, const std::string& driver, const Status
     if (ran) return report.ok("tasks", driver + " ran a task");
     const auto text =
         fmt::format("{} cannot run a script in the task's directory: {}", driver, ran.error().message());
-    const auto mount = noexec_mount(alloc_file_system(host));
+    const auto mount = noexec_mount(nearest_existing_alloc_dir(host));
     if (mount.empty())
         return report.problem(Severity::Error, "tasks", text,
                               fmt::format("See docs/reference/drivers/{}.md.", driver));

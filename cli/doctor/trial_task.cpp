@@ -54,7 +54,7 @@ Status prepare_and_run(agent::Driver& driver, agent::TaskContext& task) {
 
 }  // namespace
 
-std::string alloc_file_system(const Host& host) {
+std::string nearest_existing_alloc_dir(const Host& host) {
     auto client = host.config.client();
     agent::complete_directories(client, host.config.data_dir());
     std::filesystem::path dir = client.alloc_dir();
@@ -84,7 +84,7 @@ Status run_trial_task(const Host& host, agent::Driver& driver, const std::string
     job.mutable_task_groups(0)->mutable_tasks(0)->set_driver(driver.name());
     DROVER_TRY(auto capabilities,
                await_driver<sdk::Capabilities>([&](auto done) { driver.capabilities(done); }));
-    std::string dir = join_path(alloc_file_system(host), "drover-doctor.XXXXXX");
+    std::string dir = join_path(nearest_existing_alloc_dir(host), "drover-doctor.XXXXXX");
     if (::mkdtemp(dir.data()) == nullptr) return Error::from_errno("create a directory like " + dir);
     auto client = host.config.client();
     client.set_state_dir(state_dir);

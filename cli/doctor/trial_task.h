@@ -7,7 +7,7 @@
 namespace drover::cli::doctor {
 
 // Returns the client's alloc_dir, or its nearest ancestor if it does not exist yet.
-std::string alloc_file_system(const Host& host);
+std::string nearest_existing_alloc_dir(const Host& host);
 
 // Returns the mount point at or above `path` if it has the option noexec, and otherwise "".
 std::string noexec_mount(const std::string& path);

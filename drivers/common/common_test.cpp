@@ -137,8 +137,10 @@ TEST(ResolvConf, WhatIsNotGivenIsTheMachines) {
     EXPECT_EQ(plain(sdk::Loopback::Own), "search a\n");
     EXPECT_TRUE(sdk::host_resolvers(root).need_forwarding(true));
     ASSERT_TRUE(write_file(root + "/run/NetworkManager/no-stub-resolv.conf", "nameserver 192.0.2.7\n"));
-    EXPECT_EQ(plain(sdk::Loopback::Own), "nameserver 192.0.2.7\n");
+    EXPECT_EQ(plain(sdk::Loopback::Own), "nameserver 192.0.2.7\nsearch a\n");
+    EXPECT_TRUE(sdk::host_resolvers(root).need_forwarding(false)) << "a bridge uses the host's own resolver";
     ASSERT_TRUE(write_file(root + "/etc/resolv.conf", "nameserver 127.0.0.53\noptions edns0\n"));
+    EXPECT_EQ(sdk::host_resolvers(root).loopback, "");
     ASSERT_TRUE(write_file(root + "/run/systemd/resolve/resolv.conf", "nameserver 192.0.2.5\nnameserver 192.0.2.6\n"));
     EXPECT_EQ(plain(sdk::Loopback::Own), "nameserver 192.0.2.5\nnameserver 192.0.2.6\n");
     EXPECT_EQ(made({.servers = {}, .searches = {}, .options = {"x"}}),

@@ -44,7 +44,7 @@ std::string walkable_root(const std::string& bundle_dir) {
 
 void unmount_walkable_root(const std::string& bundle_dir) {
     // trusted path: driver state
-    ::umount2(walkable_root(bundle_dir).c_str(),
+    ::umount2((walkable_root(bundle_dir) + "/root").c_str(),
               MNT_DETACH | UMOUNT_NOFOLLOW);  // fails if nothing is mounted
 }
 
@@ -87,21 +87,25 @@ Status open_root_to_all_users(const Bundle& bundle) {
 // Programs such as the JVM size themselves by the limits that they find there.
 void show_own_cgroup(const cgroup::Limits& limits, Bundle& bundle) {
     bundle.visible_limits = container_cgroup_limits(limits);
+    bundle.visible_limits.cpu_shares.reset();  // older JVMs would take a small share for a single CPU
     bundle.private_cgroups = cgroup::mounted().version == cgroup::Version::V2;
     bundle.mounts.insert(bundle.mounts.begin(),
                          {"cgroup", "/sys/fs/cgroup", {"nosuid", "noexec", "nodev", "ro"}, "cgroup"});
 }
 
-// Lets a runtime in a user namespace reach the root, which is in a directory that only root can enter.
-Status mount_walkable_root(const std::string& bundle_dir, Bundle& bundle) {
-    const std::string walkable = walkable_root(bundle_dir);
+// Lets the user namespace's root, and no other user of the host, reach the task's root.
+Status mount_walkable_root(const std::string& bundle_dir, const IdMap& ids, Bundle& bundle) {
+    const std::string walkable = walkable_root(bundle_dir), root = walkable + "/root";
     unmount_walkable_root(bundle_dir);
-    DROVER_CHECK(make_run_dir(walkable, 0755, bundle_dir));
+    DROVER_CHECK(make_run_dir(walkable, 0700, bundle_dir));
+    DROVER_TRY(const auto dir, Directory::open(walkable));
+    DROVER_CHECK(dir.ensure_dir("root", {.mode = 0700}));
     // trusted path: driver state
-    if (::mount(bundle.root.c_str(), walkable.c_str(), nullptr, MS_BIND, nullptr) != 0)
-        return Error::from_errno("mount the task's root at " + walkable);
-    bundle.root = walkable;
-    return {};
+    if (::mount(bundle.root.c_str(), root.c_str(), nullptr, MS_BIND, nullptr) != 0)
+        return Error::from_errno("mount the task's root at " + root);
+    bundle.root = root;
+    // Through the group, so that it cannot replace the mount point.
+    return dir.self().set_permissions({0710, Owner{0, ids.first}});
 }
 
 }  // namespace
@@ -372,7 +376,10 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     // With readonly_rootfs = false, all changes are discarded with the instance.
     if (!isolation.readonly_rootfs.has_value())
         DROVER_CHECK(root_files().restore(task.id, dir, task.alloc_dir));
-    if (bundle.id_map) DROVER_CHECK(mount_walkable_root(dir, bundle));
+    if (bundle.id_map) {
+        DROVER_CHECK(mount_walkable_root(dir, *bundle.id_map, bundle));
+        repeat_locked_options(bundle);
+    }
     DROVER_TRY(bundle.root, real_path(bundle.root));  // runc takes no symlinks in it
     DROVER_TRY(const std::string secret, memory_file(task, "config.json"));
     DROVER_CHECK(write_config(dir, secret, bundle));

@@ -28,7 +28,7 @@ Result<size_t> move_entries(const Directory& from, const Directory& to) {
 }  // namespace
 
 // A task's ID ends with a part that differs for each instance.
-std::string RootFiles::place_of(const std::string& task_id) const {
+std::string RootFiles::kept_dir(const std::string& task_id) const {
     const auto task = task_id.substr(0, task_id.rfind('/'));
     return fmt::format("{}/{:016x}", dir_, fnv64(task.data(), task.size()));
 }
@@ -44,10 +44,10 @@ Status RootFiles::restore(const std::string& task_id, const std::string& bundle_
     if (::utimensat(AT_FDCWD, root.self().proc_path().c_str(), epoch, 0) != 0)
         return Error::from_errno(root.path());
     DROVER_CHECK(bundle.symlink(alloc_dir, kAllocLink));
-    const auto kept = Directory::open(place_of(task_id) + "/root");
+    const auto kept = Directory::open(kept_dir(task_id) + "/root");
     if (!kept) return {};
     DROVER_CHECK(move_entries(*kept, root));
-    return remove_tree(place_of(task_id));  // trusted path: driver state
+    return remove_tree(kept_dir(task_id));  // trusted path: driver state
 }
 
 Status RootFiles::keep(const std::string& task_id, const std::string& bundle_dir) const {
@@ -55,8 +55,8 @@ Status RootFiles::keep(const std::string& task_id, const std::string& bundle_dir
     if (!bundle || !bundle->exists(kAllocLink)) return {};
     const auto root = bundle->subdir("root");
     if (!root || root->self().modified_ns == 0) return {};
-    DROVER_CHECK(make_dirs(place_of(task_id) + "/root"));  // trusted path: driver state
-    DROVER_TRY(const auto place, Directory::open(place_of(task_id)));
+    DROVER_CHECK(make_dirs(kept_dir(task_id) + "/root"));  // trusted path: driver state
+    DROVER_TRY(const auto place, Directory::open(kept_dir(task_id)));
     if (!place.exists(kAllocLink)) DROVER_CHECK(bundle->hard_link(kAllocLink, place, kAllocLink));
     DROVER_TRY(const auto kept, place.subdir("root"));
     DROVER_CHECK(move_entries(*root, kept));

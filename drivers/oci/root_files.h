@@ -24,7 +24,7 @@ class RootFiles {
     void collect() const;
 
  private:
-    std::string place_of(const std::string& task_id) const;
+    std::string kept_dir(const std::string& task_id) const;
 
     std::string dir_;
 };

@@ -34,6 +34,25 @@ int64_t runtime_memory_bytes() {
     return (cgroup::mounted().version == cgroup::Version::V2 ? 24 : 16) << 20;
 }
 
+// Enough for the threads of the runtime's process that becomes the task.
+constexpr uint64_t kRuntimePids = 16;
+
+// Without room, runc crashes with a stack dump of a hundred lines.
+Status check_room_for_exec(const sdk::ProcessTask& task) {
+    constexpr uint64_t kNeeded = 5;
+    const auto& group = task.group();
+    if (!group) return {};
+    const auto read = [dir = container_cgroup(group->dir("pids"))](const char* name) {
+        // trusted path: cgroup
+        return parse_uint(trim(read_file(dir + name, 64).value_or("")));
+    };
+    const auto limit = read("/pids.max"), used = read("/pids.current");
+    if (!limit || !used || *used + kNeeded <= *limit) return {};
+    return make_error(Code::ResourceExhausted,
+                      "the task uses {} of its pids_limit of {}, and starting a command needs {} more", *used,
+                      *limit, kNeeded);
+}
+
 }  // namespace
 
 Result<std::string> find_runtime(const std::string& name) {
@@ -55,10 +74,15 @@ sdk::ProcessSpec launch_spec(const std::string& runtime_path, const std::string&
         spec.memory_limit_bytes = *limit;
         limit = runtime_memory_bytes();
     }
-    // The runtime's threads need room beside the task's. It limits the container's cgroup once they exist.
-    if (constexpr uint64_t kRuntimeThreadsMax = 64, kKernelPidsMax = 1 << 22; limits.pids_max)
-        spec.limits.pids_max =
-            std::max(*limits.pids_max, std::min(*limits.pids_max + kRuntimeThreadsMax, kKernelPidsMax));
+    // The runtime's threads need room beside the task's, also in the container's cgroup until the task runs.
+    if (constexpr uint64_t kKernelPidsMax = 1 << 22; limits.pids_max) {
+        const uint64_t wanted = *limits.pids_max;
+        spec.limits.pids_max = std::max(wanted, std::min(wanted + 4 * kRuntimePids, kKernelPidsMax));
+        if (wanted < kRuntimePids) {
+            spec.memory_limit_cgroup = container_cgroup(group_path);
+            spec.late_pids_max = wanted;
+        }
+    }
     // The runtime's own working directory: "/", where nothing can be in the way.
     spec.command = runtime_path;
     spec.pid_file = join_path(dir, "pid");
@@ -77,6 +101,7 @@ sdk::ProcessSpec launch_spec(const std::string& runtime_path, const std::string&
 
 cgroup::Limits container_cgroup_limits(cgroup::Limits limits) {
     if (auto& memory = limits.memory_limit_bytes) memory = std::max(*memory, runtime_memory_bytes());
+    if (auto& pids = limits.pids_max) pids = std::max(*pids, kRuntimePids);
     return limits;
 }
 
@@ -92,6 +117,7 @@ Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::str
     if (task.status().phase != sdk::ProcessPhase::Running)
         return make_error(Code::FailedPrecondition, "task {} is not running", task.id());
     if (request.command.empty()) return make_error(Code::InvalidArgument, "command: must not be empty");
+    DROVER_CHECK(check_room_for_exec(task));
     // trusted path: driver state
     DROVER_TRY(const std::string config, read_file(join_path(dir, "config.json"), 8 << 20));
     const auto bundle = try_parse_json(config);

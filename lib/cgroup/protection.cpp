@@ -33,12 +33,16 @@ uint64_t sum_reservations(const std::string& parent, const Layout& layout) {
 }
 
 Status protect_memory(const std::string& parent, uint64_t bytes, const Layout& layout) {
-    DROVER_CHECK(set(join_path(layout.root2, parent) + "/memory.low", std::to_string(bytes)));
+    const auto own = join_path(layout.root2, parent);
+    const uint64_t before = reservation_of(own);
+    DROVER_CHECK(set(own + "/memory.low", std::to_string(bytes)));
     std::string path = parent;
     for (size_t slash = path.rfind('/'); slash != std::string::npos; slash = path.rfind('/')) {
         path.resize(slash);
         const auto dir = join_path(layout.root2, path);
-        const auto sum = std::to_string(reservations_below(dir));
+        if (trim(read_file(dir + "/memory.low", 64).value_or("")) == "max") continue;
+        const uint64_t of_others = std::max(reservation_of(dir), before) - before;
+        const auto sum = std::to_string(std::max(of_others + bytes, reservations_below(dir)));
         if (!is_delegated(parent)) {
             DROVER_CHECK(set(dir + "/memory.low", sum));
             continue;

@@ -11,8 +11,8 @@ namespace drover::cgroup {
 // third-party drivers put their tasks.
 uint64_t sum_reservations(const std::string& parent, const Layout& layout = mounted());
 
-// Sets memory.low of `parent` to `bytes`, and that of each ancestor to the sum of its children's. Asks
-// systemd to do so for the cgroups that it owns. Blocks.
+// Sets memory.low of `parent` to `bytes`, and changes each ancestor's by the same amount, but not to less
+// than the sum of its children's. Asks systemd to do so for the cgroups that it owns. Blocks.
 Status protect_memory(const std::string& parent, uint64_t bytes, const Layout& layout = mounted());
 
 }  // namespace drover::cgroup

@@ -34,6 +34,10 @@ TEST(MemoryProtection, EachAncestorGetsTheSumOfItsChildren) {
     EXPECT_EQ(read_file(file("a/drover/share.slice")).value_or(""), "30");
     EXPECT_EQ(read_file(file("a/drover")).value_or(""), "230");
     EXPECT_EQ(read_file(file("a")).value_or(""), "1230");
+
+    ASSERT_TRUE(write_file(file("a"), "5230"));  // the operator adds to it
+    ASSERT_TRUE(protect_memory("a/drover", 0, layout));
+    EXPECT_EQ(read_file(file("a")).value_or(""), "5000");
     EXPECT_TRUE(remove_tree(layout.root2));
 }
 

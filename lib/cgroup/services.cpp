@@ -97,10 +97,10 @@ std::vector<std::string> unknown_settings(const std::string& file, const Cgroup&
             const std::string key(left.substr(left.find_last_of(" \t{;") + 1));
             const auto controller = key.substr(0, key.find('.'));
             const auto files = list_dir(group.dir(controller)).value_or(std::vector<std::string>());
-            const auto is_controllers = [&](const std::string& name) {
+            const auto belongs_to_controller = [&](const std::string& name) {
                 return name.starts_with(controller + ".");
             };
-            if (key != controller && std::ranges::any_of(files, is_controllers) &&
+            if (key != controller && std::ranges::any_of(files, belongs_to_controller) &&
                 std::ranges::count(files, key) == 0)
                 unknown.push_back(key);
         }

@@ -48,6 +48,16 @@ Status try_connection(const std::string& from_netns, const Ip& to, const std::st
     return Error(Code::Unavailable, std::strerror(errno == EINPROGRESS ? ETIMEDOUT : errno));
 }
 
+// Attaching with other settings would remove the gateway address of whoever uses the bridge.
+Result<Bridge> settings_in_use(const Bridge& wanted) {
+    DROVER_TRY(const auto state, HostState::lock());
+    const auto known = state.bridges();
+    for (const auto& bridge : known)
+        if (bridge.name == wanted.name && bridge.subnet == wanted.subnet) return bridge;
+    if (known.empty() && !HostState::has_attachments()) DROVER_CHECK(state.remove_directory());
+    return Error(Code::AlreadyExists, "another program or configuration has created this bridge");
+}
+
 Result<ProbeResult> run_probe(const Probe& probe, const Bridge& bridge) {
     const auto subnet = Subnet::parse(kPeerSubnet).value_or(Subnet());
     const Ip host = subnet.gateway(), peer = host.next();
@@ -67,7 +77,10 @@ Result<ProbeResult> probe_bridge(Bridge bridge, const std::string& dir) {
                       fmt::format("probe{}", ::getpid())};
     const bool existed = link_exists(bridge.name);
     const bool forwarded = get_sysctl("ipv4/ip_forward").value_or("1") == "1";
-    if (!existed) bridge.subnet_ipv6.clear();  // the probe uses IPv4, and must not turn IPv6 forwarding on
+    bridge.subnet_ipv6.clear();  // the probe uses IPv4, and must not turn IPv6 forwarding on
+    if (existed) {
+        DROVER_TRY(bridge, settings_in_use(bridge));
+    }
     auto result = run_probe(probe, bridge);
     const Status removed[] = {delete_link(veth_name(probe.peer_bridge)),
                               delete_link(probe.peer_bridge),

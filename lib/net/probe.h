@@ -12,8 +12,9 @@ struct ProbeResult {
     Status published_port;  // from the other machine to the endpoint
 };
 
-// Returns an error if the endpoint cannot be created. `dir` holds the namespaces meanwhile. Removes all that
-// it created, including the bridge and its rules.
+// Returns AlreadyExists if the bridge exists, but drover has not set it up with this subnet, and another
+// error if the endpoint cannot be created. `dir` holds the namespaces meanwhile. Removes all that it created,
+// including the bridge and its rules.
 Result<ProbeResult> probe_bridge(Bridge bridge, const std::string& dir);
 
 }  // namespace drover::net

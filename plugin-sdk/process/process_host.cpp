@@ -137,7 +137,11 @@ Status ProcessHost::Impl::place(const ProcessSpec& spec, std::optional<cgroup::C
         }
         if (!spec.memory_limit_cgroup.empty()) {
             DROVER_TRY(auto limited, cgroup::Cgroup::open(spec.memory_limit_cgroup));
-            places.memory_limits = limited.memory_limit_files(spec.memory_limit_bytes);
+            if (spec.memory_limit_bytes != 0)
+                places.memory_limits = limited.memory_limit_files(spec.memory_limit_bytes);
+            if (spec.late_pids_max != 0)
+                places.memory_limits.emplace_back(limited.dir("pids") + "/pids.max",
+                                                  std::to_string(spec.late_pids_max));
         }
         places.task_cgroup2 = member.unified_dir();
         if (group.version() == cgroup::Version::V1) places.task_join = member.join_files(&spec.limits);

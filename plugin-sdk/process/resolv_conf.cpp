@@ -43,16 +43,20 @@ HostResolvers find_resolvers(const std::string& root, ResolverFile& source) {
         std::string loopback;
         for (const std::string& server : file.dns.servers) {
             if (server.starts_with("127.")) {
-                if (loopback.empty()) loopback = server;
+                // systemd-resolved's stub accepts packets only from the loopback interface.
+                if (loopback.empty() && server != "127.0.0.53") loopback = server;
             } else if (server.find(':') == std::string::npos) {
                 found.ipv4.push_back(server);
             } else if (server != "::1" && !to_lower(server).starts_with("fe80:")) {
                 found.ipv6.push_back(server);
             }
         }
-        if (!loopback.empty()) found.loopback = loopback;
-        if (found.ipv4.empty() && found.ipv6.empty()) continue;
-        source = file;
+        if (found.loopback.empty()) found.loopback = loopback;
+        if (found.ipv4.empty() && found.ipv6.empty()) {
+            found.only_loopback = !found.loopback.empty();
+            continue;
+        }
+        if (!found.only_loopback) source = file;
         break;
     }
     return found;

@@ -172,6 +172,12 @@ class Doctor(unittest.TestCase):
         fixes = "\n".join(re.findall("nft insert .*", output))
         self.doctor(agent, 0, "ok bridge nomad", prefix=["unshare", "--net", *with_mounts(table + fixes)])
 
+    def test_another_programs_bridge_is_left_alone(self) -> None:
+        subprocess.check_call("ip link add nomad up type bridge; ip address add 10.97.0.1/24 dev nomad", shell=True)
+        self.addCleanup(subprocess.check_call, ["ip", "link", "delete", "nomad"])
+        self.doctor(self.agent(drivers="raw_exec"), 0, "note bridge nomad: not tested")
+        self.assertIn("10.97.0.1/24", subprocess.check_output(["ip", "address", "show", "nomad"], text=True))
+
     def test_gpus(self) -> None:
         agent = self.agent(drivers="raw_exec")
         gpus = Path(agent.dir, "gpus")

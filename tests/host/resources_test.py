@@ -3,6 +3,7 @@
 import unittest
 from typing import Any
 
+from drover import ApiError
 from host_cluster import Cluster, install, shell_job
 from machine import Machine, wait
 
@@ -60,16 +61,21 @@ class Resources(unittest.TestCase):
         # The unit survives the loss of its main process, and cannot be stopped by accident.
         self.machine.run("systemctl kill --kill-whom=main -s KILL drover-tasks; ! systemctl restart drover-tasks\n"
                          "systemctl daemon-reload")
+        self.machine.run(f"systemctl set-property drover-tasks TasksMax=4000; grep -x 4000 {UNIT}/pids.max")
         self.assertIn("sleep 4242", self.machine.run("systemctl status --full drover-tasks"))
         stats = wait("statistics", lambda: self.cluster.get(f"/v1/client/allocation/{alloc}/stats")["Tasks"]["t"])
         self.assertNotIn("Kernel Max Usage", stats["ResourceUsage"]["MemoryStats"]["Measured"])
         self.stop("plain")
 
     def small_limits(self) -> None:
-        spec = sized_job("small", "cd /sys/fs/cgroup; cat memory.max pids.max; echo 9 > pids.max || echo read-only\n"
+        spec = sized_job("small", "cd /sys/fs/cgroup; until read pids < pids.max; [ $pids = 3 ]; do :; done\n"
+                                  "cat memory.max pids.max; echo 9 > pids.max || echo read-only\n"
                                   "echo end; exec sleep 3600", MemoryMB=300)
         spec["TaskGroups"][0]["Tasks"][0]["Config"]["pids_limit"] = 3
-        self.assertEqual(self.output(spec)[1], [str(300 << 20), "3", "read-only"])
+        alloc, lines = self.output(spec)
+        self.assertEqual(lines, [str(300 << 20), "3", "read-only"])
+        with self.assertRaisesRegex(ApiError, "of its pids_limit of 3"):
+            self.cluster.cli("alloc", "exec", "-i=false", alloc, "true")
         self.stop("small")
 
     def generated_files(self) -> None:

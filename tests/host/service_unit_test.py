@@ -13,6 +13,7 @@ from machine import GATEWAY, Machine, wait
 COUNTER = """mkfifo /local/idle
 exec bash -c 'trap exit USR1; i=0; while :; do echo $((i++)); read -t 0.1; done' counter <> /local/idle"""
 NETWORK = {"Mode": "bridge", "ReservedPorts": [{"Label": "http", "Value": 8080}]}
+NEIGHBOUR = "/sys/fs/cgroup/batch/other"  # another program's cgroup, which a purge must spare
 FIND_COUNTER = "pgrep --oldest -f '^bash .* counter$'"
 SLOW_TO_STOP = "trap 'sleep 2; echo done in time; exit' USR1; echo up; sleep 3600 & wait"
 LOG = "/var/lib/drover/alloc/*/alloc/logs/t.stdout.0"
@@ -31,8 +32,9 @@ class ServiceUnit(unittest.TestCase):
         with Machine() as self.machine:
             install(self.machine)
             self.cluster = Cluster(self.machine)
-            for step in (self.submit, self.restart, self.kill, self.reload, self.stop_and_start, self.break_config,
-                         self.stop_job, self.remove_and_purge, self.start_without_an_address, self.power_off):
+            for step in (self.submit, self.restart, self.upgrade, self.kill, self.reload, self.stop_and_start,
+                         self.break_config, self.stop_job, self.remove_and_purge, self.start_without_an_address,
+                         self.power_off):
                 print(step.__name__, flush=True)
                 step()
 
@@ -66,6 +68,13 @@ class ServiceUnit(unittest.TestCase):
         self.machine.run("systemctl restart drover")
         self.wait_for_new_agent(agent)
         self.assert_task_undisturbed()
+
+    def upgrade(self) -> None:
+        agent = self.agent_pid()
+        self.machine.run("/var/lib/dpkg/info/drover.postinst configure 0.2.0")
+        self.wait_for_new_agent(agent)
+        self.assert_task_undisturbed()
+        self.assertEqual(self.machine.run("journalctl -q -u drover -p warning"), "")
 
     def kill(self) -> None:
         agent = self.agent_pid()
@@ -104,11 +113,14 @@ class ServiceUnit(unittest.TestCase):
         self.machine.write("/etc/drover.d/parent.hcl", 'client { cgroup_parent = "batch" }')
         self.machine.run("systemctl restart drover")
         self.submit()
+        self.machine.run(f"mkdir {NEIGHBOUR}; setsid sleep 9999 &> /dev/null < /dev/null &\n"
+                         f"echo $! > {NEIGHBOUR}/cgroup.procs")
         self.assertIn("apt purge drover", self.machine.run("dpkg --remove drover"))
         self.assertEqual(self.task_and_plugin(), self.pids)
         self.machine.run("dpkg --purge drover")
         self.assertNotRegex(self.machine.run("ps -e -ww -o args"), "drover-| counter")
-        self.machine.run("rm /etc/drover.d/parent.hcl; rmdir /etc/drover.d")
+        self.machine.run(f"rm /etc/drover.d/parent.hcl; rmdir /etc/drover.d; kill $(cat {NEIGHBOUR}/cgroup.procs)")
+        self.machine.wait_until(f"rmdir {NEIGHBOUR} /sys/fs/cgroup/batch")
         left = self.machine.run("iptables-save; ip link; findmnt -rn; systemctl list-units --no-legend\n"
                                 "find /sys/fs/cgroup /run /var/lib /usr/libexec /root/.config -maxdepth 2")
         self.assertEqual([line for line in left.splitlines() if re.search("(?i)drover|nomad|/batch", line)], [])

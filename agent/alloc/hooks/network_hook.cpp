@@ -98,7 +98,7 @@ void NetworkHook::prestart(Done done) {
         }
         if (!known) return self.make(done);
         // The network is incomplete, predates a reboot, or was removed by the driver's daemon.
-        log::warn(kAllocLog, "the allocation's network is gone; recreating it", {{"alloc_id", self.id_}});
+        log::info(kAllocLog, "the allocation's network is gone; recreating it", {{"alloc_id", self.id_}});
         self.remove(self.on_strand([done](NetworkHook& again, Status removed) {
             if (!removed) return done(std::move(removed));
             again.make(done);

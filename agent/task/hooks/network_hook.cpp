@@ -4,6 +4,7 @@
 #include "agent/integrations/consul/attributes.h"
 #include "agent/task/hooks/hook.h"
 #include "base/files.h"
+#include "base/log.h"
 #include "drover/resolv_conf.h"
 #include "model/connect.h"
 
@@ -15,9 +16,14 @@ namespace {
 void add_name_servers(const model::AllocNetworkStatus& network, std::optional<sdk::DnsConfig>& dns) {
     if (dns && !dns->servers.empty()) return;
     std::vector<std::string> servers(network.dns().servers().begin(), network.dns().servers().end());
-    if (servers.empty() && !network.address_ipv6().empty()) {
-        auto host = sdk::host_resolvers();
-        if (host.ipv4.empty() || network.address() == network.address_ipv6()) servers = std::move(host.ipv6);
+    if (servers.empty() && !network.address().empty()) {
+        const auto host = sdk::host_resolvers();
+        if (!host.ipv4.empty() && network.address() != network.address_ipv6()) return;
+        if (!network.address_ipv6().empty()) servers = host.ipv6;
+        if (servers.empty())
+            log::warn(kTaskLog,
+                      "the task's network can reach none of the host's name servers; set "
+                      "client.bridge_network_dns, or the job's dns block");
     }
     if (servers.empty()) return;
     if (!dns) dns.emplace();

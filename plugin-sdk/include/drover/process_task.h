@@ -67,6 +67,8 @@ struct ProcessSpec {
     std::string memory_limit_cgroup;
     int64_t memory_limit_bytes = 0;
     int64_t launch_timeout_ns = 60'000'000'000;
+    // Launcher mode: likewise a limit on the processes and threads of `memory_limit_cgroup`. 0: none.
+    uint64_t late_pids_max = 0;
 };
 
 enum class ProcessPhase { Starting, Running, Exited, StartFailed, Lost };

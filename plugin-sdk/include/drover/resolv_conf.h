@@ -16,11 +16,12 @@ enum class Loopback { Machines, Own };
 // loopback addresses, they are the upstream servers of systemd-resolved or NetworkManager.
 struct HostResolvers {
     std::vector<std::string> ipv4, ipv6;  // without loopback and link-local IPv6 addresses
-    std::string loopback;                 // an IPv4 loopback resolver, if there is one
+    std::string loopback;        // an IPv4 loopback resolver to which queries can be forwarded, if any
+    bool only_loopback = false;  // /etc/resolv.conf names it, and no other address that tasks could use
 
-    // Returns true if a task has no name server unless its queries are forwarded to `loopback`.
+    // Returns true if a task's queries should be forwarded to `loopback`, where the network can do that.
     bool need_forwarding(bool task_has_ipv6) const {
-        return !loopback.empty() && ipv4.empty() && (ipv6.empty() || !task_has_ipv6);
+        return only_loopback || (!loopback.empty() && ipv4.empty() && (ipv6.empty() || !task_has_ipv6));
     }
 };
 HostResolvers host_resolvers(const std::string& root = "");
