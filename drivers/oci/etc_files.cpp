@@ -61,6 +61,10 @@ Status add_to_bundle(const EtcFiles& files, const std::string& dir, Bundle& bund
             DROVER_CHECK(add_etc_file(dir, name, text, bundle));
             continue;
         }
+        // If the host has a mount at this name, the overlay repeats it.
+        const auto path = "/etc/" + name;
+        std::erase_if(bundle.mounts,
+                      [&](const auto& mount) { return mount.source == path && mount.destination == path; });
         // After a repeated start, the task may have changed the layer.
         DROVER_TRY(const auto upper, Directory::open(overlay->layer + "/upper"));
         if (upper.exists(name)) continue;

@@ -16,7 +16,7 @@ using EtcFiles = std::map<std::string, std::string>;  // contents by name
 EtcFiles generate_etc_files(const sdk::TaskConfig& task, HostView& root);
 
 // Writes the files to the bundle `dir`, and makes them entries of `root`. The host's other files in /etc
-// become entries too.
+// become links.
 Status add_to_view(const EtcFiles& files, const std::string& dir, const std::vector<std::string>& hidden,
                    HostView& root);
 

@@ -62,8 +62,9 @@ class RootMerger {
         // A task's own directory at `parent` stays, and the runtime creates the mount point there.
         const auto entry = std::ranges::find(root_.entries, parent, &HostView::Entry::destination);
         if (entry != root_.entries.end() && !entry->writable) {
-            take_at(root_.entries, parent);
-            DROVER_CHECK(expand(parent, std::nullopt));
+            // At the same depth, so that relative links in the directory keep their meaning.
+            entry->destination = parent + ".host";
+            DROVER_CHECK(expand(parent, HostView::Symlink{entry->source, parent, entry->destination}));
         }
         take_at(root_.entries, path);
         take_at(root_.symlinks, path);

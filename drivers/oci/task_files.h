@@ -15,7 +15,7 @@ namespace drover::drivers::oci {
 Status add_task_files(const std::string& task_dir, const std::vector<std::string>& hidden, HostView& root);
 
 // Mounts the file `source` read-only at `path`, in place of what `root` has there. If its directory is one of
-// the host's, that is replaced by its entries.
+// the host's, that moves to <directory>.host, and links to its entries take its place.
 Status replace_root_file(const std::string& source, const std::string& path,
                          const std::vector<std::string>& hidden, HostView& root);
 
