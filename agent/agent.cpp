@@ -467,6 +467,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     if (kind == StopKind::Dev)
         for (const auto& path : {client_.alloc_dir(), client_.state_dir()})
             if (auto status = remove_tree(path); !status) log::warn(kComponent, status.error().message());
+    kill_log_relays(client_);
     remove_cgroup_parent(client_);
 }
 

@@ -10,5 +10,7 @@ namespace drover::agent {
 void prepare_cgroup_parent(agentconfig::Client& client);
 // Removes the cgroup once its processes have exited. Logs a failure.
 void remove_cgroup_parent(const agentconfig::Client& client);
+// Ends the log relays of tasks that were adopted from Nomad. Call it only when the tasks have stopped.
+void kill_log_relays(const agentconfig::Client& client);
 
 }  // namespace drover::agent
