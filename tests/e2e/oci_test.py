@@ -144,7 +144,8 @@ class Images(ImageTest):
 
     def test_own_network(self) -> None:
         self.assertIn("gateway is listed", self.report(
-            "hostname; sort /etc/resolv.conf; cat /sys/class/net/eth0/address /proc/sys/net/core/somaxconn;"
+            "hostname; grep '^[a-z]' /etc/resolv.conf | sort;"  # newer versions of Docker add comments
+            "cat /sys/class/net/eth0/address /proc/sys/net/core/somaxconn;"
             "grep db /etc/hosts | xargs; ip address | grep -c $(hostname -i)/;"
             "grep -q $(ip route | awk '/default/ { print $3 }').outer /etc/hosts && echo gateway is listed",
             user="1234", network_mode="", hostname="mine", mac_address="02:00:00:00:00:07",

@@ -26,7 +26,7 @@ drover_test_in_machine(container_conformance --qemu tests/conformance/driver_con
 drover_test_in_machine(docker tests/e2e/docker_test.py)
 drover_test_in_machine(docker_jobs tests/e2e/docker_jobs_test.py)
 drover_test_in_machine(java_conformance tests/conformance/java_conformance_test)
-drover_test_in_machine(oci tests/e2e/oci_test.py)
+drover_test_in_machine(oci --qemu tests/e2e/oci_test.py)
 drover_test_in_machine(process_drivers tests/e2e/process_drivers_test.py)
 
 # Networks

@@ -31,6 +31,7 @@ def main() -> None:
     with Machine(FULL, args.qemu) as machine:
         machine.copy(SOURCE, CHECKOUT, *SOURCES)
         copy_programs(machine, *programs)
+        machine.run("hostname > /etc/hostname")  # the image has none, unlike an installed system
         if args.qemu_guest:
             machine.copy(require_prepared("driver-guest"), f"{MACHINE_BUILD}/driver-guest", "vmlinuz", "initrd",
                          "disk.img")
