@@ -46,6 +46,14 @@ def damaged_copies(db: bytes) -> Iterator[tuple[str, bytes]]:
     yield "the data ends at", patch(root * size + 20, b"\xff" * 12)
 
 
+def with_torn_header(db: bytes) -> bytes:
+    """Destroys the first header page, and leaves the latest transaction in the second. The earlier transaction may be
+    unreadable, because an unfinished one reuses its pages."""
+    page_size, = struct.unpack_from("<I", db, 24)
+    latest = max((0, page_size), key=lambda page: struct.unpack_from("<Q", db, page + 64))
+    return bytes(page_size) + db[page_size:page_size + 16] + db[latest + 16:latest + 128] + db[page_size + 128:]
+
+
 class NodeSafety(MovingNode):
     def assert_agent_refuses(self, message: str) -> None:
         done = self.node.drover("agent", "-config", self.node.config, "-config", str(self.node.drover_config), ok=False)
@@ -89,7 +97,7 @@ class NodeSafety(MovingNode):
         for message, content in damaged_copies(db):
             self.nomad_db.write_bytes(content)
             self.assert_refused(f"(?s)state.db: .*{message}.*drain the node", "node")
-        self.nomad_db.write_bytes(bytes(128) + db[128:])  # a torn header page leaves the other one
+        self.nomad_db.write_bytes(with_torn_header(db))
         self.assert_refused("CNI result", "node")
         self.assertFalse(Path(self.node.drover_dir).exists())
 
