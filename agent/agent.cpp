@@ -9,6 +9,7 @@
 #include "agent/alloc/docker_routing.h"
 #include "agent/alloc/hooks/factories.h"
 #include "agent/alloc/prefetcher.h"
+#include "agent/allocdir/disk_image.h"
 #include "agent/allocdir/user_pool.h"
 #include "agent/artifacts/artifacts.h"
 #include "agent/cgroup_parent.h"
@@ -28,7 +29,7 @@
 #include "agent/link/server_link.h"
 #include "agent/logs/logd_client.h"
 #include "agent/memory_protector.h"
-#include "agent/metrics/full_disk_probe.h"
+#include "agent/metrics/disk_monitor.h"
 #include "agent/metrics/host_stats.h"
 #include "agent/metrics/node_metrics.h"
 #include "agent/metrics/usage_reporter.h"
@@ -135,7 +136,7 @@ class ClientAgent::Impl {
     std::unique_ptr<NodeMetrics> metrics_;
     std::unique_ptr<NodeService> service_;
     boost::asio::steady_timer gc_timer_;
-    std::optional<FullDiskProbe> disks_;
+    std::unique_ptr<DiskMonitor> disks_;
     std::unique_ptr<MemoryProtector> protector_;
     bool stopped_ = false;
     std::mutex stop_mutex_;
@@ -147,7 +148,6 @@ Status ClientAgent::Impl::start() {
     complete_directories(client_, options_.data_dir);
     DROVER_CHECK(check_dev_directories(options_, client_));
     DROVER_CHECK(make_directories(client_, options_.data_dir));
-    disks_.emplace(std::vector{client_.state_dir(), client_.alloc_dir()});
     if (!options_.lock) {
         DROVER_TRY(auto lock, lock_directory(client_.state_dir()));
         options_.lock = std::make_shared<UniqueFd>(std::move(lock));
@@ -159,6 +159,7 @@ Status ClientAgent::Impl::start() {
         client_.state_dir(), [this] { change_node([this](model::Node& own) { metadata_->apply(own); }); });
     DROVER_CHECK(metadata_->load());
     DROVER_CHECK(open_state());
+    mount_disk_images(client_.alloc_dir());
     prepare_cgroup_parent(client_);
     DROVER_TRY(logd_,
                LogdClient::open(
@@ -234,12 +235,16 @@ Status ClientAgent::Impl::start() {
     metrics_ =
         std::make_unique<NodeMetrics>(NodeMetrics::Sources{*registry_, *host_, *devices_, logd_.get()},
                                       options_.config->telemetry(), *this->node(), client_.alloc_dir());
+    disks_ = std::make_unique<DiskMonitor>(
+        std::vector{client_.state_dir(), client_.alloc_dir()}, *registry_,
+        [this] { change_node([this](model::Node& own) { disks_->apply(own); }); });
     make_link();
     make_service();
     task_events_ = host_->on_task_event([this](const auto& event) { registry_->driver_event(event); });
     logd_->on_event([this](const LogEvent& event) { registry_->log_event(event); });
     registry_->load(std::move(contents_.allocs));
     if (options_.shutting_down) registry_->begin_shutdown();
+    disks_->start();
     host_->when_settled(kSettleNs, [this] { link_->start(); });
     look_around_later();
     return {};
@@ -282,17 +287,11 @@ Status ClientAgent::Impl::start_host() {
 void ClientAgent::Impl::make_networks() {
     networks_ = std::make_unique<AllocNetworks>(client_, boot_id_);
     networks_->watch_firewall(io_);
-    // Of allocations that no record tells of any more (the state file was lost), unless their tasks may still run.
+    // The state file may have been lost while tasks still run.
     const Instances kept = find_instances(task_state_dir(client_));
-    for (const auto& id : networks_->all()) {
-        if (contents_.allocs.contains(id) || kept.contains(id)) continue;
-        remove_alloc_network(*networks_, [this](const auto& name) { return host_->driver(name); }, id,
-                             [id](Status removed) {
-                                 if (!removed)
-                                     log::error(kComponent, "cannot remove a network that nobody needs",
-                                                {{"alloc_id", id}, {"error", removed.error().message()}});
-                             });
-    }
+    remove_unknown_networks(
+        *networks_, [this](const auto& name) { return host_->driver(name); },
+        [&](const auto& id) { return contents_.allocs.contains(id) || kept.contains(id); });
 }
 
 void ClientAgent::Impl::make_link() {
@@ -338,7 +337,7 @@ void ClientAgent::Impl::make_link() {
     callbacks.report = [this, usage = std::make_shared<UsageReporter>(core_mhz(*node()))](auto& report) {
         restores_->refresh();
         report = usage->sample(devices_->stats(), mono_now());
-        report.set_full_disk(disks_->full_directory());
+        disks_->report(report);
         if (options_.report_certificates) options_.report_certificates(report);
     };
     callbacks.credentials = credentials_.get();
@@ -404,6 +403,7 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
         devices_->apply(node);
         integrations_->apply(node);
         csi_->plugins.apply(node);
+        disks_->apply(node);
     });
 }
 
@@ -414,7 +414,6 @@ void ClientAgent::Impl::look_around_later() {
     gc_timer_.async_wait([this](const boost::system::error_code& ec) {
         if (ec) return;
         run_on(*pool_, [this] { registry_->collect_by_rules(); });
-        run_on(*pool_, [this] { disks_->check(); });
         if (auto seen = *node(); fingerprint::refresh(*options_.config, seen))
             change_node([this](model::Node& node) { fingerprint::refresh(*options_.config, node); });
         look_around_later();
@@ -426,6 +425,7 @@ void ClientAgent::Impl::look_around_later() {
 void ClientAgent::Impl::stop(StopKind kind) {
     std::lock_guard lock(stop_mutex_);
     if (std::exchange(stopped_, true)) return;
+    if (disks_) disks_->stop();
     if (registry_ && kind == StopKind::Dev && !registry_->destroy_all(kDevStopNs)) {
         log::warn(kComponent, "not everything ended in time");
     }

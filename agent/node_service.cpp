@@ -61,6 +61,17 @@ Result<T> ask_when_connected(const std::shared_ptr<AllocRunner>& runner, const A
     }
 }
 
+// Measuring may take minutes, so the previous result has to do if a new one is late.
+uint64_t recent_disk_bytes(const std::shared_ptr<AllocRunner>& runner) {
+    const auto measured = std::make_shared<std::promise<void>>();
+    const auto done = measured->get_future();
+    run_on(runner->strand(), [runner, measured] {
+        runner->measure_disk(5 * kSecond, [measured](const auto&) { measured->set_value(); });
+    });
+    done.wait_for(std::chrono::milliseconds(500));
+    return runner->disk_bytes();
+}
+
 }  // namespace
 
 NodeService::NodeService(Sources sources)
@@ -168,6 +179,7 @@ Result<model::AllocResourceUsage> NodeService::alloc_stats(const std::string& al
                ask_runner<Alloc>(found, [](AllocRunner& alloc, auto answer) { answer(alloc.alloc()); }));
     model::AllocResourceUsage usage;
     usage.set_timestamp(unix_now());
+    usage.set_disk_bytes(recent_disk_bytes(found));
     usage.mutable_resource_usage()->mutable_cpu_stats();
     usage.mutable_resource_usage()->mutable_memory_stats();
     for (const auto& [name, sample] : samples) {

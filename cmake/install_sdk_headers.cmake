@@ -4,7 +4,8 @@
 set(to $ENV{DESTDIR}${CMAKE_INSTALL_PREFIX}/include/drover)
 file(GLOB headers RELATIVE ${DROVER_SOURCE}/plugin-sdk/include/drover ${DROVER_SOURCE}/plugin-sdk/include/drover/*.h)
 list(TRANSFORM headers REPLACE "(.+)" "plugin-sdk/include/drover/\\1>\\1")
-list(APPEND headers "lib/base/directory.h>base/directory.h" "lib/base/fd.h>base/fd.h")
+list(APPEND headers "lib/base/directory.h>base/directory.h" "lib/base/fd.h>base/fd.h"
+     "lib/base/isolation.h>base/isolation.h")
 list(APPEND headers "lib/base/result.h>base/result.h"
      "lib/base/log.h>base/log.h" "lib/cgroup/cgroup.h>cgroup/cgroup.h")
 foreach(pair ${headers})

@@ -1,30 +1,33 @@
 # SPDX-License-Identifier: Apache-2.0
-# One plugin binary a folder; common/ is what drivers of processes share, oci/ what those with containers do.
+# One plugin binary a folder; common/ is what drivers of processes share, bundle/ what those with containers do.
 drover_room(NAME drivers_common ROOM drivers DEPS base cgroup plugin-sdk
   SRCS
     common/alloc_files.cpp
     common/check_command.cpp
     common/command_path.cpp
+    common/isolation.cpp
     common/limits.cpp
+    common/mount_targets.cpp
     common/run_dir.cpp
     common/users.cpp
 )
-drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_common
+drover_room(NAME drivers_bundle ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_common
   SRCS
-    oci/bundle.cpp
-    oci/bundle_files.cpp
-    oci/capabilities.cpp
-    oci/cdi_edits.cpp
-    oci/container_driver.cpp
-    oci/etc_files.cpp
-    oci/root_files.cpp
-    oci/root_guards.cpp
-    oci/runtime.cpp
-    oci/seccomp.cpp
-    oci/task_bundle.cpp
-    oci/task_files.cpp
+    bundle/bundle.cpp
+    bundle/bundle_files.cpp
+    bundle/capabilities.cpp
+    bundle/cdi_edits.cpp
+    bundle/container_driver.cpp
+    bundle/etc_files.cpp
+    bundle/root_files.cpp
+    bundle/root_guards.cpp
+    bundle/runtime.cpp
+    bundle/seccomp.cpp
+    bundle/task_bundle.cpp
+    bundle/task_files.cpp
+    bundle/user_namespace.cpp
 )
-drover_room(NAME drivers_container ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_oci
+drover_room(NAME drivers_container ROOM drivers DEPS base cdi cgroup plugin-sdk SUBS drivers_bundle
   SRCS
     container/container_devices.cpp
     container/container_mounts.cpp
@@ -37,19 +40,20 @@ add_subdirectory(mock)
 add_subdirectory(raw_exec)
 add_subdirectory(exec)
 add_subdirectory(docker)
-add_subdirectory(oci/plugin)
+add_subdirectory(oci)
 add_subdirectory(java)
 add_subdirectory(qemu)
 
-drover_test(NAME drivers LIBS drover_drivers_oci
+drover_test(NAME drivers LIBS drover_drivers_bundle
   SRCS
     common/alloc_files_test.cpp
     common/common_test.cpp
+    common/isolation_test.cpp
     java/java_command.cpp
     java/java_command_test.cpp
-    oci/bundle_test.cpp
-    oci/task_bundle_test.cpp
-    oci/task_files_test.cpp
+    bundle/bundle_test.cpp
+    bundle/task_bundle_test.cpp
+    bundle/task_files_test.cpp
     qemu/qemu_command.cpp
     qemu/qemu_command_test.cpp
     qemu/qemu_image.cpp

@@ -10,6 +10,7 @@ drover_room(NAME fingerprint PCH FULL DEPS base proto cgroup http oneshot LIBS P
     detector.cpp
     fingerprint.cpp
     host.cpp
+    isolation.cpp
     kernel.cpp
     machine.cpp
     memory.cpp

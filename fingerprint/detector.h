@@ -52,6 +52,7 @@ Status detect_cgroup(const Input&, model::Node&);
 Status detect_signals(const Input&, model::Node&);
 Status detect_network(const Input&, model::Node&);
 Status detect_nomad(const Input&, model::Node&);
+Status detect_isolation(const Input&, model::Node&);
 Status detect_bridge(const Input&, model::Node&);
 Status detect_cni(const Input&, model::Node&);
 Status detect_cni_plugins(const Input&, model::Node&);

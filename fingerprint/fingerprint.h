@@ -36,4 +36,7 @@ bool refresh(const agentconfig::AgentConfig& config, model::Node& node);
 // "v1:<number>" over all that is not unique to the node: to be computed again when attributes have changed.
 std::string computed_class(const model::Node& node);
 
+// Names what this machine lacks for isolation level restricted, apart from bridges. Empty if nothing.
+std::string missing_for_restricted();
+
 }  // namespace drover::fingerprint

@@ -16,6 +16,7 @@ std::span<const Detector> detectors() {
         {"network", detect_network},
         {"nomad", detect_nomad},
         {"bridge", detect_bridge},
+        {"isolation", detect_isolation},
         {"cni", detect_cni},
         {"plugins_cni", detect_cni_plugins},
         {"secrets_plugins", detect_secrets_plugins},

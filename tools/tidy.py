@@ -36,10 +36,11 @@ AMBIENT = re.compile(r"(?<!runtime\.)(?<!runtime_\.)\b(unix_now|mono_now|new_uui
 CONFINED = ("agent/alloc/", "agent/allocdir/", "agent/artifacts/", "agent/logs/follow", "agent/node_service",
             "agent/remote/", "agent/task/", "agent/templates/", "agent/storage/volumes/disk",
             "agent/storage/volumes/volume_access",
-            "drivers/common/alloc_files", "drivers/common/command_path", "drivers/container/container_",
-            "drivers/docker/log_collector", "drivers/exec/", "drivers/java/", "drivers/oci/bundle.",
-            "drivers/oci/cdi_edits", "drivers/oci/plugin/image_", "drivers/oci/runtime",
-            "drivers/oci/container_driver", "drivers/oci/root_guards", "drivers/oci/task_bundle",
+            "drivers/common/alloc_files", "drivers/common/command_path", "drivers/common/mount_targets",
+            "drivers/container/container_",
+            "drivers/docker/log_collector", "drivers/exec/", "drivers/java/", "drivers/bundle/bundle.",
+            "drivers/bundle/cdi_edits", "drivers/oci/image_", "drivers/bundle/runtime",
+            "drivers/bundle/container_driver", "drivers/bundle/root_guards", "drivers/bundle/task_bundle",
             "drivers/qemu/qemu_command", "drivers/qemu/qemu_image", "drivers/raw_exec/",
             "plugin-sdk/process/process_driver")
 PATH_CALL = re.compile(

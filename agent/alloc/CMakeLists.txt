@@ -30,6 +30,7 @@ drover_test(NAME agent_alloc_machine PCH FULL DEPS agent_alloc_machine
 drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS agent_alloc_machine agent_network
   agent_host agent_task agent_volumes
   SRCS
+    alloc_disk.cpp
     alloc_registry.cpp
     alloc_registry_restore.cpp
     alloc_registry_stop.cpp

@@ -36,6 +36,7 @@ void AllocMachine::follow_clock(const std::string& boot_id, int64_t boot_time_ns
     const auto moved = [&](int64_t at_ns) { return at_ns == 0 ? 0 : at_ns + step_ns; };
     record_.set_first_started_at_ns(moved(record_.first_started_at_ns()));
     record_.set_stop_wanted_at_ns(moved(record_.stop_wanted_at_ns()));
+    record_.set_urgent_since_ns(moved(record_.urgent_since_ns()));
     retry_at_ns_ = moved(retry_at_ns_);
     timer_at_ns_ = 0;
     watched_since_ns_ = now_ns;
@@ -201,9 +202,14 @@ void AllocMachine::evaluate_tasks() {
     report();
 }
 
-// Stops the tasks once a requested stop has waited for the group's shutdown_delay, or as soon as
-// max_run_duration expires.
 void AllocMachine::apply_stop_deadlines() {
+    apply_shutdown_delay();
+    apply_time_limit();
+    bound_urgent_stop();
+}
+
+// Stops the tasks once a requested stop has waited for the group's shutdown_delay.
+void AllocMachine::apply_shutdown_delay() {
     if (spec_.stop && end_ == End::None && !has_run()) end_ = End::NeverRan;
     if (spec_.stop && end_ == End::None) {
         notify_hooks(Stage::BeforeKill);
@@ -223,6 +229,9 @@ void AllocMachine::apply_stop_deadlines() {
         }
         if (delay == 0 || skip || due(record_.stop_wanted_at_ns() + delay)) end_ = End::Stopped;
     }
+}
+
+void AllocMachine::apply_time_limit() {
     if (spec_.max_run_duration_ns == 0 || end_ >= End::TimedOut || all_dead(tasks_)) return;
     if (record_.first_started_at_ns() == 0) {
         int64_t first = 0;
@@ -234,6 +243,25 @@ void AllocMachine::apply_stop_deadlines() {
         persist();
     }
     if (due(record_.first_started_at_ns() + spec_.max_run_duration_ns)) end_ = End::TimedOut;
+}
+
+// After the timeout, all tasks are stopped at once, so that their kill timeouts do not add up either.
+void AllocMachine::bound_urgent_stop() {
+    const bool urgent = (spec_.stop && (spec_.urgent_stop || hurried_)) || end_ >= End::TimedOut;
+    if (!urgent || stop_cut_short_ || all_dead(tasks_) || !has_run()) return;
+    if (record_.urgent_since_ns() == 0) {
+        record_.set_urgent_since_ns(now_ns_);
+        persist();
+    }
+    if (!due(record_.urgent_since_ns() + spec_.urgent_stop_timeout_ns)) return;
+    stop_cut_short_ = true;
+    end_ = std::max(end_, End::Stopped);
+    notify_hooks(Stage::BeforeKill);
+    for (const auto& task : tasks_) {
+        if (task.dead) continue;
+        send(task.name, task_event::Note{events::stop_cut_short(now_ns_, spec_.urgent_stop_timeout_ns)});
+        send(task.name, task_event::Kill{{}, true});
+    }
 }
 
 void AllocMachine::coordinate_tasks() {
@@ -308,6 +336,11 @@ void AllocMachine::on(const alloc_event::Acknowledged& acknowledged) {
     record_.set_acknowledged(final);
     persist();
     if (final) actions_.emplace_back(alloc_action::Settled{});
+}
+
+void AllocMachine::on(const alloc_event::Hurry&) {
+    hurried_ = true;
+    evaluate();
 }
 
 void AllocMachine::on(const alloc_event::Destroy&) {

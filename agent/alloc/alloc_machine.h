@@ -28,16 +28,22 @@
 #include "agent/alloc/coordinator.h"
 #include "agent/alloc/health.h"
 #include "agent/task/task_machine.h"
+#include "base/clock.h"
 #include "model/run_schedule.h"
 #include "proto/client/state.pb.h"
 
 namespace drover::agent {
+
+inline constexpr int64_t kUrgentStopTimeoutDefaultNs = 30 * kSecond;
 
 // The fields of an allocation that the state machine reads. Replaced on each update.
 struct AllocSpec {
     std::string error;  // why the allocation cannot run; empty if it can
     bool stop = false;  // the servers have stopped the allocation
     bool no_shutdown_delay = false;
+    bool urgent_stop = false;  // others wait for the stop: a preemption, or a drain's deadline
+    // How long delays and poststop tasks may postpone an urgent stop or a time limit. 0 for a forced stop.
+    int64_t urgent_stop_timeout_ns = kUrgentStopTimeoutDefaultNs;
     int64_t shutdown_delay_ns = 0;    // the group's shutdown_delay
     int64_t max_run_duration_ns = 0;  // 0 means no limit
     // If true, tasks start again after a reboot without waiting for contact with the servers. Set for system
@@ -96,18 +102,19 @@ struct NodeShutdown {  // stops the tasks until the next agent runs; repeated wi
     enum class Urgency { Orderly, SkipDelays, AllAtOnce };
     Urgency urgency = Urgency::Orderly;
 };
+struct Hurry {};    // makes the stop urgent, because an urgent one waits for it
 struct Destroy {};  // stops the allocation and removes all its state
 struct Removed {
     std::string error;
 };
 }  // namespace alloc_event
 
-using AllocInput =
-    std::variant<alloc_event::Begin, alloc_event::Restarted, alloc_event::Stored, alloc_event::DirsBuilt,
-                 alloc_event::HooksReady, alloc_event::HooksLost, alloc_event::HooksStopped,
-                 alloc_event::TasksChanged, alloc_event::TimerFired, alloc_event::Updated,
-                 alloc_event::ServerContact, alloc_event::Acknowledged, alloc_event::Restart,
-                 alloc_event::Pause, alloc_event::NodeShutdown, alloc_event::Destroy, alloc_event::Removed>;
+using AllocInput = std::variant<alloc_event::Begin, alloc_event::Restarted, alloc_event::Stored,
+                                alloc_event::DirsBuilt, alloc_event::HooksReady, alloc_event::HooksLost,
+                                alloc_event::HooksStopped, alloc_event::TasksChanged, alloc_event::TimerFired,
+                                alloc_event::Updated, alloc_event::ServerContact, alloc_event::Acknowledged,
+                                alloc_event::Restart, alloc_event::Pause, alloc_event::NodeShutdown,
+                                alloc_event::Hurry, alloc_event::Destroy, alloc_event::Removed>;
 
 // ---- actions, to be performed in order
 
@@ -198,6 +205,7 @@ class AllocMachine {
     void on(const alloc_event::Restart&);
     void on(const alloc_event::Pause&);
     void on(const alloc_event::NodeShutdown&);
+    void on(const alloc_event::Hurry&);
     void on(const alloc_event::Destroy&);
     void on(const alloc_event::Removed&);
 
@@ -209,6 +217,9 @@ class AllocMachine {
     void evaluate();  // derives the next actions from the current state
     void evaluate_tasks();
     void apply_stop_deadlines();
+    void apply_shutdown_delay();
+    void apply_time_limit();
+    void bound_urgent_stop();
     void coordinate_tasks();
     void check_health();
     // Defined in alloc_machine_restart.cpp.
@@ -247,6 +258,8 @@ class AllocMachine {
     Stage stage_ = Stage::Exited;  // the last stage sent to the hooks, ignoring Updated
     bool serving_ = false;         // services may be registered, so the hooks need a BeforeKill
     bool contacted_ = false;
+    bool hurried_ = false;
+    bool stop_cut_short_ = false;
     std::optional<Shutdown> shutdown_;
     ChecksView checks_;
     int64_t watched_since_ns_ = 0;  // when health tracking began

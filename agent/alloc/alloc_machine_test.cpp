@@ -243,10 +243,31 @@ TEST(AllocMachine, MaxRunDurationCountsFromTheFirstStartAndIsNoFailure) {
     h.restart();
     h.step(HooksReady{});
     EXPECT_EQ(h.evaluate(), "hooks running, report, timer 40s");
-    EXPECT_EQ(h.after(40 * kSecond), "hooks before-kill, web: kill");
+    EXPECT_EQ(h.after(40 * kSecond), "persist, hooks before-kill, web: kill");
     h.dies("web", true);
     EXPECT_EQ(h.machine.status({h.task("web")}),
               (ClientStatus{"complete", "allocation exceeded max_run_duration"}));
+}
+
+TEST(AllocMachine, AnUrgentStopOutlastsNeitherDelaysNorPoststopTasks) {
+    Harness h({"after", "web"});
+    h.task("after").role = TaskRole::Poststop;
+    h.spec.shutdown_delay_ns = 1000 * kHour;
+    h.run();
+    h.waits("after");
+    h.spec.stop = true;
+    h.update();
+    EXPECT_EQ(h.after(kHour).find("kill now"), std::string::npos) << "an ordinary stop keeps its delay";
+    EXPECT_EQ(h.step(Hurry{}), "persist, report, timer 30s");
+    h.now += 20 * kSecond;
+    h.spec.urgent_stop = true;
+    h.restart();
+    h.step(DirsBuilt{});
+    h.step(HooksReady{});
+    EXPECT_TRUE(h.evaluate().ends_with("timer 10s")) << "an agent restart does not start the timeout again";
+    const auto actions = h.after(10 * kSecond);
+    for (const char* expected : {"urgent_stop_timeout of 30s", "after: kill now", "web: kill now"})
+        EXPECT_NE(actions.find(expected), std::string::npos) << actions;
 }
 
 TEST(AllocMachine, SetsHealthOncePerDeployment) {
@@ -433,7 +454,7 @@ TEST(AllocMachine, AClockStepDoesNotCountAsRunTime) {
         h.step(HooksReady{});
         EXPECT_EQ(h.evaluate(), "hooks running, report, timer 40s");
         h.machine.follow_clock("b2", h.now, h.now);  // a reboot is no step
-        EXPECT_EQ(h.after(40 * kSecond), "hooks before-kill, web: kill");
+        EXPECT_EQ(h.after(40 * kSecond), "persist, hooks before-kill, web: kill");
     }
 }
 

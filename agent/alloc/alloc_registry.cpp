@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/alloc/alloc_registry.h"
 
+#include "agent/alloc/alloc_spec.h"
 #include "agent/alloc/diff.h"
 #include "agent/alloc/docker_routing.h"
 #include "agent/allocdir/user_pool.h"
@@ -139,12 +140,14 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
         found->second.index = index;
         found->second.gang = gang_key(alloc);
         found->second.stopping = model::server_terminal(alloc);
+        found->second.urgent |= is_urgent_stop(alloc);
         auto shared = std::make_shared<const model::Allocation>(std::move(alloc));
         run_on(found->second.runner->strand(),
                [runner = found->second.runner, shared, update] { (*runner.*update)(shared); });
     }
     if (!on_hold_) destroy_unlisted();
     release_stopped_waiters();
+    hurry_predecessors();
     if (contacted_) return;
     contacted_ = true;
     for (auto& [id, entry] : entries_) {
@@ -213,6 +216,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     Entry entry;
     entry.index = index;
     entry.stopping = model::server_terminal(alloc);
+    entry.urgent = is_urgent_stop(alloc);
     if (const auto found = orphans_.find(id); found != orphans_.end()) {
         entry.orphans = std::move(found->second);
         orphans_.erase(found);
@@ -353,6 +357,18 @@ void AllocRegistry::release_stopped_waiters() {
             begin(entry.runner, std::move(entry.orphans));
         return true;
     });
+}
+
+// A waiting allocation holds the resources of its predecessors, so preempting it must end them too.
+void AllocRegistry::hurry_predecessors() {
+    for (bool changed = true; std::exchange(changed, false);)
+        for (const auto& [awaited_id, waiter_id] : waiters_) {
+            const auto awaited = entries_.find(awaited_id), waiter = entries_.find(waiter_id);
+            if (awaited == entries_.end() || waiter == entries_.end()) continue;
+            if (!waiter->second.urgent || std::exchange(awaited->second.urgent, true)) continue;
+            changed = true;
+            run_on(awaited->second.runner->strand(), [runner = awaited->second.runner] { runner->hurry(); });
+        }
 }
 
 // ---- collecting

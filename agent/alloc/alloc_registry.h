@@ -84,6 +84,7 @@ class AllocRegistry {
         std::set<std::string> waits_for;  // those it replaces or preempts here; begins when they have ended
         AllocRunner::Orphans orphans;
         bool stopping = false;  // the servers want it to end
+        bool urgent = false;    // its stop is urgent, or an urgent one waits for it
         bool terminal = false;
         int64_t terminal_at_ns = 0;
         int64_t terminal_mono_ns = 0;  // the same moment, unaffected by later clock steps
@@ -107,6 +108,7 @@ class AllocRegistry {
     void destroy(Entry& entry);           // with the mutex held
     void destroy_unlisted();              // with the mutex held
     void release_stopped_waiters();       // with the mutex held
+    void hurry_predecessors();            // with the mutex held
     void collect_above(size_t keep);      // spares disks that a replacement needs
     // These three need the mutex.
     void load_kept();

@@ -36,7 +36,7 @@ AllocRunner::AllocRunner(const Deps& deps, std::shared_ptr<const model::Allocati
       id_(alloc_->id()),
       callbacks_(std::move(callbacks)),
       dir_(deps_.client.alloc_dir(), id_, deps_.client.alloc_mounts_dir()),
-      machine_(make_alloc_spec(*alloc_)),
+      machine_(spec()),
       timer_(strand_),
       keeps_disk_(has_sticky_disk(*alloc_)) {}
 
@@ -54,7 +54,7 @@ void AllocRunner::begin_loaded(const Store::StoredAlloc& stored, const Orphans& 
     client::AllocRecord record = *stored.alloc;
     record.clear_alloc();
     make_tasks(stored.tasks, orphans, record.boot_id());
-    machine_ = AllocMachine(make_alloc_spec(*alloc_), std::move(record));
+    machine_ = AllocMachine(spec(), std::move(record));
     input(alloc_event::Restarted{});
 }
 
@@ -86,6 +86,12 @@ void AllocRunner::make_tasks(const StoredTasks& stored, const Orphans& orphans, 
 }
 
 // ---- the machine
+
+AllocSpec AllocRunner::spec() const {
+    const auto& client = deps_.client;
+    return make_alloc_spec(*alloc_, client.has_urgent_stop_timeout() ? client.urgent_stop_timeout()
+                                                                     : kUrgentStopTimeoutDefaultNs);
+}
 
 std::vector<TaskView> AllocRunner::views() const {
     std::vector<TaskView> out;
@@ -128,7 +134,11 @@ void AllocRunner::perform(const alloc_action::BuildDirs&) {
         failpoint("dirs_built");
         self.input(alloc_event::DirsBuilt{error_text(status)});
     });
-    run_on(deps_.pool, [dir = dir_, built]() mutable { built(dir.build()); });
+    const bool limited = required_isolation(alloc_->isolation()) == Isolation::Restricted;
+    run_on(deps_.pool, [dir = dir_, built, limited, size_mb = disk_size_mb()]() mutable {
+        const Status mounted = limited ? dir.limit_size(size_mb) : Status();
+        built(mounted ? dir.build() : mounted);
+    });
 }
 
 void AllocRunner::perform(const alloc_action::SendToTask& action) {
@@ -186,6 +196,8 @@ void AllocRunner::perform(const alloc_action::StopHooks&) {
 
 void AllocRunner::stop_own_hooks() {
     deps_.tokens->end_alloc(alloc()->id());
+    if (required_isolation(alloc_->isolation()) == Isolation::Restricted)
+        run_on(deps_.removal_pool, [dir = dir_] { dir.release_unused_space(); });
     hooks_->make();
     hooks_->stop(on_strand([](AllocRunner& self, size_t row, const Status& status) {
         self.log_hook("hook not ended; trying again", row, status);
@@ -324,7 +336,7 @@ void AllocRunner::force_update(std::shared_ptr<const model::Allocation> alloc) {
     }
     for (auto& [name, task] : tasks_) task->update(alloc_);
     if (is_back) emit_event(events::reconnected(unix_now()));
-    input(alloc_event::Updated{make_alloc_spec(*alloc_)});
+    input(alloc_event::Updated{spec()});
     // Servers that went back to a saved state do not know what happened since.
     if (terminal() && !model::client_terminal(*alloc_)) {
         acknowledged("");

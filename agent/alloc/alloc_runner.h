@@ -67,6 +67,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void acknowledged(const std::string& client_status) { input(alloc_event::Acknowledged{client_status}); }
     // Ends every task, then removes directory, FIFOs and records; destroyed() is called at the end.
     void destroy() { input(alloc_event::Destroy{}); }
+    void hurry() { input(alloc_event::Hurry{}); }
     // An orderly end of the agent: nothing is touched, nothing happens here any more.
     void detach();
     void stop_for_shutdown(alloc_event::NodeShutdown::Urgency urgency);
@@ -85,6 +86,17 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void stats(const std::string& task, std::function<void(Result<Samples>)> done);
     void driver_event(const sdk::TaskEvent& event);
     void log_disk_full(const std::string& task, const std::string& message);
+
+    // Defined in alloc_disk.cpp.
+    struct DiskUse {
+        std::string alloc_id;
+        uint64_t used_bytes = 0, size_bytes = 0;
+        Isolation isolation = Isolation::Privileged;
+    };
+    // Calls `done` on the strand. Reuses a measurement of up to `age_max_ns`, or older if measuring is slow.
+    void measure_disk(int64_t age_max_ns, std::function<void(const DiskUse&)> done);
+    uint64_t disk_bytes() const { return disk_bytes_; }  // any thread: the latest measurement
+    void evict_for_disk();                               // fails all tasks at once
 
     bool terminal() const { return terminal_at_ns() != 0; }  // every task is dead
     int64_t terminal_at_ns() const { return machine_.record().terminal_at_ns(); }
@@ -129,6 +141,10 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void stop_own_hooks();
     void log_hook(const char* what, size_t row, const Status& status) const;
     void keep_network_status();
+    AllocSpec spec() const;
+    int64_t disk_size_mb() const;
+    DiskUse disk_use() const;
+    void start_measuring_disk();
     std::vector<TaskView> views() const;
     std::unique_ptr<model::Allocation> new_update(const ClientStatus& status) const;
     Status begun() const;  // Unavailable while its tasks cannot be asked yet
@@ -157,6 +173,9 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     std::shared_ptr<void> earlier_services_;
     boost::asio::steady_timer timer_;
     std::atomic<bool> keeps_disk_;
+    std::atomic<uint64_t> disk_bytes_ = 0;
+    int64_t disk_measured_at_ns_ = 0, disk_measuring_ns_ = 0;  // monotonic time, and how long it took
+    std::vector<std::function<void(const DiskUse&)>> disk_waiters_;
     std::atomic<bool> over_ = false;
     std::atomic<bool> stopped_for_shutdown_ = false;
     bool shutting_down_ = false;

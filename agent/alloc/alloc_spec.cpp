@@ -49,10 +49,19 @@ std::optional<HealthRules> health_rules(const model::Allocation& alloc, const mo
 
 }  // namespace
 
-AllocSpec make_alloc_spec(const model::Allocation& alloc) {
+bool is_urgent_stop(const model::Allocation& alloc) {
+    const auto& transition = alloc.desired_transition();
+    return model::server_terminal(alloc) && (transition.urgent_stop() || transition.force_stop() ||
+                                             alloc.desired_status() == model::kAllocDesiredEvict ||
+                                             alloc.client_status() == model::kAllocClientLost);
+}
+
+AllocSpec make_alloc_spec(const model::Allocation& alloc, int64_t urgent_stop_timeout_ns) {
     AllocSpec spec;
     spec.stop = model::server_terminal(alloc);
     spec.no_shutdown_delay = alloc.desired_transition().no_shutdown_delay();
+    spec.urgent_stop = is_urgent_stop(alloc);
+    spec.urgent_stop_timeout_ns = alloc.desired_transition().force_stop() ? 0 : urgent_stop_timeout_ns;
     spec.starts_offline = alloc.job().type() == model::kJobTypeSystem;
     spec.deployment_id = alloc.deployment_id();
     spec.deployment_status = alloc.deployment_status();

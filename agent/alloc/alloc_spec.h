@@ -5,7 +5,9 @@
 
 namespace drover::agent {
 
-AllocSpec make_alloc_spec(const model::Allocation& alloc);
+bool is_urgent_stop(const model::Allocation& alloc);
+AllocSpec make_alloc_spec(const model::Allocation& alloc,
+                          int64_t urgent_stop_timeout_ns = kUrgentStopTimeoutDefaultNs);
 TaskView view_of(const model::Task& task, const TaskMachine& machine);
 
 }  // namespace drover::agent

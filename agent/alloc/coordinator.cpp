@@ -122,7 +122,7 @@ ClientStatus client_status(const std::vector<TaskView>& tasks) {
     bool running = false;
     for (const auto& task : tasks) {
         failed = failed || (task.dead && task.failed);
-        held = held || (!task.dead && task.role != TaskRole::Poststop);
+        held = held || !task.dead;
         running = running || task.running;
         pending = pending || (!task.running && !task.dead);
     }

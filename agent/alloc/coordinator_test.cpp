@@ -132,7 +132,7 @@ TEST(Coordinator, HasFailedWhenTheTasksBesideTheFailedOneHaveEnded) {
     const auto failed = dead(task("b"), true);
     EXPECT_EQ(client_status({running(task("a")), failed}).status, "running");
     EXPECT_EQ(client_status({dead(task("a")), failed}).status, "failed");
-    EXPECT_EQ(client_status({running(task("after", TaskRole::Poststop)), failed}).status, "failed");
+    EXPECT_EQ(client_status({running(task("after", TaskRole::Poststop)), failed}).status, "running");
 }
 
 TEST(Coordinator, ClientStatusPrefersRunningToPending) {

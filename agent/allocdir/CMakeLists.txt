@@ -2,6 +2,7 @@
 drover_room(NAME agent_allocdir ROOM agent PCH FULL DEPS base
   SRCS
     alloc_dir.cpp
+    disk_image.cpp
     mounts.cpp
     ownership.cpp
     secret_socket.cpp

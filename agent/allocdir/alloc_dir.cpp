@@ -7,7 +7,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/allocdir/disk_image.h"
 #include "agent/allocdir/mounts.h"
+#include "base/disk_usage.h"
 #include "base/files.h"
 #include "base/strings.h"
 
@@ -108,6 +110,25 @@ AllocDir::AllocDir(std::string root, std::string alloc_id, std::string mounts_ro
       id_(std::move(alloc_id)),
       mounts_root_(std::move(mounts_root)) {}
 
+std::string AllocDir::scratch() const {
+    return DiskImage(root_, id_).scratch_dir();
+}
+
+Status AllocDir::limit_size(int64_t size_mb) const {
+    const DiskImage image(root_, id_);
+    DROVER_CHECK(image.create(size_mb));
+    return image.mount();
+}
+
+void AllocDir::release_unused_space() const {
+    DiskImage(root_, id_).release_unused_space();
+}
+
+uint64_t AllocDir::used_bytes() const {
+    const auto in_image = DiskImage(root_, id_).used_bytes();
+    return in_image ? *in_image : tree_disk_bytes(path_);
+}
+
 Status AllocDir::build() const {
     // One that exists may have tasks which come by path.
     DROVER_TRY(const auto root, open_configured(root_));
@@ -163,7 +184,8 @@ Status AllocDir::destroy() const {
     }
     const auto root = open_configured(root_);
     if (!root) return root.error().code() == Code::NotFound ? Status() : root.error();
-    return unmount_and_remove(*root, id_);
+    DROVER_CHECK(unmount_and_remove(*root, id_));
+    return DiskImage(root_, id_).remove();
 }
 
 Result<Directory> AllocDir::open_logs() const {

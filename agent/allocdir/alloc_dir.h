@@ -51,6 +51,13 @@ class AllocDir {
     std::string task(const std::string& name) const { return path_ + "/" + name; }
     std::string view(const std::string& task) const { return mounts_root_ + "/" + id_ + "-" + task; }
 
+    std::string scratch() const;  // for the drivers' writable layers; exists after limit_size()
+
+    // Puts the directory on a file system of this size (disk_image.h). Call it before build().
+    Status limit_size(int64_t size_mb) const;
+    void release_unused_space() const;  // of that file system, once the allocation has ended
+    uint64_t used_bytes() const;
+
     // Makes what is missing; again is fine. Closed to all but root until a task comes by path.
     Status build() const;
     Status build_task(const std::string& name, Owner owner, Reach reach) const;

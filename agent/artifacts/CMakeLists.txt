@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base cloud crypto http SUBS agent_allocdir base_regex
+drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base cloud crypto http net SUBS agent_allocdir base_regex
   SRCS
     artifacts.cpp
     bucket_auth.cpp

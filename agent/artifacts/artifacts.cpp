@@ -52,7 +52,8 @@ Artifacts::Artifacts(const agentconfig::Client& client, UserPool& users, std::st
       pool_(std::make_unique<boost::asio::thread_pool>(kThreads)),
       unpacking_(
           std::make_unique<boost::asio::thread_pool>(std::max(2u, std::thread::hardware_concurrency()))),
-      downloads_(std::make_unique<Downloads>(client.state_dir() + "/artifacts", boot_id, *pool_)) {
+      downloads_(std::make_unique<Downloads>(client.state_dir() + "/artifacts", boot_id, *pool_,
+                                             client.bridge_network_name())) {
     // Remove staging directories left by a crash.
     auto opened = Directory::open(staging_root_);
     if (!opened) return;

@@ -47,6 +47,8 @@ struct TaskArtifacts {
     std::set<size_t> placed;       // indexes of the artifacts that are already in place
     int64_t since_ns = INT64_MAX;  // unix time at which the task became eligible to start
     std::string job_namespace;
+    bool restricted = false;          // the isolation level, which limits the reachable addresses
+    uint64_t bytes_max = UINT64_MAX;  // of each download
 
     // Called on any thread while the fetch runs.
     std::function<void(size_t)> on_placed;

@@ -17,6 +17,7 @@
 #include "base/sys/proc.h"
 #include "crypto/digest.h"
 #include "http/download.h"
+#include "net/tenants.h"
 
 namespace drover::agent {
 namespace {
@@ -82,12 +83,19 @@ struct Downloads::Version {
     }
 };
 
-Downloads::Downloads(std::string dir, std::string boot_id, boost::asio::thread_pool& pool)
-    : dir_(std::move(dir)),
-      boot_id_(std::move(boot_id)),
-      pool_(pool),
-      client_({.proxy = http::ProxyOptions::from_environment()}),
-      insecure_({.tls = {.skip_verify = true}, .proxy = http::ProxyOptions::from_environment()}) {}
+Downloads::Downloads(std::string dir, std::string boot_id, boost::asio::thread_pool& pool,
+                     const std::string& shared_bridge)
+    : dir_(std::move(dir)), boot_id_(std::move(boot_id)), pool_(pool) {
+    for (const bool insecure : {false, true}) {
+        http::ClientOptions options{.tls = {.skip_verify = insecure},
+                                    .proxy = http::ProxyOptions::from_environment()};
+        clients_.emplace(std::pair(insecure, false), options);
+        options.check_address = [shared_bridge](const auto& ip) {
+            return net::check_tenant_destination(ip, shared_bridge);
+        };
+        clients_.emplace(std::pair(insecure, true), options);
+    }
+}
 
 Downloads::~Downloads() = default;
 
@@ -103,7 +111,8 @@ uint64_t Downloads::get(Download wanted, Progress progress, Done done) {
     // drover versions cached unverified files under the unprefixed key.
     const std::string trust = wanted.insecure ? "insecure\n" : "verified\n";
     const std::string form = wanted.decode ? "decoded\n" : "";
-    const std::string key = hex(crypto::sha256(trust + form + wanted.identity + '\0' + sum));
+    const std::string reach = wanted.restricted ? "restricted\n" : "";  // other tasks may fetch from loopback
+    const std::string key = hex(crypto::sha256(reach + trust + form + wanted.identity + '\0' + sum));
     std::lock_guard lock(mutex_);
     const uint64_t number = ++last_number_;
     auto& transfer = transfers_[key];
@@ -205,8 +214,8 @@ bool Downloads::is_unchanged(Transfer& transfer, const Version& version) {
     request->canceller = transfer.canceller.get();
     const bool tag = starts_with(validator, "\"");
     request->headers.emplace_back(tag ? "If-None-Match" : "If-Modified-Since", validator);
-    const auto response =
-        client(transfer.wanted.insecure).begin(std::move(*request), mono_now() + kRevalidateTimeoutNs);
+    const auto response = client(transfer.wanted.insecure, transfer.wanted.restricted)
+                              .begin(std::move(*request), mono_now() + kRevalidateTimeoutNs);
     return response && (*response)->status() == 304 &&
            http::location_of(**response, validator) == version.content.location;
 }
@@ -225,8 +234,8 @@ Status Downloads::resume(Transfer& transfer, const UniqueFd& file, Version& vers
         };
         DROVER_TRY(http::Request request, transfer.wanted.request(*transfer.canceller));
         request.canceller = transfer.canceller.get();
-        Status got = http::download(client(transfer.wanted.insecure), std::move(request), file.get(),
-                                    version.content, options);
+        Status got = http::download(client(transfer.wanted.insecure, transfer.wanted.restricted),
+                                    std::move(request), file.get(), version.content, options);
         if (got) return {};
         if (version.content != saved) version.save();
         if (got.error().retry() == Retry::No || tries >= kTriesMax || mono_now() > deadline) return got;

@@ -29,8 +29,9 @@ struct Download {
     std::string identity;  // everything that the content depends on: URL, headers and credentials
     // Called for each attempt, since credentials and signatures expire.
     std::function<Result<http::Request>(http::Canceller&)> request;
-    bool decode = false;    // undoes a gzip Content-Encoding
-    bool insecure = false;  // skips TLS certificate verification
+    bool decode = false;      // undoes a gzip Content-Encoding
+    bool insecure = false;    // skips TLS certificate verification
+    bool restricted = false;  // for a task at that isolation level
     std::optional<Checksum> checksum;
     // A cached file that was downloaded after this unix time is used without revalidation.
     int64_t wanted_since_ns = INT64_MAX;
@@ -45,7 +46,8 @@ class Downloads {
     using Progress = std::function<void(uint64_t received, uint64_t total)>;  // total is 0 if unknown
 
     // Downloads run on `pool`, which must outlive this object.
-    Downloads(std::string dir, std::string boot_id, boost::asio::thread_pool& pool);
+    Downloads(std::string dir, std::string boot_id, boost::asio::thread_pool& pool,
+              const std::string& shared_bridge = "");
     ~Downloads();  // the thread pool must be joined before destruction
     void stop();   // cancels all downloads
 
@@ -55,7 +57,9 @@ class Downloads {
     // Completes the request with Cancelled, and aborts the download unless another request shares it.
     void cancel(uint64_t number);
 
-    const http::Client& client(bool insecure) const { return insecure ? insecure_ : client_; }
+    const http::Client& client(bool insecure, bool restricted) const {
+        return clients_.at({insecure, restricted});
+    }
 
  private:
     struct Waiter {
@@ -74,7 +78,7 @@ class Downloads {
 
     const std::string dir_, boot_id_;
     boost::asio::thread_pool& pool_;
-    const http::Client client_, insecure_;
+    std::map<std::pair<bool, bool>, http::Client> clients_;  // constant after construction
     std::mutex mutex_;
     std::map<std::string, std::shared_ptr<Transfer>> transfers_;  // by cache key
     uint64_t last_number_ = 0;

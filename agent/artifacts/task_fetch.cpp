@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/files.h"
+#include "base/isolation_rules.h"
 #include "base/strings.h"
 #include "http/download.h"
 #include "proto/agent/config.pb.h"
@@ -154,7 +155,7 @@ Status TaskFetch::begin_file(size_t number, const Source& source) {
     Download what{.identity = source.url};
     for (const auto& [name, value] : artifact.headers) what.identity += fmt::format("\n{}: {}", name, value);
     what.request = [url = source.url, artifact](http::Canceller&) { return web_request(url, artifact); };
-    what.bytes_max = file_limit(config);
+    what.bytes_max = std::min(file_limit(config), wanted_.bytes_max);
     what.timeout_ns = config.http_read_timeout();
     DROVER_TRY(what.checksum, checksum_of(artifact, source));
     download(number, source, std::move(what),
@@ -178,7 +179,7 @@ Status TaskFetch::begin_object(size_t number, const Source& source) {
         DROVER_TRY(const auto credentials, access.credentials.current(canceller));
         return access.bucket->get(access.bucket->key(), credentials);
     };
-    what.bytes_max = file_limit(config);
+    what.bytes_max = std::min(file_limit(config), wanted_.bytes_max);
     what.timeout_ns = bucket_timeout(config, source);
     DROVER_TRY(what.checksum, checksum_of(artifact, source));
     download(number, source, std::move(what),
@@ -227,6 +228,7 @@ void TaskFetch::end_file(size_t number, const Source& source, const Result<Downl
 
 void TaskFetch::download(size_t number, const Source& source, Download what, Downloads::Done done) {
     what.insecure = wanted_.artifacts[number].insecure;
+    what.restricted = wanted_.restricted;
     what.decode = should_decode(wanted_.artifacts[number], source);
     const auto self = shared_from_this();
     const auto report_progress = [self, name = source.name](uint64_t received, uint64_t total) {
@@ -252,7 +254,7 @@ Result<std::optional<Checksum>> TaskFetch::checksum_of(const Artifact& artifact,
     }
     http::Request request = web_request(source.checksum.substr(kFile.size()), artifact);
     request.canceller = &canceller_;
-    DROVER_TRY(const auto response, agent_.downloads_->client(artifact.insecure)
+    DROVER_TRY(const auto response, agent_.downloads_->client(artifact.insecure, wanted_.restricted)
                                         .call(std::move(request), kCallNs, kSumsBytesMax)
                                         .context("checksum file"));
     if (response.status != 200)
@@ -304,7 +306,7 @@ Result<ObjectPage> TaskFetch::list_page(const Artifact& artifact, const BucketAc
     DROVER_TRY(const auto credentials, access.credentials.current(canceller_));
     http::Request request = access.bucket->list(token, credentials);
     request.canceller = &canceller_;
-    const auto& client = agent_.downloads_->client(artifact.insecure);
+    const auto& client = agent_.downloads_->client(artifact.insecure, wanted_.restricted);
     DROVER_TRY(const auto response, client.call(std::move(request), timeout_ns, kListBytesMax));
     if (response.status != 200) return access.credentials.explain(cloud::response_error(response));
     return access.bucket->parse_page(response.body).context("list objects");
@@ -322,8 +324,8 @@ Status TaskFetch::stage_object(const Artifact& artifact, const BucketAccess& acc
     http::Request request = access.bucket->get(key, credentials);
     request.canceller = &canceller_;
     http::ContentVersion version;
-    return http::download(agent_.downloads_->client(artifact.insecure), std::move(request), file.get(),
-                          version, options)
+    return http::download(agent_.downloads_->client(artifact.insecure, wanted_.restricted),
+                          std::move(request), file.get(), version, options)
         .context(visible(key));
 }
 
@@ -332,7 +334,7 @@ Status TaskFetch::install_objects(const Artifact& artifact, const Source& source
     DROVER_TRY(const Staging staging, make_staging());
     const auto& config = agent_.client_.artifact();
     const Bucket& bucket = *access.bucket;
-    const http::DownloadOptions options{.bytes_max = file_limit(config),
+    const http::DownloadOptions options{.bytes_max = std::min(file_limit(config), wanted_.bytes_max),
                                         .deadline = mono_now() + bucket_timeout(config, source),
                                         .decode = should_decode(artifact, source)};
     size_t count = 0;
@@ -355,6 +357,10 @@ Status TaskFetch::install_objects(const Artifact& artifact, const Source& source
 }
 
 Status TaskFetch::install_repository(const Artifact& artifact, const Source& source) {
+    if (wanted_.restricted)  // git makes its own connections from the host's network
+        return Error(Code::PermissionDenied,
+                     isolation_refusal("a git repository", Isolation::Restricted,
+                                       "download an archive, or clone in a prestart task"));
     if (!source.checksum.empty())
         return make_error(Code::InvalidArgument, "a repository has no checksum: name a commit in ref");
     DROVER_TRY(const Staging staging, make_staging());

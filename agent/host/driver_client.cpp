@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/image_tasks.h"
+#include "model/isolation.h"
 #include "plugin-sdk/process/crash_format.h"
 
 namespace drover::agent {
@@ -155,6 +156,10 @@ void DriverClient::set_fingerprint(const sdk::Fingerprint& fingerprint) {
         if (status.detected && last_ && !last_->capabilities.prefetch_keys.empty())
             status.attributes[model::prefetch_attribute(name_)] =
                 join(last_->capabilities.prefetch_keys, ",");
+        status.attributes.erase(model::isolation_attribute(name_));
+        if (status.detected && last_ && last_->capabilities.isolation != Isolation::Privileged)
+            status.attributes[model::isolation_attribute(name_)] =
+                isolation_name(last_->capabilities.isolation);
     });
 }
 
@@ -395,6 +400,12 @@ void DriverClient::confine_task(const std::string& task_id, const std::string& s
     auto instance = holding("ConfineTask", task_id);
     if (!instance) return fail(done, std::move(instance).error());
     (*instance)->rpc->confine_task(task_id, shared_cpus, std::move(done));
+}
+
+void DriverClient::task_disk_usage(const std::string& task_id, Done<uint64_t> done) {
+    auto instance = holding("TaskDiskUsage", task_id);
+    if (!instance) return fail(done, std::move(instance).error());
+    (*instance)->rpc->task_disk_usage(task_id, std::move(done));
 }
 
 void DriverClient::inspect_task(const std::string& task_id, Done<sdk::TaskStatus> done) {

@@ -242,6 +242,19 @@ void PluginRpc::start_task(const sdk::TaskConfig& config, Done<sdk::StartedTask>
         converted<driverpb::StartTaskResponse>(done));
 }
 
+// Without a deadline, since a layer may hold millions of files.
+void PluginRpc::task_disk_usage(const std::string& task_id, Done<uint64_t> done) {
+    using Response = driverpb::TaskDiskUsageResponse;
+    driverpb::TaskDiskUsageRequest request;
+    request.set_task_id(task_id);
+    impl_->unary<Response>(
+        "TaskDiskUsage", 0, std::move(request),
+        [s = impl_->driver.get()](auto... a) { s->async()->TaskDiskUsage(a...); },
+        [done = std::move(done)](Result<Response> response) {
+            response ? done(response->bytes()) : done(std::move(response).error());
+        });
+}
+
 void PluginRpc::prefetch_task(const sdk::TaskConfig& config, Done<void> done) {
     driverpb::PrefetchTaskRequest request;
     wire::to_proto(config, request.mutable_task());

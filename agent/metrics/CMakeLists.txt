@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_room(NAME agent_metrics ROOM agent PCH FULL DEPS base ports SUBS agent_alloc agent_devices agent_host agent_logs
   SRCS
+    disk_monitor.cpp
     host_stats.cpp
     node_metrics.cpp
     task_counts.cpp
     task_labels.cpp
     usage_reporter.cpp
 )
-drover_test(NAME agent_metrics PCH FULL SRCS host_stats_test.cpp DEPS agent_metrics)
+drover_test(NAME agent_metrics PCH FULL SRCS disk_monitor_test.cpp host_stats_test.cpp DEPS agent_metrics)

@@ -25,6 +25,7 @@ constexpr int64_t kBytesOfMb = 1 << 20;
 struct AllocSamples {
     std::shared_ptr<const model::Allocation> alloc;
     AllocRunner::Samples samples;
+    uint64_t disk_bytes = 0;
 };
 
 // Samples all allocations concurrently, and omits those that do not respond in time.
@@ -39,9 +40,10 @@ std::vector<AllocSamples> sample_allocs(const AllocRegistry& registry, const por
     std::erase_if(runners, [](const auto& runner) { return runner->over(); });
     for (const auto& runner : runners)
         run_on(runner->strand(), [runner, results, scope] {
-            const auto collect = [results, alloc = runner->alloc()](Result<AllocRunner::Samples> samples) {
+            const auto collect = [results, alloc = runner->alloc(),
+                                  disk = runner->disk_bytes()](Result<AllocRunner::Samples> samples) {
                 const std::lock_guard lock(results->mutex);
-                results->all.push_back({alloc, samples ? std::move(*samples) : AllocRunner::Samples()});
+                results->all.push_back({alloc, samples ? std::move(*samples) : AllocRunner::Samples(), disk});
                 results->arrived.notify_one();
             };
             if (!scope.jobs_of(runner->alloc()->namespace_())) return collect(AllocRunner::Samples());
@@ -224,7 +226,12 @@ void NodeMetrics::write_allocs(const ports::MetricsScope& scope, const LogStream
     std::map<std::string, uint64_t> waiting;  // by "<alloc id>/<task>"
     for (const auto& stream : streams)
         waiting[stream.id.substr(0, stream.id.rfind('/'))] += stream.waiting_bytes;
-    for (const auto& [alloc, samples] : sample_allocs(sources_.registry, scope))
+    for (const auto& [alloc, samples, disk_bytes] : sample_allocs(sources_.registry, scope)) {
+        auto alloc_labels = with_label(task_labels_.of(*alloc, ""), "alloc_id", alloc->id());
+        std::erase_if(alloc_labels, [](const auto& label) { return label.first == "task"; });
+        add_gauge(out, "client.allocs.disk.allocated", alloc_labels,
+                  alloc->allocated_resources().shared().disk_mb() * kBytesOfMb);
+        if (disk_bytes > 0) add_gauge(out, "client.allocs.disk.used", alloc_labels, disk_bytes);
         for (const auto& [task, given] : alloc->allocated_resources().tasks()) {
             const auto labels = with_label(task_labels_.of(*alloc, task), "alloc_id", alloc->id());
             const auto& memory = given.memory();
@@ -242,6 +249,7 @@ void NodeMetrics::write_allocs(const ports::MetricsScope& scope, const LogStream
                 write_devices("client.allocs.device", sources_.devices.stats(devices, alloc->id(), task),
                               labels, out);
         }
+    }
 }
 
 }  // namespace drover::agent

@@ -15,6 +15,7 @@
 #include "agent/network/leases.h"
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/isolation.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -53,6 +54,8 @@ cni::Attachment attachment_of(const model::Allocation& alloc, const model::TaskG
     out.netns = netns;
     const auto& args = group.networks(0).cni().args();
     out.args.insert(args.begin(), args.end());
+    // An isolated job must not capture the port on the host's loopback or on its other addresses.
+    bind_wildcard = bind_wildcard && required_isolation(alloc.isolation()) == Isolation::Privileged;
     for (const auto& port : alloc.allocated_resources().shared().ports()) {
         const auto network = host_network_of(group, port.label());
         const bool everywhere = bind_wildcard && (network.empty() || network == "default");
@@ -383,9 +386,12 @@ Result<AllocNetwork> AllocNetworks::set_up(const model::Allocation& alloc,
     }
     failpoint("netns_made");
     record.attachment.netns = record.netns;
+    const bool restricted = required_isolation(alloc.isolation()) == Isolation::Restricted;
+    if (restricted) DROVER_CHECK(open_network_to_all_users(record.netns));
     if (record.builtin) {
-        const net::Endpoint endpoint{bridge_of(client_), alloc.id(), "", record.attachment.ports,
-                                     static_cast<int>(client_.bridge_network_mtu())};
+        const net::Endpoint endpoint{
+            restricted ? tenant_bridge_of(client_, alloc.namespace_()) : bridge_of(client_), alloc.id(), "",
+            record.attachment.ports, static_cast<int>(client_.bridge_network_mtu())};
         const auto what =
             fmt::format("failed to configure networking for alloc: bridge {:?}", endpoint.bridge.name);
         DROVER_CHECK(mirror_leases(endpoint.bridge.name));

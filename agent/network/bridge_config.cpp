@@ -4,6 +4,8 @@
 #include "agent/network/leases.h"
 #include "drover/resolv_conf.h"
 #include "net/firewall.h"
+#include "net/netns.h"
+#include "net/sysctls.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -20,6 +22,24 @@ net::Bridge bridge_of(const agentconfig::Client& client) {
             .hairpin = client.bridge_network_hairpin_mode(),
             .routable = true,
             .resolver = forwards_dns ? resolvers.loopback : ""};
+}
+
+net::Bridge tenant_bridge_of(const agentconfig::Client& client, const std::string& job_namespace) {
+    const auto resolvers = sdk::host_resolvers();
+    const bool forwards_dns = client.bridge_network_dns().empty() && resolvers.need_forwarding(false);
+    return {.name = net::kTenantBridgePrefix,
+            .subnet = client.restricted_network_subnet(),
+            .subnet_ipv6 = "",
+            .hairpin = client.bridge_network_hairpin_mode(),
+            .resolver = forwards_dns ? resolvers.loopback : "",
+            .tenant = job_namespace};
+}
+
+Status open_network_to_all_users(const std::string& netns) {
+    return net::run_in_netns(netns, []() -> Status {
+        DROVER_CHECK(net::set_sysctl("ipv4/ip_unprivileged_port_start", "0"));
+        return net::set_sysctl("ipv4/ping_group_range", "0 2147483647");
+    });
 }
 
 cni::Config bridge_config(const agentconfig::Client& client) {

@@ -10,6 +10,10 @@ class Client;
 namespace drover::agent {
 
 net::Bridge bridge_of(const agentconfig::Client& client);
+// Requests the bridge of a restricted namespace.
+net::Bridge tenant_bridge_of(const agentconfig::Client& client, const std::string& job_namespace);
+// Lets any user ping and listen on low ports. Containers in user namespaces cannot set this themselves.
+Status open_network_to_all_users(const std::string& netns);
 
 // The equivalent CNI configuration, with which Nomad and earlier versions of drover create bridge networks.
 cni::Config bridge_config(const agentconfig::Client& client);

@@ -25,6 +25,7 @@ struct Check {
     std::string path = "/";
     http::Headers headers;
     std::string body;
+    bool follow_redirects = true;
     std::string grpc_service;  // if empty, the check covers the whole gRPC server
     bool tls = false;          // for HTTP and gRPC checks
     bool tls_skip_verify = false;

@@ -51,7 +51,7 @@ http::Request request_of(const Check& check) {
                                              starts_with(check.path, "/") ? "" : "/", check.path),
                           .headers = check.headers,
                           .body = check.body,
-                          .redirects_max = http::kRedirectsMax};
+                          .redirects_max = check.follow_redirects ? http::kRedirectsMax : 0};
     request.headers.emplace_back("Connection", "close");  // each run must test a new connection
     return request;
 }

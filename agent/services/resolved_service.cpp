@@ -4,6 +4,7 @@
 #include <google/protobuf/reflection.h>
 
 #include "base/hash.h"
+#include "base/isolation.h"
 #include "base/strings.h"
 #include "model/validate.h"
 #include "proto/client/state.pb.h"
@@ -168,6 +169,8 @@ Check to_check(const model::ServiceCheck& spec) {
 Result<ResolvedCheck> resolve_check(const model::Service& service, const model::ServiceCheck& spec,
                                     const Workload& workload) {
     ResolvedCheck out{.run = to_check(spec), .spec = spec, .service = service.name()};
+    // A redirect would lead the agent to any address of the host's network.
+    out.run.follow_redirects = required_isolation(workload.alloc.isolation()) != Isolation::Restricted;
     if (spec.task_name().empty())
         out.spec.set_task_name(workload.task != nullptr ? workload.task->name() : service.task_name());
     if (out.run.type == Check::Type::Script) return out;

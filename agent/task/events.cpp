@@ -253,6 +253,13 @@ model::TaskEvent device_failed(int64_t now_ns, std::string_view message) {
     return with_message(now_ns, "Device Failed", message);
 }
 
+model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns) {
+    const auto reason = timeout_ns == 0 ? std::string("The stop was forced")
+                                        : fmt::format("The node's urgent_stop_timeout of {} has passed",
+                                                      format_duration(timeout_ns));
+    return with_message(now_ns, "Stop Cut Short", reason + "; skipping shutdown delays and poststop tasks");
+}
+
 model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message) {
     return with_message(now_ns, "Disk Resources Exceeded", message);
 }

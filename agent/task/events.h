@@ -53,6 +53,7 @@ model::TaskEvent about_template(int64_t now_ns, std::string_view message);
 model::TaskEvent hook_message(int64_t now_ns, std::string_view message);
 model::TaskEvent hook_failed(int64_t now_ns, std::string_view message);
 model::TaskEvent device_failed(int64_t now_ns, std::string_view message);
+model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns);  // 0 for a forced stop
 model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message);
 
 // Appends to the state's list, dropping the oldest above the limit; does what an event implies (restart

@@ -254,7 +254,10 @@ void TaskRunner::ask_capabilities() {
 }
 
 void TaskRunner::run_hooks(sdk::Capabilities capabilities) {
-    if (capabilities.dynamic_workload_users && task_->user().empty() && !user_) {
+    // Without a root of its own, only its user separates an isolated task from the host.
+    const bool isolated_by_user = capabilities.fs_isolation == sdk::FsIsolation::None &&
+                                  required_isolation(alloc_->isolation()) != Isolation::Privileged;
+    if ((capabilities.dynamic_workload_users || isolated_by_user) && task_->user().empty() && !user_) {
         auto taken = deps_.users.take(tick().random);
         if (!taken) return setup_failed(events::setup_failure(unix_now(), taken.error().message()), Retry::Yes);
         user_.emplace(std::move(*taken));

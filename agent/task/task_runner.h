@@ -78,6 +78,9 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     // The newest sample of the driver; the first call opens the stream, which closes some time after the last
     // one.
     void stats(std::function<void(Result<sdk::TaskStats>)> done);
+    // Reports what the driver stores for the task outside the allocation's directory, or 0. `done` runs on
+    // any thread.
+    void disk_usage(std::function<void(uint64_t bytes)> done) const;
 
     // Of a dead task: until it has answered without an error, something of its hooks may be left.
     void stop_hooks(LifecycleHook::Done done);
@@ -218,6 +221,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     boost::asio::steady_timer stats_timer_{strand_};
     bool stats_silent_ = false;  // the open stream has given nothing in all the time it had
     int64_t stats_wanted_at_ = 0;  // mono
+    const std::shared_ptr<std::atomic<uint64_t>> disk_bytes_ = std::make_shared<std::atomic<uint64_t>>(0);
 };
 
 }  // namespace drover::agent

@@ -29,6 +29,17 @@ void TaskRunner::stats(std::function<void(Result<sdk::TaskStats>)> done) {
     if (!stats_) open_stats();
 }
 
+void TaskRunner::disk_usage(std::function<void(uint64_t)> done) const {
+    if (!machine_->holds_instance()) *disk_bytes_ = 0;
+    const auto found = driver();
+    if (!found || !machine_->attached()) return done(*disk_bytes_);
+    const auto answered = [known = disk_bytes_, done = std::move(done)](const Result<uint64_t>& bytes) {
+        if (bytes) *known = *bytes;  // a timeout must not make the task look small
+        done(*known);
+    };
+    (*found)->task_disk_usage(machine_->record().task_id(), answered);
+}
+
 void TaskRunner::open_stats() {
     auto found = driver();
     const auto answer_all = [](TaskRunner& self, const Result<sdk::TaskStats>& result) {

@@ -237,6 +237,7 @@ class FakeDriver : public Driver {
         changed.notify_all();
         later([done] { done({}); });
     }
+    void task_disk_usage(const std::string& /*task_id*/, Done<uint64_t> done) override { done(uint64_t{0}); }
     void prefetch_task(sdk::TaskConfig /*config*/, Done<void> done) override {
         done(make_error(Code::Unimplemented, "driver does not prefetch"));
     }

@@ -68,6 +68,10 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
         post([self = shared_from_this(), next] { self->join(next); });
     }
     void post(std::function<void()> job) override { exchange_->post(std::move(job)); }
+    std::shared_ptr<void> post_after(int64_t delay_ms, std::function<void()> job) override {
+        return exchange_->sink().post_after(delay_ms, std::move(job));
+    }
+    void abort() override { exchange_->sink().abort(); }
 
  private:
     void close_in(int64_t wait_ms) {

@@ -18,6 +18,7 @@ inline constexpr std::pair<std::string_view, std::string_view> kMetricHelp[] = {
     {"client.allocs.cpu.total_ticks", "CPU usage of the task, in MHz."},
     {"client.allocs.cpu.", "CPU usage of the task, in percent."},
     {"client.allocs.device.", "A statistic of one of the task's devices."},
+    {"client.allocs.disk.", "Disk space of the allocation, in bytes."},
     {"client.allocs.logs.", "Output of the task that is not yet written to files."},
     {"client.allocs.memory.", "Memory of the task, in bytes."},
     {"client.allocs.", "Task events of this kind."},

@@ -38,7 +38,8 @@ constexpr Route kAllocRoutes[] = {
      rpc<cluster::AllocStopRequest>("Alloc.Stop")
          .path("alloc_id")
          .param("no_shutdown_delay")
-         .param("reschedule")},
+         .param("reschedule")
+         .param("force")},
     {"GET", "/v1/allocation/*", get_alloc},
 };
 

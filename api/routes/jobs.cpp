@@ -184,13 +184,18 @@ bool read_job(const ExchangePtr& exchange, Req& request) {
     return true;
 }
 
+// As in Nomad, an evaluation priority that is out of range is a bad request.
+void fail_job_write(const ExchangePtr& exchange, const Error& error) {
+    error.code() == Code::OutOfRange ? exchange->fail(400, error.message()) : exchange->fail(error);
+}
+
 void register_job(const ExchangePtr& exchange) {
     cluster::JobRegisterRequest request;
     if (!read_job(exchange, request)) return;
     if (!request.job().multiregion().regions().empty())
         return register_everywhere(exchange, std::move(request));
     request.mutable_write()->set_request_id(new_uuid());  // else the whole job is copied to give it one
-    ask<JobRegisterResponse>(exchange, "Job.Register", std::move(request), answer_json);
+    ask<JobRegisterResponse>(exchange, "Job.Register", std::move(request), answer_json, fail_job_write);
 }
 
 void deregister(const ExchangePtr& exchange) {
@@ -212,7 +217,8 @@ void deregister(const ExchangePtr& exchange) {
     request.set_no_shutdown_delay(no_delay);
     request.set_eval_priority(*number);
     if (global) return deregister_everywhere(exchange, std::move(request));
-    ask<cluster::JobDeregisterResponse>(exchange, "Job.Deregister", std::move(request), answer_json);
+    ask<cluster::JobDeregisterResponse>(exchange, "Job.Deregister", std::move(request), answer_json,
+                                        fail_job_write);
 }
 
 void plan(const ExchangePtr& exchange) {

@@ -3,6 +3,7 @@
 #include "api/server/context.h"
 #include "api/server/router.h"
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "proto/cluster/accounting.pb.h"
 #include "proto/cluster/namespaces.pb.h"
@@ -46,6 +47,45 @@ void put_namespace(const ExchangePtr& exchange) {
     ask<cluster::WriteMeta>(exchange, "Namespaces.Put", std::move(request), answer_done);
 }
 
+void check_namespace(const ExchangePtr& exchange) {
+    cluster::CheckNamespaceRequest request;
+    if (!read_body(exchange, *request.mutable_namespace_())) return;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    ask<cluster::CheckNamespaceResponse>(
+        exchange, "Namespaces.Check", std::move(request), [](const ExchangePtr& on, const auto& response) {
+            on->reply_json(model::json::encode_list(response.refused()), meta_headers(response.meta()));
+        });
+}
+
+// The decoder skips unknown keys, which would leave a resource unlimited. Clients send zeros for the keys
+// that they do not use.
+Status check_limit_keys(const nlohmann::json& limits) {
+    const auto& type = *model::QuotaResources::descriptor();
+    for (const auto& [key, value] : limits.items()) {
+        bool known = !value.is_number() || value == 0;
+        for (int i = 0; i < type.field_count(); ++i)
+            known |= to_lower(type.field(i)->json_name()) == to_lower(key);
+        if (!known)
+            return make_error(
+                Code::InvalidArgument,
+                "unknown limit {:?}: expected CPU, Cores, MemoryMB, MemoryMaxMB, DiskMB, Ports, "
+                "StoredMB, Devices or Allocations",
+                key);
+    }
+    return {};
+}
+
+Status check_quota_keys(const std::string& body) {
+    const auto quota = try_parse_json(body);
+    const auto* limits = member_at(quota, "Limits");
+    if (!limits) return {};
+    for (const auto& limit : *limits)
+        for (const char* block : {"RegionLimit", "Guaranteed"})
+            if (const auto* amounts = member_at(limit, block))
+                DROVER_CHECK(check_limit_keys(*amounts).context(block));
+    return {};
+}
+
 void get_quota(const ExchangePtr& exchange) {
     get_named(exchange, "Quotas.List", "Quota not found", &cluster::QuotaListResponse::quotas);
 }
@@ -56,6 +96,8 @@ void put_quota(const ExchangePtr& exchange) {
     cluster::PutQuotaRequest request;
     if (!read_body(exchange, *request.mutable_quota())) return;
     if (!check_path_name(exchange, request.quota().name())) return;
+    if (const auto known = check_quota_keys(exchange->request.body); !known)
+        return exchange->fail(400, known.error().message());
     read_write(exchange, *request.mutable_write());
     ask<cluster::WriteMeta>(exchange, "Quotas.Put", std::move(request), answer_done);
 }
@@ -100,6 +142,7 @@ void get_usage_report(const ExchangePtr& exchange) {
 constexpr Route kNamespaceRoutes[] = {
     {"GET", "/v1/namespaces", rpc<cluster::ListRequest>("Cluster.Namespaces").returns("namespaces")},
     {"PUT", "/v1/namespaces", put_namespace},
+    {"PUT", "/v1/namespaces/check", check_namespace},
     {"PUT", "/v1/namespace", put_namespace},
     {"GET", "/v1/namespace/*", get_namespace},
     {"PUT", "/v1/namespace/*", put_namespace},

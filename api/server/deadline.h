@@ -28,6 +28,15 @@ class Deadline {
     void disarm() { at_ = Time::max(); }
     void stop() { timer_.cancel(); }
     boost::asio::any_io_executor get_executor() { return timer_.get_executor(); }
+    // Runs `job` on the strand after a delay, unless the result is destroyed first. Thread-safe.
+    std::shared_ptr<void> start_timer(int64_t ms, std::function<void()> job) {
+        auto timer =
+            std::make_shared<boost::asio::steady_timer>(get_executor(), std::chrono::milliseconds(ms));
+        timer->async_wait([job = std::move(job)](boost::system::error_code error) {
+            if (!error) job();
+        });
+        return timer;
+    }
 
  private:
     using Time = std::chrono::steady_clock::time_point;

@@ -40,6 +40,7 @@ Exchange::Exchange(Request request_in, Services& services_in, std::shared_ptr<Ex
 
 Exchange::~Exchange() {
     fail(500, "the request was given up");
+    timer_.reset();
     sink_.reset();
     std::lock_guard lock(services.mutex);
     --services.exchanges;
@@ -171,6 +172,12 @@ bool Exchange::upgrade(std::shared_ptr<Upgrade> next) {
     if (!take_answer()) return false;
     sink_->upgrade(std::move(next));
     return true;
+}
+
+void Exchange::post_after(int64_t delay_ms, std::function<void(const ExchangePtr&)> job) {
+    timer_ = sink_->post_after(delay_ms, [weak = weak_from_this(), job = std::move(job)] {
+        if (const auto self = weak.lock()) job(self);
+    });
 }
 
 void Exchange::run_blocking(std::function<void()> job) {

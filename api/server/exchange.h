@@ -54,6 +54,9 @@ class ExchangeSink {
     virtual std::shared_ptr<BodyStream> begin_stream(Response head) = 0;
     virtual void upgrade(std::shared_ptr<Upgrade> next) = 0;
     virtual void post(std::function<void()> job) = 0;  // onto the session's strand
+    // Posts the job after a delay, unless the returned timer is destroyed first.
+    virtual std::shared_ptr<void> post_after(int64_t delay_ms, std::function<void()> job) = 0;
+    virtual void abort() = 0;  // closes the connection
 };
 
 class Exchange : public std::enable_shared_from_this<Exchange>, private ports::ClusterPort {
@@ -89,6 +92,9 @@ class Exchange : public std::enable_shared_from_this<Exchange>, private ports::C
     // For an Upgrade, which answers by itself. `then` hears whether the client may know of it.
     void note_answer(int status, AuditRecord::Then then);
     void post(std::function<void()> job) { sink_->post(std::move(job)); }
+    // Runs the job after a delay if the exchange still exists. A call replaces the previous one.
+    void post_after(int64_t delay_ms, std::function<void(const std::shared_ptr<Exchange>&)> job);
+    ExchangeSink& sink() const { return *sink_; }
 
     // Runs the job on a worker thread of the blocking pool, or of the stream pool; answers 503 when that is
     // full.
@@ -104,6 +110,7 @@ class Exchange : public std::enable_shared_from_this<Exchange>, private ports::C
     std::atomic<bool> answered_{false};
     std::atomic<uint64_t> write_index_{0};  // 0 until a write has succeeded
     std::shared_ptr<ExchangeSink> sink_;
+    std::shared_ptr<void> timer_;
 };
 
 using ExchangePtr = std::shared_ptr<Exchange>;

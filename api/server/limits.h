@@ -18,6 +18,7 @@ constexpr size_t kRefusedConnectionsMax = 64;   // whose clients are being told 
 constexpr int64_t kHandshakeTimeoutMs = 5'000;  // of TLS, from the first moment of a connection; Nomad's
 constexpr int64_t kHeaderTimeoutMs = 30'000;  // from the first byte of a request (or idle keep-alive: below)
 constexpr int64_t kIdleTimeoutMs = 120'000;
+constexpr int64_t kTokenRecheckMs = 5'000;  // while a stream or session is open
 constexpr int64_t kBodyTimeoutMs = 60'000;
 constexpr int64_t kWriteTimeoutMs = 60'000;      // without a byte taken by the client
 constexpr int64_t kBlockingWaitMaxMs = 300'000;  // ?wait= above this is clipped

@@ -5,6 +5,7 @@
 #include "api/routes/web_ui.h"
 #include "api/server/context.h"
 #include "api/server/host_check.h"
+#include "api/server/limits.h"
 #include "api/server/services.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -123,6 +124,14 @@ void perform(const ExchangePtr& exchange, const Route& route) {
     });
 }
 
+void set_caller(const Exchange& exchange, const std::string& region, cluster::JudgeRequest& request) {
+    auto& query = *request.mutable_query();
+    query.set_region(region);
+    query.set_namespace_(exchange.request.param_or("namespace", ""));
+    query.set_auth_token(token_of(exchange.request));
+    query.set_allow_stale(true);
+}
+
 // Asks the servers of a region about the caller (empty: of this agent's). `then` hears nothing where there is
 // no access control: of its own region the agent remembers that for a moment, and longer while the servers
 // are away.
@@ -133,11 +142,7 @@ void ask_about(const ExchangePtr& exchange, const std::string& region, cluster::
     const bool needs_namespace = exchange->audit && !request.alloc_id().empty();
     if (!needs_namespace && region.empty() && known.open && mono_now() < known.open_until_ns)
         return then(nullptr);
-    auto& query = *request.mutable_query();
-    query.set_region(region);
-    query.set_namespace_(exchange->request.param_or("namespace", ""));
-    query.set_auth_token(token_of(exchange->request));
-    query.set_allow_stale(true);
+    set_caller(*exchange, region, request);
     ports::call<cluster::JudgeResponse>(
         *known.options.cluster, "Access.Judge", std::move(request),
         [exchange, &known, own = region.empty(),
@@ -155,6 +160,23 @@ void ask_about(const ExchangePtr& exchange, const std::string& region, cluster::
         exchange->cancel);
 }
 
+// Ends a long response, such as a followed log or an exec session, once its token no longer allows it. An
+// outage of the servers does not end it.
+void judge_again_later(const ExchangePtr& exchange, const cluster::JudgeRequest& request) {
+    exchange->post_after(kTokenRecheckMs, [request](const ExchangePtr& on) {
+        const auto decide = [weak = std::weak_ptr(on),
+                             request](const Result<cluster::JudgeResponse>& judged) {
+            const auto open = weak.lock();
+            if (!open) return;
+            const bool denied =
+                judged ? !judged->everything() && !judged->allowed() : status_of(judged.error()) == 403;
+            denied ? open->sink().abort() : judge_again_later(open, request);
+        };
+        ports::call<cluster::JudgeResponse>(*on->services.options.cluster, "Access.Judge",
+                                            cluster::JudgeRequest(request), decide, on->cancel);
+    });
+}
+
 // Whether the caller may have what this agent answers by itself. That is for its own region to say, whichever
 // the request names; what the agent passes on is for the region where it goes.
 void judge(const ExchangePtr& exchange, const Route& route) {
@@ -170,11 +192,15 @@ void judge(const ExchangePtr& exchange, const Route& route) {
     const auto named = exchange->request.param_or("node_id", "");
     const bool here = of_alloc ? node && node->has_alloc(request.alloc_id())
                                : named.empty() || (node && node->node_id() == named);
-    ask_about(exchange, here ? "" : exchange->request.param_or("region", ""), std::move(request),
-              [exchange, &route, of_alloc](const cluster::JudgeResponse* judged) {
+    const std::string region = here ? "" : exchange->request.param_or("region", "");
+    ask_about(exchange, region, request,
+              [exchange, &route, of_alloc, region, request](const cluster::JudgeResponse* judged) {
                   if (!judged) return perform(exchange, route);
                   if (!judged->allowed()) return exchange->fail(403, "Permission denied");
                   if (of_alloc && judged->node_id().empty()) return exchange->fail(404, "alloc not found");
+                  auto repeated = request;
+                  set_caller(*exchange, region, repeated);
+                  judge_again_later(exchange, repeated);
                   perform(exchange, route);
               });
 }

@@ -68,7 +68,7 @@ class RpcRoute {
 
     const char* method_;
     Prototype request_;
-    std::array<Input, 3> inputs_{};
+    std::array<Input, 4> inputs_{};
     size_t input_count_ = 0;
     const char* output_ = nullptr;
     const char* not_found_ = nullptr;

@@ -51,6 +51,7 @@ class Session final : public SessionHandle, public std::enable_shared_from_this<
         post([self = shared_from_this()] { self->shut_down(); });
     }
     void post(std::function<void()> job) { asio::post(deadline_.get_executor(), std::move(job)); }
+    Deadline& deadline() { return deadline_; }
     // At once when this is the strand.
     template <class Job>
     void run(Job job) {
@@ -63,7 +64,10 @@ class Session final : public SessionHandle, public std::enable_shared_from_this<
     void begin_stream(Response head);
     void finish_stream();
     void end();
-    void cut_off();  // so that nobody takes what was sent for the whole
+    void cut_off() {  // without TLS's close_notify, so that the response cannot pass for complete
+        stream_.close();
+        end();
+    }
     void hand_over(std::shared_ptr<Upgrade> next);
 
  private:
@@ -143,6 +147,9 @@ class Sink final : public ExchangeSink, public BodyStream, public std::enable_sh
             [session = session_, next = std::move(next)]() mutable { session->hand_over(std::move(next)); });
     }
     void post(std::function<void()> job) override { session_->post(std::move(job)); }
+    std::shared_ptr<void> post_after(int64_t delay_ms, std::function<void()> job) override {
+        return session_->deadline().start_timer(delay_ms, std::move(job));
+    }
     Status write(std::string bytes) override {
         if (bytes.empty()) return {};
         auto promise = std::make_shared<std::promise<error_code>>();
@@ -168,10 +175,7 @@ class Sink final : public ExchangeSink, public BodyStream, public std::enable_sh
 void Session::rest() {
     // Gone, or only done with sending (`printf ... | socat`): an answer that is near may still reach it.
     constexpr int64_t kHalfClosedMs = 500;
-    if (half_closed_)
-        arm(kHalfClosedMs);
-    else
-        disarm();
+    half_closed_ ? arm(kHalfClosedMs) : disarm();
 }
 
 void Session::end() {
@@ -185,11 +189,6 @@ void Session::end() {
         if (write.done) write.done(asio::error::operation_aborted);
     if (auto cancel = std::move(cancel_)) cancel->cancel();
     if (auto done = std::move(on_end_)) done();
-}
-
-void Session::cut_off() {
-    stream_.close();  // without a word: TLS has one for the end
-    end();
 }
 
 // Who waits for an answer is told that there will be none, and can ask another agent.

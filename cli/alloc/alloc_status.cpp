@@ -129,6 +129,7 @@ void AllocView::show_basics() {
         pairs.emplace_back("Allocation Time", format_duration(metrics.allocation_time()));
         pairs.emplace_back("Failures", std::to_string(metrics.coalesced_failures()));
     }
+    if (!alloc_.isolation().empty()) pairs.emplace_back("Isolation", alloc_.isolation());
     in_.io.line(key_values(pairs));
 }
 
@@ -228,6 +229,8 @@ void AllocView::show_resources(const std::string& name) {
                 addresses.push_back(port.label() + ": " + join_host_port(network.ip(), port.value()));
     }
     auto disk = format_bytes(static_cast<uint64_t>(alloc_.allocated_resources().shared().disk_mb()) * kMiB);
+    if (usage_ && usage_->disk_bytes() > 0)
+        disk = fmt::format("{}/{}", format_bytes(usage_->disk_bytes()), disk);
     const int cores = given.cpu().reserved_cores_size();
     std::vector<Row> rows = {
         {cores > 0 ? fmt::format("CPU ({} cores)", cores) : "CPU", "Memory", "Disk", "Addresses"},

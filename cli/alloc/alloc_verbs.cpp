@@ -41,6 +41,7 @@ int alloc_stop(Invocation& in) {
     auto id = resolve_alloc(in, *client, in.args[0]);
     if (!id) return kExitError;
     api::QueryParams query = {{"no_shutdown_delay", in.on("no-shutdown-delay") ? "true" : "false"}};
+    if (in.on("force")) query.emplace_back("force", "true");
     auto reply = client->put(fmt::format("/v1/allocation/{}/stop", *id), "", query);
     cluster::AllocStopResponse response;
     auto done = reply ? model::json::decode(reply->body, response) : Status(reply.error());
@@ -129,6 +130,8 @@ std::vector<Command> alloc_commands() {
          .usage = "[options] <allocation>",
          .flags = {kDetach,
                    kVerbose,
+                   {"force", kBool,
+                    "Skip shutdown delays and poststop tasks, also if it is already stopping."},
                    {"no-shutdown-delay", kBool, "Ignore the shutdown_delay of the group and its tasks."}},
          .args = one_argument("<alloc-id>"),
          .run = alloc_stop},

@@ -2,6 +2,7 @@
 // The commands `cluster init`, `cluster join` and `cluster connect`.
 #include "base/files.h"
 #include "base/ip_address.h"
+#include "base/isolation.h"
 #include "base/strings.h"
 #include "cli/cluster/setup_machine.h"
 #include "cli/cluster/setup_remote.h"
@@ -62,8 +63,33 @@ void warn_of_overriding_variables(const Invocation& in) {
                 in.io.warn_line(fmt::format("{}{} is set, and overrides the CLI profile.", prefix, suffix));
 }
 
+Result<NewCluster> new_cluster_settings(const Invocation& in) {
+    NewCluster settings{in.number("cert-ttl"), in.text("isolation")};
+    DROVER_CHECK(tls::check_certificate_ttl(settings.certificate_ttl_ns).context("-cert-ttl"));
+    if (in.given("isolation") && !parse_isolation(settings.isolation))
+        return make_error(Code::InvalidArgument,
+                          "-isolation is {:?}: expected privileged, baseline or restricted",
+                          settings.isolation);
+    return settings;
+}
+
+void warn_of_cluster_settings(const Invocation& in, bool repeated) {
+    constexpr const char* kCommand = "drover operator scheduler set-config -default-isolation";
+    if (repeated && in.given("cert-ttl"))
+        in.io.warn_line("-cert-ttl applies only to a new cluster; see `drover cluster ca rotate -help`.");
+    if (repeated && in.given("isolation"))
+        in.io.warn_line(fmt::format("-isolation applies only to a new cluster; to change it, run `{} {}`.",
+                                    kCommand, in.text("isolation")));
+    if (!repeated && !in.given("isolation"))
+        in.io.warn_line(
+            fmt::format("Namespaces are privileged: any job can take over its node. Before teams share this "
+                        "cluster, run:\n\n"
+                        "    {} baseline",
+                        kCommand));
+}
+
 Status run_cluster_init(Invocation& in) {
-    DROVER_CHECK(tls::check_certificate_ttl(in.number("cert-ttl")).context("-cert-ttl"));
+    DROVER_TRY(const auto settings, new_cluster_settings(in));
     DROVER_TRY(const auto machine, open_machine(in, true));
     const bool repeated = machine->is_committed();
     auto known = api::ClientOptions::from_environment();
@@ -73,7 +99,7 @@ Status run_cluster_init(Invocation& in) {
         DROVER_CHECK(apply_profile(known));
     }
     auto server = machine->service().socket();
-    DROVER_TRY(server.acl_token, init_cluster(*machine, in.number("cert-ttl"), known.token));
+    DROVER_TRY(server.acl_token, init_cluster(*machine, settings, known.token));
     const auto join_token = [&](std::string_view role) {
         return retry_while_unavailable([&] { return request_join_token(server, role, 0); });
     };
@@ -103,8 +129,7 @@ Management token: {4}
 Keep this output secret: the management token and the server join token both give full access.)",
                            shell_word(machine->config().advertise().http()), for_servers, for_clients,
                            parsed.ca_fingerprint, server.acl_token));
-    if (repeated && in.given("cert-ttl"))
-        in.io.warn_line("-cert-ttl applies only to a new cluster; see `drover cluster ca rotate -help`.");
+    warn_of_cluster_settings(in, repeated);
     warn_of_overriding_variables(in);
     return finish_init(*machine);
 }
@@ -179,7 +204,10 @@ std::vector<Command> cluster_setup_commands() {
          .general = General::None,
          .flags = with(machine_flags,
                        {{"cert-ttl", kDuration,
-                         "The lifetime of the agents' certificates, which renew automatically.", "168h"}}),
+                         "The lifetime of the agents' certificates, which renew automatically.", "168h"},
+                        {"isolation", kText,
+                         "The isolation level of new namespaces: privileged, baseline or restricted. The "
+                         "namespace `default` stays privileged. Default: privileged."}}),
          .run = run_setup_command<run_cluster_init>},
         {.name = "cluster join",
          .synopsis = "Adds this machine to a cluster as a server or client",

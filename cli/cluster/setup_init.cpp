@@ -15,6 +15,7 @@
 #include "crypto/aead.h"
 #include "hcl/value.h"
 #include "model/json/json.h"
+#include "proto/cluster/cluster.pb.h"
 #include "tls/cluster_ca.h"
 #include "tls/join_token.h"
 
@@ -89,6 +90,15 @@ Status ensure_cluster_ca(const daemon::AgentEndpoint& server, int64_t certificat
     return server.call("/v1/cluster/ca", model::json::encode(request));
 }
 
+Status set_default_isolation(const daemon::AgentEndpoint& server, const std::string& level) {
+    constexpr const char* kPath = "/v1/operator/scheduler/configuration";
+    if (level.empty()) return {};
+    cluster::SchedulerConfigResponse current;
+    DROVER_CHECK(server.call(kPath, "", &current));
+    current.mutable_scheduler_config()->set_default_isolation(level);
+    return server.call(kPath, model::json::encode(current.scheduler_config()));
+}
+
 Result<daemon::IssuedCredentials> enroll_local_server(const MachineSetup& machine,
                                                       const daemon::AgentEndpoint& server) {
     DROVER_TRY(const auto token, request_join_token(server, tls::kServerRole, 1));
@@ -109,7 +119,7 @@ Status refuse_occupied_etcd(const MachineSetup& machine) {
                       config.data_dir());
 }
 
-Status create_cluster(MachineSetup& machine, int64_t certificate_ttl_ns) {
+Status create_cluster(MachineSetup& machine, const NewCluster& settings) {
     const auto& data = machine.data();
     const bool resumed = data.exists(kPendingTokenFile);
     if (!resumed) DROVER_CHECK(machine.check_vacant());
@@ -127,7 +137,8 @@ Status create_cluster(MachineSetup& machine, int64_t certificate_ttl_ns) {
         DROVER_CHECK(server.call("/v1/agent/health"));
         DROVER_CHECK(ensure_acl_bootstrap(server).context("bootstrap ACLs"));
         agent::failpoint("setup_bootstrapped");
-        DROVER_CHECK(ensure_cluster_ca(server, certificate_ttl_ns).context("create the CA"));
+        DROVER_CHECK(ensure_cluster_ca(server, settings.certificate_ttl_ns).context("create the CA"));
+        DROVER_CHECK(set_default_isolation(server, settings.isolation).context("set the isolation level"));
         return enroll_local_server(machine, server);
     });
     stop_temporary_agent(process);
@@ -167,10 +178,10 @@ Result<std::string> request_join_token(const daemon::AgentEndpoint& server, std:
                  "token: set NOMAD_TOKEN");
 }
 
-Result<std::string> init_cluster(MachineSetup& machine, int64_t certificate_ttl_ns,
+Result<std::string> init_cluster(MachineSetup& machine, const NewCluster& settings,
                                  const std::string& known_token) {
     const bool repeated = machine.is_committed();
-    if (!repeated) DROVER_CHECK(create_cluster(machine, certificate_ttl_ns));
+    if (!repeated) DROVER_CHECK(create_cluster(machine, settings));
     const auto service = machine.service();
     DROVER_CHECK(service.start());
     agent::failpoint("setup_started");

@@ -59,9 +59,14 @@ class MachineSetup {
     std::vector<std::string> created_;  // files and directories, oldest first
 };
 
+struct NewCluster {
+    int64_t certificate_ttl_ns = 0;
+    std::string isolation;  // of new namespaces; empty: not chosen
+};
+
 // Creates a cluster with this machine as its first server, and starts the agent. Returns the management
 // token. A completed setup needs that token as `known_token`.
-Result<std::string> init_cluster(MachineSetup& machine, int64_t certificate_ttl_ns,
+Result<std::string> init_cluster(MachineSetup& machine, const NewCluster& settings,
                                  const std::string& known_token);
 // Deletes the copy of the management token that init_cluster() keeps until the user has received it.
 Status finish_init(const MachineSetup& machine);

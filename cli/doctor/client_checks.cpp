@@ -5,6 +5,7 @@
 #include "cli/doctor/bridge_checks.h"
 #include "cli/doctor/plugin_probe.h"
 #include "fingerprint/detector.h"
+#include "fingerprint/fingerprint.h"
 
 namespace drover::cli::doctor {
 namespace {
@@ -94,6 +95,8 @@ void check_cni(const Host& host, Report& report) {
 }  // namespace
 
 void check_client(const Host& host, Report& report) {
+    if (const auto missing = fingerprint::missing_for_restricted(); host.root && !missing.empty())
+        report.note("isolation", "level restricted needs " + missing);
     check_node(host, report);
     check_cni(host, report);
     const auto probe = probe_plugins(host);

@@ -5,6 +5,7 @@
 #include "base/files.h"
 #include "cli/doctor/plugin_probe.h"
 #include "cli/doctor/trial_task.h"
+#include "model/isolation.h"
 
 namespace drover::cli::doctor {
 namespace {
@@ -44,15 +45,30 @@ std::string driver_fix(const agent::DriverStatus& driver) {
     return fmt::format("See docs/reference/drivers/{}.md.", driver.name);
 }
 
+// Only notes, because both matter only on a node that teams share.
+void note_isolation(const agent::DriverStatus& driver, const Report& report) {
+    const auto unpatched = driver.attributes.find(fmt::format("driver.{}.runtime.unpatched", driver.name));
+    if (unpatched != driver.attributes.end() && driver.name != "java")
+        report.note(
+            "isolation",
+            fmt::format("{}: {} has known container escapes (CVE-2025-31133, CVE-2025-52565, "
+                        "CVE-2025-52881).\nBefore teams share this node, install runc 1.2.8, 1.3.3 or later.",
+                        driver.name, unpatched->second));
+    const auto level = driver.attributes.find(model::isolation_attribute(driver.name));
+    if (driver.name == "oci" && level != driver.attributes.end() && level->second != "restricted")
+        report.note("isolation", "oci: level restricted needs user namespaces and Linux 5.19 or later");
+}
+
 void check_driver(const Host& host, const agent::DriverStatus& driver, Report& report) {
     if (driver.name == "docker" && host.config.client().docker_driver() == "oci")
         return report.note("drivers", "docker: served by the oci plugin");
     const auto text = fmt::format("{}: {}", driver.name, driver.description);
     if (driver.healthy) {
         const auto runtime = driver.attributes.find("driver.exec.runtime");
-        return report.ok("drivers",
-                         fmt::format("{}: healthy{}", driver.name,
-                                     runtime == driver.attributes.end() ? "" : ", with " + runtime->second));
+        report.ok("drivers",
+                  fmt::format("{}: healthy{}", driver.name,
+                              runtime == driver.attributes.end() ? "" : ", with " + runtime->second));
+        return note_isolation(driver, report);
     }
     if (!host.root && (mentions(text, "requires root") || mentions(text, "requires cgroups") ||
                        mentions(text, std::strerror(EACCES))))

@@ -3,20 +3,33 @@
 #include <cmath>
 
 #include "base/files.h"
+#include "base/isolation_rules.h"
 #include "base/strings.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/namespace/quota_text.h"
+#include "proto/cluster/namespaces.pb.h"
 #include "proto/model/model.pb.h"
 #include "proto/model/namespace_file.pb.h"
 
 namespace drover::cli {
 namespace {
 
+constexpr int kExitJobsRefused = 2;
+
+std::string level_of(const model::Namespace& one) {
+    return one.isolation().empty() ? "privileged" : one.isolation();
+}
+
 std::string namespaces_table(const std::vector<model::Namespace>& namespaces) {
     std::vector<Row> rows = {{"Name", "Description"}};
     for (const auto& one : namespaces) rows.push_back({one.name(), one.description()});
+    // Only where levels are in use, since scripts read the columns.
+    if (std::ranges::any_of(namespaces, [](const auto& one) { return !one.isolation().empty(); })) {
+        rows[0].emplace_back("Isolation");
+        for (size_t i = 0; i < namespaces.size(); ++i) rows[i + 1].push_back(level_of(namespaces[i]));
+    }
     return table(rows);
 }
 
@@ -44,6 +57,12 @@ std::string comma_list(const google::protobuf::RepeatedPtrField<std::string>& na
 Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out) {
     const auto& input = in.args[0];
     if (input == "-" || path_exists(input)) {
+        if (in.given("isolation") || in.given("max-priority"))
+            return make_error(
+                Code::InvalidArgument,
+                "{:?} is a file or directory: set isolation and max_priority in the file, or run "
+                "the command elsewhere",
+                input);
         if (in.given("description") || in.given("quota") || in.given("fair-share-weight"))
             in.io.warn_line("Flags are ignored when a file is specified!");
         if (in.on("json")) return read_spec_file(in, input, out);
@@ -56,6 +75,13 @@ Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out
     out.set_name(input);
     if (in.given("description")) out.set_description(in.text("description"));
     if (in.given("quota")) out.set_quota(in.text("quota"));
+    if (in.given("isolation") && in.text("isolation").empty())
+        return Error(Code::InvalidArgument,
+                     "-isolation is empty: expected privileged, baseline or restricted");
+    if (!known && in.on("dry-run"))
+        in.io.warn_line(fmt::format("Namespace {} does not exist yet.", quoted(input)));
+    if (in.given("isolation")) out.set_isolation(in.text("isolation"));
+    if (in.given("max-priority")) out.set_max_priority(in.number("max-priority"));
     if (in.given("fair-share-weight")) {
         const auto text = in.text("fair-share-weight");
         const auto weight = parse_double(text);
@@ -67,15 +93,50 @@ Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out
     return {};
 }
 
+// Returns one line for each refusal of a current job.
+Result<std::vector<std::string>> find_refusals(api::Client& client, const model::Namespace& proposed) {
+    const auto reply = client.put("/v1/namespaces/check", model::json::encode(proposed));
+    if (!reply && reply.error().code() == Code::NotFound)
+        return Error(Code::Unimplemented, "isolation levels need drover 0.3.0 or later on the servers");
+    if (!reply) return reply.error();
+    DROVER_TRY(const auto jobs, read_list<cluster::RefusedJob>(reply->body));
+    std::vector<std::string> lines;
+    for (const auto& job : jobs)
+        for (const auto& reason : job.reasons())
+            lines.push_back(fmt::format("job {:?}: {}", job.job_id(), reason));
+    return lines;
+}
+
+int show_dry_run(Invocation& in, const std::string& name, const std::vector<std::string>& refusals) {
+    if (refusals.empty()) {
+        in.io.line(fmt::format("Namespace {} would refuse none of its jobs.", quoted(name)));
+        return kExitOk;
+    }
+    in.io.line(fmt::format("Namespace {} would refuse:", quoted(name)));
+    for (const auto& line : refusals) in.io.line("  " + line);
+    return kExitJobsRefused;
+}
+
 int namespace_apply(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     model::Namespace one;
     if (auto read = read_namespace(in, *client, one); !read)
         return fail(in, "Error reading namespace: {}", read.error().message());
+    // The check also keeps an older server from silently dropping the level.
+    std::vector<std::string> refusals;
+    if (in.on("dry-run") || !one.isolation().empty() || one.max_priority() != 0) {
+        auto found = find_refusals(*client, one);
+        if (!found) return fail(in, "Error checking namespace: {}", found.error().message());
+        refusals = std::move(*found);
+    }
+    if (in.on("dry-run")) return show_dry_run(in, one.name(), refusals);
     if (auto reply = client->put("/v1/namespace", model::json::encode(one)); !reply)
         return fail(in, "Error applying namespace: {}", reply.error().message());
     in.io.line(fmt::format("Successfully applied namespace {}!", quoted(one.name())));
+    if (!refusals.empty())
+        in.io.warn_line("These jobs keep running, but get no new allocations until they are changed:");
+    for (const auto& line : refusals) in.io.warn_line("  " + line);
     return kExitOk;
 }
 
@@ -121,6 +182,11 @@ int namespace_status(Invocation& in) {
                            {"Disabled Drivers", comma_list(capabilities.disabled_task_drivers())},
                            {"Enabled Network Modes", comma_list(capabilities.enabled_network_modes(), "*")},
                            {"Disabled Network Modes", comma_list(capabilities.disabled_network_modes())}}));
+    const auto ceiling = one->max_priority() != 0         ? std::to_string(one->max_priority())
+                         : level_of(*one) == "privileged" ? "<none>"
+                                                          : std::to_string(kDefaultMaxPriority);
+    in.io.line("\n" + in.io.bold("Isolation"));
+    in.io.line(key_values({{"Level", level_of(*one)}, {"Max Priority", ceiling}}));
     if (one->has_fair_share_weight()) {
         in.io.line("\n" + in.io.bold("Fair Share"));
         in.io.line(fmt::format("Weight = {}", one->fair_share_weight()));
@@ -157,6 +223,11 @@ std::vector<Command> namespace_commands() {
                    {"quota", kText, "The quota to attach; an empty value detaches it."},
                    {"fair-share-weight", kText,
                     "The share of a busy cluster, relative to other namespaces. Default: 1."},
+                   {"isolation", kText, "The isolation level: privileged, baseline or restricted."},
+                   {"max-priority", kInt,
+                    "The highest priority that a job may have. Default: 50, or any at level privileged."},
+                   {"dry-run", kBool,
+                    "Only list the jobs that would be refused. Exits with 2 if there are any."},
                    {"json", kBool, "Parse the input as JSON instead of HCL."}},
          .args = one_argument("<input>"),
          .run = namespace_apply},

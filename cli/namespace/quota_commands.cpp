@@ -27,6 +27,10 @@ limit {
     cores       = 2
     allocations = 20
 
+    # disk   = 10000 # MB of ephemeral_disk
+    # ports  = 50
+    # stored = 100   # MB of jobs and variables on the servers
+
     # device "nvidia/gpu" { count = 1 }
   }
 

@@ -36,6 +36,18 @@ Row limit_row(const model::QuotaLimit& limit, const model::QuotaResources* used,
             join(devices, ", ")};
 }
 
+// A table of its own, since scripts read the columns of the main one.
+void add_other_rows(const model::QuotaLimit& limit, const model::QuotaResources* used,
+                    std::vector<Row>& rows) {
+    using Amounts = model::QuotaResources;
+    for (const auto& [name, amount] :
+         {std::pair("disk (MB)", &Amounts::disk_mb), std::pair("ports", &Amounts::ports),
+          std::pair("stored (MB)", &Amounts::stored_mb)})
+        if (const int64_t allowed = (limit.region_limit().*amount)(); allowed != 0)
+            rows.push_back(
+                {limit.region(), name, usage_cell(used ? std::to_string((used->*amount)()) : "-", allowed)});
+}
+
 void add_guarantee_rows(const model::QuotaLimit& limit, const model::QuotaResources* used,
                         const DeviceUsage& devices, std::vector<Row>& rows) {
     const auto add = [&](const std::string& resource, auto guaranteed, auto in_use) {
@@ -80,6 +92,7 @@ int show_limits(Invocation& in, api::Client& client, const model::QuotaSpec& quo
     const auto usages = usages_of(client, quota);
     std::vector<Row> rows;
     std::vector<Row> guarantees = {{"Region", "Resource", "Guaranteed", "Used", "Borrowed"}};
+    std::vector<Row> others = {{"Region", "Resource", "Usage"}};
     for (const auto& limit : quota.limits()) {
         const auto usage = usages.found.find(limit.region());
         const model::QuotaResources* used = nullptr;
@@ -90,11 +103,13 @@ int show_limits(Invocation& in, api::Client& client, const model::QuotaSpec& quo
         const auto& devices = (used ? usage->second : model::QuotaUsage::default_instance()).devices();
         rows.push_back(limit_row(limit, used, devices));
         add_guarantee_rows(limit, used, devices, guarantees);
+        add_other_rows(limit, used, others);
     }
     std::sort(rows.begin(), rows.end());
     rows.insert(rows.begin(), {"Region", "CPU Usage", "Core Usage", "Memory Usage", "Memory Max Usage",
                                "Allocation Usage", "Device Usage"});
     in.io.line(table(rows));
+    if (others.size() > 1) in.io.line("\n" + table(others));
     if (guarantees.size() > 1) {
         in.io.line("\n" + in.io.bold("Quota Guarantees"));
         in.io.line(table(guarantees));

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `usage` command.
+#include "base/escape.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
@@ -10,6 +11,7 @@ namespace {
 
 // Quotes a field as in RFC 4180. A leading apostrophe keeps spreadsheets from evaluating it as a formula.
 std::string usage_csv_field(std::string text) {
+    text = visible(text, "\t\r\n");
     if (text.find_first_of("=+-@'\t\r\n ") == 0) text.insert(0, "'");
     if (text.find_first_of(",;\"\t\r\n") == std::string::npos) return text;
     return '"' + replace_all(text, "\"", "\"\"") + '"';

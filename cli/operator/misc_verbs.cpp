@@ -292,6 +292,8 @@ int operator_scheduler_get(Invocation& in) {
          {"Node Limit For Feasibility Checks", std::to_string(config.node_limit_for_feasibility_checks())},
          {"Batch Queue Order",
           config.batch_queue_order().empty() ? "fair-share" : config.batch_queue_order()},
+         {"Default Isolation",
+          config.default_isolation().empty() ? "privileged" : config.default_isolation()},
          {"Modify Index", std::to_string(config.modify_index())}}));
     return kExitOk;
 }
@@ -306,6 +308,7 @@ int operator_scheduler_set(Invocation& in) {
     auto algorithm = in.text("scheduler-algorithm");
     if (!algorithm.empty()) config.set_scheduler_algorithm(algorithm);
     if (in.given("batch-queue-order")) config.set_batch_queue_order(in.text("batch-queue-order"));
+    if (in.given("default-isolation")) config.set_default_isolation(in.text("default-isolation"));
     if (in.given("memory-oversubscription"))
         config.set_memory_oversubscription_enabled(in.on("memory-oversubscription"));
     if (in.given("reject-job-registration"))
@@ -395,6 +398,9 @@ std::vector<Command> misc_commands() {
                     "The placement algorithm: binpack or spread. Default: unchanged."},
                    {"batch-queue-order", kText,
                     "The order of waiting batch jobs: fair-share or fifo. Default: unchanged."},
+                   {"default-isolation", kText,
+                    "The isolation level of new namespaces: privileged, baseline or restricted. Default: "
+                    "unchanged."},
                    {"memory-oversubscription", kBool,
                     "Allow tasks to use more memory than they reserve. Default: unchanged."},
                    {"reject-job-registration", kBool, "Reject job registrations. Default: unchanged."},

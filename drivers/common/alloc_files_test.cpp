@@ -6,8 +6,8 @@
 #include "base/files.h"
 #include "base/hidden_paths.h"
 #include "base/sys/task_output.h"
+#include "drivers/bundle/root_guards.h"
 #include "drivers/common/command_path.h"
-#include "drivers/oci/root_guards.h"
 
 namespace drover::drivers {
 namespace {

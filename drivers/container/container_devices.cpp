@@ -4,14 +4,12 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "base/json.h"
 #include "base/strings.h"
+#include "drivers/common/isolation.h"
 #include "drivers/common/limits.h"
 
 namespace drover::drivers {
 namespace {
-
-using nlohmann::json;
 
 constexpr char kNvidiaDevices[] = "NVIDIA_VISIBLE_DEVICES";
 
@@ -20,68 +18,57 @@ bool is_nvidia_gpu(const std::string& cdi_name) {
 }
 
 // NVIDIA's runtime injects any CDI device that is named in a variable or in a mount's destination.
-Status refuse_cdi_requests(const json& body) {
+Status refuse_cdi_requests(const sdk::TaskConfig& task, const ContainerSpec& spec) {
     const auto refuse = [](const char* field, const std::string& found) {
         return make_error(Code::PermissionDenied,
                           "{}: {:?} names a CDI device; request devices with a device block", field, found);
     };
-    for (const auto& entry : body.at("Env").get<std::vector<std::string>>())
+    for (const auto& entry : spec.env)
         if (entry.starts_with(std::string(kNvidiaDevices) + "=") && std::ranges::count(entry, '=') > 1)
             return refuse("env", entry);
-    const json& host = body.at("HostConfig");
     std::vector<std::string> targets;
-    for (const json& bind : host.value("Binds", json::array()))
-        targets.push_back(split(bind.get<std::string>(), ':').at(1));
-    for (const json& mount : host.value("Mounts", json::array())) targets.push_back(text_at(mount, "Target"));
+    std::ranges::transform(spec.binds, std::back_inserter(targets), &ContainerBind::target);
+    std::ranges::transform(spec.mounts, std::back_inserter(targets), &DockerMount::target);
+    // Its other entries name GPUs by their UUIDs.
+    const std::string list =
+        std::string("/var/run/nvidia-container-devices/") + (is_isolated(task) ? "" : "cdi/");
     for (const auto& target : targets) {
         // trusted path: no file access
         const std::string path = std::filesystem::path(target).lexically_normal();
-        if (path.starts_with("/var/run/nvidia-container-devices/cdi/")) return refuse("mount", target);
+        if (path.starts_with(list)) return refuse("mount", target);
     }
     return {};
 }
 
-// Appends `item` to a list, in place of the element that has the same `key`.
-void replace_by_key(json& list, const char* key, json item) {
-    if (list.is_array())
-        std::erase_if(list.get_ref<json::array_t&>(),
-                      [&](const json& old) { return text_at(old, key) == text_at(item, key); });
-    list.push_back(std::move(item));
-}
-
-Status translate_cdi_edits(const cdi::Edits& edits, json& body) {
+Status translate_cdi_edits(const cdi::Edits& edits, ContainerSpec& spec) {
     const auto needs_daemon = [](const std::string& what) {
         return make_error(
             Code::FailedPrecondition,
             "{} requires a Docker daemon with CDI enabled (version 25 or later, with the cdi feature)", what);
     };
     if (!edits.hooks.empty()) return needs_daemon("hook " + edits.hooks.front().path);
-    json& host = body["HostConfig"];
     for (const auto& node : edits.nodes) {
         if (node.type == "p" || node.permissions.empty()) return needs_daemon("device node " + node.path);
-        replace_by_key(host["Devices"], "PathInContainer",
-                       {{"PathOnHost", node.host_path},
-                        {"PathInContainer", node.path},
-                        {"CgroupPermissions", node.permissions}});
+        std::erase_if(spec.devices, [&](const DockerDevice& old) { return old.container_path == node.path; });
+        spec.devices.push_back({node.host_path, node.path, node.permissions});
     }
     for (const auto& mount : edits.mounts) {
         if (mount.type == "tmpfs") {
-            host["Tmpfs"][mount.container_path] = join(mount.options, ",");
+            spec.tmpfs[mount.container_path] = join(mount.options, ",");
             continue;
         }
         if (!mount.type.empty()) return needs_daemon("a mount of type " + mount.type);
-        json bind{{"Type", "bind"}, {"Source", mount.host_path}, {"Target", mount.container_path}};
+        DockerMount bind{"bind", mount.container_path, mount.host_path, false, {}, {}, {}};
         for (const auto& option : mount.options) {
-            if (option == "ro" || option == "rro") bind["ReadOnly"] = true;
+            if (option == "ro" || option == "rro") bind.readonly = true;
             if (matches_any({"*private", "*slave", "*shared"}, option))
-                bind["BindOptions"]["Propagation"] = option;
+                bind.bind_options = DockerBindOptions{option};
         }
-        replace_by_key(host["Mounts"], "Target", std::move(bind));
+        std::erase_if(spec.mounts, [&](const DockerMount& old) { return old.target == bind.target; });
+        spec.mounts.push_back(std::move(bind));
     }
-    for (const uint32_t group : edits.groups) host["GroupAdd"].push_back(std::to_string(group));
-    auto env = body["Env"].get<std::vector<std::string>>();
-    edits.apply_env(env);
-    body["Env"] = env;
+    for (const uint32_t group : edits.groups) spec.groups.push_back(std::to_string(group));
+    edits.apply_env(spec.env);
     return {};
 }
 
@@ -100,22 +87,18 @@ bool gets_gpus_through_cdi(const sdk::TaskConfig& task, const ContainerFacts& fa
            std::ranges::count_if(task.cdi_devices, is_nvidia_gpu) >= std::ssize(split(gpus->second, ','));
 }
 
-Status add_device_support(const sdk::TaskConfig& task, const ContainerFacts& facts, json& body) {
-    DROVER_CHECK(refuse_cdi_requests(body));
-    json& host = body["HostConfig"];
+Status add_device_support(const sdk::TaskConfig& task, const ContainerFacts& facts, ContainerSpec& spec) {
+    DROVER_CHECK(refuse_cdi_requests(task, spec));
     const bool has_devices = !task.devices.empty() || !task.device_env.empty() || !task.cdi_devices.empty();
-    if (has_devices && !host.contains("ShmSize")) host["ShmSize"] = shared_memory_bytes(task.resources);
-    if (gets_unlimited_memlock(task)) {
-        json& limits = host["Ulimits"];
-        if (std::none_of(limits.begin(), limits.end(),
-                         [](const json& limit) { return text_at(limit, "Name") == "memlock"; }))
-            limits.push_back({{"Name", "memlock"}, {"Soft", -1}, {"Hard", -1}});
-    }
+    if (has_devices && spec.shm_bytes == 0) spec.shm_bytes = shared_memory_bytes(task.resources);
+    if (gets_unlimited_memlock(task) &&
+        std::ranges::count(spec.ulimits, "memlock", &ContainerUlimit::name) == 0)
+        spec.ulimits.push_back({"memlock", -1, -1});
     const auto names = docker_cdi_devices(task, facts);
     if (names.empty()) return {};
     if (!facts.daemon_supports_cdi)
-        return translate_cdi_edits(facts.cdi_edits, body).context("CDI device " + join(names, ", "));
-    host["DeviceRequests"].push_back({{"Driver", "cdi"}, {"DeviceIDs", names}});
+        return translate_cdi_edits(facts.cdi_edits, spec).context("CDI device " + join(names, ", "));
+    spec.cdi_devices = names;
     return {};
 }
 

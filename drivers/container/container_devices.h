@@ -12,7 +12,7 @@ bool gets_gpus_through_cdi(const sdk::TaskConfig& task, const ContainerFacts& fa
 // Returns the task's CDI devices, without those that NVIDIA's runtime provides.
 std::vector<std::string> docker_cdi_devices(const sdk::TaskConfig& task, const ContainerFacts& facts);
 
-// Edits a complete request to create a container. Refuses a job that names CDI devices itself.
-Status add_device_support(const sdk::TaskConfig& task, const ContainerFacts& facts, nlohmann::json& body);
+// Edits a complete spec. Refuses a job that names CDI devices itself.
+Status add_device_support(const sdk::TaskConfig& task, const ContainerFacts& facts, ContainerSpec& spec);
 
 }  // namespace drover::drivers

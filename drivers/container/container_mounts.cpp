@@ -7,15 +7,12 @@
 #include <cctype>
 
 #include "base/files.h"
-#include "base/json.h"
 #include "base/strings.h"
 #include "drivers/common/command_path.h"
 #include "drivers/container/container_spec.h"
 
 namespace drover::drivers {
 namespace {
-
-using nlohmann::json;
 
 // For a resolved path; a dangling link is not missing.
 bool is_missing(const std::string& path) {
@@ -38,30 +35,6 @@ std::vector<std::string> words(const std::string& path) {
 std::string labelled(const std::string& options, const DockerPluginConfig& plugin) {
     if (!plugin.volumes || plugin.volumes->selinuxlabel.empty()) return options;
     return options + (options.empty() ? "" : ",") + plugin.volumes->selinuxlabel;
-}
-
-// A bind is one text, in which colons divide. A path that has one goes among the mounts, which know no
-// labels.
-Status add_bind(const std::string& source, const std::string& target, const std::string& options,
-                json& host) {
-    if (source.find(':') == std::string::npos) {
-        host["Binds"].push_back(source + ":" + target + (options.empty() ? "" : ":" + options));
-        return {};
-    }
-    json mount{{"Type", "bind"},
-               {"Source", source},
-               {"Target", target},
-               {"BindOptions", {{"CreateMountpoint", true}}}};
-    for (const std::string& option : split(options, ',')) {
-        if (option == "z" || option == "Z")
-            return invalid(fmt::format("{}: docker cannot give \"{}\" an SELinux label: its path has a colon",
-                                       target, source));
-        if (option == "ro") mount["ReadOnly"] = true;
-        if (ends_with(option, "private") || ends_with(option, "slave") || ends_with(option, "shared"))
-            mount["BindOptions"]["Propagation"] = option;
-    }
-    host["Mounts"].push_back(std::move(mount));
-    return {};
 }
 
 Result<std::string> propagation(const std::string& mode) {
@@ -125,7 +98,7 @@ Status check_propagation(const std::string& target, const std::string& options,
 
 // "host:container[:options]"
 Status add_volume(const sdk::TaskConfig& task, const std::string& text, const DockerTaskConfig& config,
-                  const DockerPluginConfig& plugin, const ContainerFacts& facts, json& host) {
+                  const DockerPluginConfig& plugin, const ContainerFacts& facts, ContainerSpec& spec) {
     auto parts = split(text, ':');
     if (parts.size() < 2 || parts.size() > 3 || parts[0].empty() || parts[1].empty())
         return invalid(fmt::format(
@@ -139,40 +112,34 @@ Status add_volume(const sdk::TaskConfig& task, const std::string& text, const Do
             return Error(Code::PermissionDenied,
                          "volume_driver: volumes are not enabled on this agent; only its directories can be "
                          "mounted (volumes.enabled)");
-        return add_bind(parts[0], parts[1], options, host);
+        spec.binds.push_back({parts[0], parts[1], options});
+        return {};
     }
     DROVER_TRY(std::string source, host_path(task, parts[0], plugin, "volumes"));
     DROVER_TRY(source, bind_source(source, facts));
-    return add_bind(source, parts[1], options, host);
+    spec.binds.push_back({source, parts[1], options});
+    return {};
 }
 
-Result<json> bind_mount(const sdk::TaskConfig& task, const DockerMount& mount,
-                        const DockerPluginConfig& plugin, const ContainerFacts& facts) {
+Result<DockerMount> bind_mount(const sdk::TaskConfig& task, const DockerMount& mount,
+                               const DockerPluginConfig& plugin, const ContainerFacts& facts) {
     DROVER_TRY(std::string source, host_path(task, mount.source, plugin, "mount"));
     if (!real_path(source))
         return Error(Code::NotFound, fmt::format("mount {}: \"{}\" does not exist", mount.target, source));
-    DROVER_TRY(source, bind_source(source, facts));
-    json out{{"Type", "bind"}, {"Source", source}, {"Target", mount.target}, {"ReadOnly", mount.readonly}};
-    if (mount.bind_options && !mount.bind_options->propagation.empty())
-        out["BindOptions"] = {{"Propagation", mount.bind_options->propagation}};
+    DockerMount out = mount;
+    DROVER_TRY(out.source, bind_source(source, facts));
     return out;
 }
 
-Result<json> job_mount(const sdk::TaskConfig& task, const DockerMount& mount,
-                       const DockerPluginConfig& plugin, const ContainerFacts& facts) {
+Result<DockerMount> job_mount(const sdk::TaskConfig& task, const DockerMount& mount,
+                              const DockerPluginConfig& plugin, const ContainerFacts& facts) {
     if (mount.target.empty() || mount.target[0] != '/')
         return invalid(fmt::format("mount: target: \"{}\" is no absolute path", mount.target));
     if (mount.type == "bind") return bind_mount(task, mount, plugin, facts);
-    json out{{"Type", mount.type}, {"Target", mount.target}, {"ReadOnly", mount.readonly}};
     if (mount.type == "tmpfs") {
         if (!mount.source.empty())
             return invalid(fmt::format("mount {}: a tmpfs has no source", mount.target));
-        json options = json::object();
-        if (mount.tmpfs_options && mount.tmpfs_options->size > 0)
-            options["SizeBytes"] = mount.tmpfs_options->size;
-        if (mount.tmpfs_options && mount.tmpfs_options->mode > 0) options["Mode"] = mount.tmpfs_options->mode;
-        if (!options.empty()) out["TmpfsOptions"] = options;
-        return out;
+        return mount;
     }
     if (mount.type != "volume")
         return invalid(fmt::format("mount {}: type: expected bind, volume or tmpfs, found \"{}\"",
@@ -185,25 +152,10 @@ Result<json> job_mount(const sdk::TaskConfig& task, const DockerMount& mount,
         return Error(Code::PermissionDenied, fmt::format("mount {}: volumes are not enabled on this agent; "
                                                          "cannot mount volume \"{}\" (volumes.enabled)",
                                                          mount.target, mount.source));
-    out["Source"] = mount.source;
-    if (!mount.volume_options) return out;
-    const DockerVolumeOptions& given = *mount.volume_options;
-    json options{{"NoCopy", given.no_copy}, {"Labels", given.labels}};
-    if (given.driver_config)
-        options["DriverConfig"] = {{"Name", given.driver_config->name},
-                                   {"Options", given.driver_config->options}};
-    out["VolumeOptions"] = options;
-    return out;
+    return mount;
 }
 
-json device(const std::string& outside, const std::string& within, const std::string& permissions) {
-    return {{"PathOnHost", outside},
-            {"PathInContainer", within.empty() ? outside : within},
-            {"CgroupPermissions", permissions.empty() ? "rwm" : permissions}};
-}
-
-Status add_devices(const sdk::TaskConfig& task, const DockerTaskConfig& config, json& host) {
-    json devices = json::array();
+Status add_devices(const sdk::TaskConfig& task, const DockerTaskConfig& config, ContainerSpec& spec) {
     auto add = [&](const std::string& outside, const std::string& within,
                    const std::string& permissions) -> Status {
         if (permissions.find_first_not_of("rwm") != std::string::npos)
@@ -211,14 +163,14 @@ Status add_devices(const sdk::TaskConfig& task, const DockerTaskConfig& config, 
                 "devices: cgroup_permissions: expected letters of \"rwm\", found \"{}\"", permissions));
         if (!path_exists(outside))  // trusted path: existence check only
             return Error(Code::NotFound, fmt::format("devices: \"{}\" does not exist", outside));
-        devices.push_back(device(outside, within, permissions));
+        spec.devices.push_back(
+            {outside, within.empty() ? outside : within, permissions.empty() ? "rwm" : permissions});
         return {};
     };
     for (const DockerDevice& node : config.devices)
         DROVER_CHECK(add(node.host_path, node.container_path, node.cgroup_permissions));
     for (const sdk::DeviceNode& node : task.devices)
         DROVER_CHECK(add(node.host_path, node.task_path, node.cgroup_permissions));
-    if (!devices.empty()) host["Devices"] = devices;
     return {};
 }
 
@@ -231,16 +183,14 @@ bool is_volume_name(const std::string& name) {
 
 }  // namespace
 
-std::vector<std::string> named_volumes(const json& host) {
+std::vector<std::string> named_volumes(const ContainerSpec& spec) {
     std::vector<std::string> out;
     auto add = [&](const std::string& name) {
         if (is_volume_name(name)) out.push_back(name);
     };
-    if (const json* binds = member_at(host, "Binds"); binds && binds->is_array())
-        for (const json& bind : *binds) add(split(bind.get<std::string>(), ':')[0]);
-    if (const json* mounts = member_at(host, "Mounts"); mounts && mounts->is_array())
-        for (const json& mount : *mounts)
-            if (text_at(mount, "Type") == "volume") add(text_at(mount, "Source"));
+    for (const auto& bind : spec.binds) add(bind.source);
+    for (const auto& mount : spec.mounts)
+        if (mount.type == "volume") add(mount.source);
     return out;
 }
 
@@ -283,28 +233,28 @@ Result<Directory::Entry> find_archive(const sdk::TaskConfig& task, const std::st
 }
 
 Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
-                  const DockerPluginConfig& plugin, const ContainerFacts& facts, json& host) {
+                  const DockerPluginConfig& plugin, const ContainerFacts& facts, ContainerSpec& spec) {
     DROVER_CHECK(check_task_dirs(task));
     const std::string label = labelled("", plugin);
-    DROVER_CHECK(add_bind(task.shared_alloc_dir(), "/alloc", label, host));
-    DROVER_CHECK(add_bind(task.task_dir() + "/local", "/local", label, host));
-    DROVER_CHECK(add_bind(task.task_dir() + "/secrets", "/secrets", label, host));
+    spec.binds.push_back({task.shared_alloc_dir(), "/alloc", label});
+    spec.binds.push_back({task.task_dir() + "/local", "/local", label});
+    spec.binds.push_back({task.task_dir() + "/secrets", "/secrets", label});
     if (const auto alloc = real_path(task.alloc_dir); alloc && !is_missing(*alloc + "/alloc/logs")) {
         DROVER_TRY(const std::string logs, bind_source(*alloc + "/alloc/logs", facts));
-        DROVER_CHECK(add_bind(logs, "/alloc/logs", labelled("ro", plugin), host));
+        spec.binds.push_back({logs, "/alloc/logs", labelled("ro", plugin)});
     }
-    if (!facts.resolv_conf.empty()) DROVER_CHECK(add_bind(facts.resolv_conf, "/etc/resolv.conf", "ro", host));
-    if (!facts.hosts.empty()) DROVER_CHECK(add_bind(facts.hosts, "/etc/hosts", "ro", host));
+    if (!facts.resolv_conf.empty()) spec.binds.push_back({facts.resolv_conf, "/etc/resolv.conf", "ro"});
+    if (!facts.hosts.empty()) spec.binds.push_back({facts.hosts, "/etc/hosts", "ro"});
     for (const std::string& text : config.volumes)
-        DROVER_CHECK(add_volume(task, text, config, plugin, facts, host));
+        DROVER_CHECK(add_volume(task, text, config, plugin, facts, spec));
 
     for (const auto* list : {&config.mount, &config.mounts}) {
         for (const DockerMount& mount : *list) {
             if (mount.bind_options)
                 DROVER_CHECK(
                     check_propagation(mount.target, mount.bind_options->propagation, config, plugin));
-            DROVER_TRY(json made, job_mount(task, mount, plugin, facts));
-            host["Mounts"].push_back(std::move(made));
+            DROVER_TRY(auto made, job_mount(task, mount, plugin, facts));
+            spec.mounts.push_back(std::move(made));
         }
     }
     for (const sdk::Mount& mount : task.mounts) {
@@ -314,13 +264,10 @@ Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
             return Error(Code::NotFound,
                          fmt::format("mount {}: \"{}\" does not exist", mount.task_path, mount.host_path));
         DROVER_TRY(std::string mode, propagation(mount.propagation_mode));
-        host["Mounts"].push_back({{"Type", "bind"},
-                                  {"Source", mount.host_path},
-                                  {"Target", mount.task_path},
-                                  {"ReadOnly", mount.read_only},
-                                  {"BindOptions", {{"Propagation", mode}}}});
+        spec.mounts.push_back(
+            {"bind", mount.task_path, mount.host_path, mount.read_only, DockerBindOptions{mode}, {}, {}});
     }
-    return add_devices(task, config, host);
+    return add_devices(task, config, spec);
 }
 
 }  // namespace drover::drivers

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks a task's config against the plugin's permissions, and converts it to the body of Docker's "create a
-// container" request. The docker driver sends that to the daemon; the oci driver carries it out itself.
-// Errors name the field of the job that is wrong.
+// Checks a task's config against the plugin's permissions and the task's isolation level, and derives the
+// container. The docker driver sends that to the daemon; the oci driver carries it out itself. Errors name
+// the field of the job that is wrong.
 #pragma once
 #include <string>
 #include <vector>
-
-#include <nlohmann/json_fwd.hpp>
 
 #include "base/result.h"
 #include "cdi/spec.h"
@@ -16,7 +14,9 @@
 
 namespace drover::drivers {
 
-inline Error invalid(std::string message) { return Error(Code::InvalidArgument, std::move(message)); }
+inline Error invalid(std::string message) {
+    return Error(Code::InvalidArgument, std::move(message));
+}
 
 // How our containers are marked. The owner is one plugin's state directory: two agents may share a daemon.
 constexpr char kTaskLabel[] = "dev.drover.task";
@@ -39,19 +39,61 @@ struct ContainerFacts {
     cdi::Edits cdi_edits = {};  // for the driver to apply if the daemon does not support CDI
 };
 
+// An entry of `volumes`, or one of the task's own directories. A missing source is created.
+struct ContainerBind {
+    std::string source, target;
+    std::string options;  // separated by commas: "ro,z"
+};
+struct ContainerUlimit {
+    std::string name;
+    int64_t soft = 0, hard = 0;  // -1: unlimited
+};
+// Published for both TCP and UDP.
+struct ContainerPort {
+    std::string host_ip;
+    int64_t host_port = 0, container_port = 0;
+};
+
+// What is checked, resolved or combined from several settings. Options that need none of that are read from
+// DockerTaskConfig. A limit of 0 is no limit.
+struct ContainerSpec {
+    using Words = std::vector<std::string>;
+    Words entrypoint, command;  // empty: the image's
+    Words env;
+    int64_t memory_bytes = 0, memory_reservation_bytes = 0;
+    int64_t cpu_shares = 0, cpu_period_us = 0, cpu_quota_us = 0;
+    std::string cpuset_cpus;
+    int64_t pids_limit = 0;
+    int64_t shm_bytes = 0;  // 0: the default
+    int64_t oom_score_adj = 0;
+    std::vector<ContainerUlimit> ulimits;
+    Words capabilities;  // unless it is privileged
+    Words security_options, groups;
+    std::string runtime;
+    Words nvidia_gpus, cdi_devices;  // for the daemon to provide
+    std::vector<DockerDevice> devices;
+    std::vector<ContainerBind> binds;
+    std::vector<DockerMount> mounts;
+    StringMap tmpfs;  // mount options by target
+    std::string network_mode;
+    std::vector<ContainerPort> ports;
+};
+
 // `<task>-<alloc id>` in the letters docker takes.
 std::string container_name(const sdk::TaskConfig& task);
 
-Result<nlohmann::json> container_spec(const sdk::TaskConfig& task, const DockerTaskConfig& config,
-                                      const DockerPluginConfig& plugin, const ContainerFacts& facts);
+// Withdraws the permissions that the task's isolation level does not allow.
+DockerPluginConfig plugin_config_for(const sdk::TaskConfig& task, DockerPluginConfig plugin);
 
-// The three parts that are long enough for a file of their own (container_mounts.cpp): HostConfig's Binds,
-// Mounts, Tmpfs and Devices.
+Result<ContainerSpec> container_spec(const sdk::TaskConfig& task, const DockerTaskConfig& config,
+                                     const DockerPluginConfig& node_config, const ContainerFacts& facts);
+
+// Adds the binds, mounts and devices (container_mounts.cpp).
 Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
-                  const DockerPluginConfig& plugin, const ContainerFacts& facts, nlohmann::json& host);
+                  const DockerPluginConfig& plugin, const ContainerFacts& facts, ContainerSpec& spec);
 
-// The volumes with a name that HostConfig asks for; the daemon makes those that do not exist.
-std::vector<std::string> named_volumes(const nlohmann::json& host);
+// Returns the names of the volumes that the container uses; the daemon creates missing ones.
+std::vector<std::string> named_volumes(const ContainerSpec& spec);
 
 // Returns the group's DNS settings with the task's overrides, or nothing if neither has any.
 std::optional<sdk::DnsConfig> container_dns(const sdk::TaskConfig& task, const DockerTaskConfig& config);

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "drivers/oci/capabilities.h"
+#include "drivers/bundle/capabilities.h"
 #include "drover/config.h"
 
 namespace drover::drivers {

@@ -13,6 +13,7 @@ drover_room(NAME drivers_docker ROOM drivers DEPS base cdi cgroup http plugin-sd
     docker_exec.cpp
     docker_network.cpp
     docker_probe.cpp
+    docker_request.cpp
     docker_start.cpp
     docker_task.cpp
     docker_upkeep.cpp

@@ -7,11 +7,13 @@
 
 #include "adopt/logs.h"
 #include "base/clock.h"
+#include "base/disk_usage.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "cgroup/cgroup.h"
+#include "drivers/common/isolation.h"
 #include "drivers/common/limits.h"
 #include "drivers/container/container_spec.h"
 #include "drivers/docker/docker_adopted.h"
@@ -64,7 +66,8 @@ sdk::Capabilities DockerDriver::capabilities() const {
             .accepts_mounts = true,
             .disable_log_collection = config().disable_log_collection,
             .dynamic_workload_users = false,
-            .prefetch_keys = {"auth", "auth_soft_fail", "force_pull", "image", "image_pull_timeout", "load"}};
+            .prefetch_keys = {"auth", "auth_soft_fail", "force_pull", "image", "image_pull_timeout", "load"},
+            .isolation = Isolation::Baseline};  // user namespaces and disk limits are settings of the daemon
 }
 
 Status DockerDriver::set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) {
@@ -145,6 +148,7 @@ sdk::Fingerprint DockerDriver::fingerprint() {
         {"driver.docker.runtimes", {join(info->runtimes, ","), ""}}};
     if (plugin.volumes_enabled()) attributes["driver.docker.volumes.enabled"] = {true, ""};
     if (plugin.allow_privileged) attributes["driver.docker.privileged.enabled"] = {true, ""};
+    report_unpatched_runc(name(), info->runc_version, attributes);
     if (info->maps_users) attributes["driver.docker.userns"] = {true, ""};
     if (!info->bridge_ip.empty()) attributes["driver.docker.bridge_ip"] = {info->bridge_ip, ""};
     return {.attributes = std::move(attributes),
@@ -333,6 +337,16 @@ Status DockerDriver::destroy_task(const std::string& task_id, sdk::Force force) 
 Result<sdk::TaskStatus> DockerDriver::inspect_task(const std::string& task_id) {
     DROVER_TRY(TaskPtr task, find(task_id));
     return task->status();
+}
+
+Result<uint64_t> DockerDriver::task_disk_usage(const std::string& task_id) {
+    DROVER_TRY(TaskPtr task, find(task_id));
+    DROVER_TRY(const ContainerInfo info, container_of(task));
+    DROVER_TRY(Core * core, this->core());
+    DROVER_TRY(const uint64_t stored, core->engine->disk_usage(info.id));
+    const auto group = cgroup::Cgroup::open(cgroup_of(info).value_or(""));
+    return stored +
+           (group && info.running ? deleted_file_bytes(group->procs().value_or(std::vector<pid_t>())) : 0);
 }
 
 // From the container's cgroup, not from the daemon: cheaper by far, and it has what the daemon leaves out.

@@ -17,6 +17,7 @@
 #include <set>
 #include <string>
 
+#include "drivers/container/container_spec.h"
 #include "drivers/container/docker_config.h"
 #include "drivers/docker/docker_task.h"
 #include "drivers/docker/docker_watch.h"
@@ -46,6 +47,7 @@ class DockerDriver final : public sdk::Driver {
     Status stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) override;
     Status destroy_task(const std::string& task_id, sdk::Force force) override;
     Result<sdk::TaskStatus> inspect_task(const std::string& task_id) override;
+    Result<uint64_t> task_disk_usage(const std::string& task_id) override;
     Result<sdk::TaskStats> task_stats(const std::string& task_id) override;
     Status signal_task(const std::string& task_id, const std::string& signal) override;
     Status prefetch_task(const sdk::TaskConfig& task) override;
@@ -91,7 +93,7 @@ class DockerDriver final : public sdk::Driver {
                                            const DockerTaskConfig& config);
     // A start that fails takes along the volumes that it has made; one that succeeds leaves them for good, and those
     // that it uses: an earlier start that made them may have been cut off and still be to clean up.
-    Status note_new_volumes(Core& core, const nlohmann::json& body, const std::string& dir);
+    Status note_new_volumes(Core& core, const ContainerSpec& spec, const std::string& dir);
     void keep_volumes(Core& core, const std::string& dir, const std::vector<std::string>& used);
     Status remove_new_volumes(Core& core, const std::string& dir);
     Result<std::optional<ContainerInfo>> find_container(Core& core, const std::string& task_id);

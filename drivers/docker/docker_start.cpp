@@ -12,11 +12,13 @@
 #include "base/strings.h"
 #include "base/sys/proc.h"
 #include "cdi/registry.h"
+#include "drivers/bundle/bundle_files.h"
+#include "drivers/common/mount_targets.h"
 #include "drivers/container/container_devices.h"
 #include "drivers/container/container_spec.h"
 #include "drivers/docker/docker_adopted.h"
 #include "drivers/docker/docker_driver.h"
-#include "drivers/oci/bundle_files.h"
+#include "drivers/docker/docker_request.h"
 #include "drover/resolv_conf.h"
 #include "plugin-sdk/process/memory_dir.h"
 
@@ -96,6 +98,18 @@ Result<std::string> network_container(const sdk::TaskConfig& task) {
             "the allocation's network {} was not made by the docker driver, a container cannot join it",
             task.network_isolation->path);
     return found->second;
+}
+
+// The daemon mounts in the order of depth. Only it can see the image.
+Status check_mount_targets(const ContainerSpec& spec) {
+    std::vector<PlannedMount> mounts;
+    mounts.reserve(spec.binds.size() + spec.mounts.size());
+    for (const auto& bind : spec.binds) mounts.push_back({bind.source, bind.target});
+    for (const auto& mount : spec.mounts) mounts.push_back({mount.source, mount.target});
+    std::ranges::stable_sort(mounts, {},
+                             [](const PlannedMount& mount) { return oci::path_depth(mount.target); });
+    DROVER_CHECK(resolve_mount_targets("", std::move(mounts)));
+    return {};
 }
 
 }  // namespace
@@ -250,12 +264,14 @@ Result<std::string> DockerDriver::make_container(Core& core, const sdk::TaskConf
     if (!facts.daemon_supports_cdi) {
         DROVER_TRY(facts.cdi_edits, cdi::load_edits(docker_cdi_devices(task, facts)));
     }
-    const DockerPluginConfig plugin = this->config();
+    const DockerPluginConfig plugin = plugin_config_for(task, this->config());
     PinnedFiles pins(dir + kPinnedMounts);
     if (!plugin.volumes_enabled()) facts.pins = &pins;  // otherwise a job may mount any host path anyway
-    DROVER_TRY(nlohmann::json body, container_spec(task, config, plugin, facts));
+    DROVER_TRY(const auto spec, container_spec(task, config, plugin, facts));
+    DROVER_TRY(const auto body, docker_request(spec, task, config, plugin, facts));
     DROVER_CHECK(pins.mount());
-    DROVER_CHECK(note_new_volumes(core, body, dir));
+    DROVER_CHECK(check_mount_targets(spec));
+    DROVER_CHECK(note_new_volumes(core, spec, dir));
     auto id = create_named(core, task, body,
                            config.container_exists_attempts.value_or(this->config().container_exists_attempts));
     if (id) return id;
@@ -267,11 +283,11 @@ Result<std::string> DockerDriver::make_container(Core& core, const sdk::TaskConf
     return std::move(error).context("create container").with_retry(again ? Retry::Yes : Retry::No);
 }
 
-Status DockerDriver::note_new_volumes(Core& core, const nlohmann::json& body, const std::string& dir) {
+Status DockerDriver::note_new_volumes(Core& core, const ContainerSpec& spec, const std::string& dir) {
     std::lock_guard lock(core.volumes_mutex);
     // An earlier start of the same task may have been cut off between this and its end.
     std::string noted = read_file(dir + kNewVolumesFile, 1 << 20).value_or("");
-    for (const std::string& volume : named_volumes(body["HostConfig"])) {
+    for (const std::string& volume : named_volumes(spec)) {
         DROVER_TRY(bool there, core.engine->has_volume(volume));
         if (!there) noted += volume + "\n";
     }

@@ -6,6 +6,7 @@
 #include "base/files.h"
 #include "base/json.h"
 #include "drivers/container/container_spec.h"
+#include "drivers/docker/docker_request.h"
 #include "drivers/docker/docker_task.h"
 #include "drivers/docker/engine.h"
 #include "drivers/images/image_ref.h"
@@ -90,13 +91,17 @@ class SpecTest : public ::testing::Test {
         task_.resources.cpu_mhz = 500;
     }
     void TearDown() override { EXPECT_TRUE(remove_tree(dir_)); }
+    Result<json> request() {
+        DROVER_TRY(const auto spec, container_spec(task_, config_, plugin_, facts_));
+        return docker_request(spec, task_, config_, plugin_, facts_);
+    }
     json host() {
-        auto spec = container_spec(task_, config_, plugin_, facts_);
+        auto spec = request();
         EXPECT_TRUE(spec) << spec.error().message();
         return spec ? (*spec)["HostConfig"] : json();
     }
     std::string error() {
-        auto spec = container_spec(task_, config_, plugin_, facts_);
+        auto spec = request();
         return spec ? "" : spec.error().message();
     }
     std::string dir_;
@@ -140,7 +145,7 @@ TEST_F(SpecTest, LimitsFollowTheTasksResources) {
 TEST_F(SpecTest, PortsArePublishedAtTheAllocations) {
     task_.resources.ports = {{.label = "http", .host_port = 20001, .to = 80, .host_ip = "192.0.2.7"}};
     config_.ports = {"http"};
-    auto spec = container_spec(task_, config_, plugin_, facts_);
+    auto spec = request();
     ASSERT_TRUE(spec);
     EXPECT_EQ((*spec)["HostConfig"]["PortBindings"]["80/tcp"],
               json::parse(R"([{"HostIp":"192.0.2.7","HostPort":"20001"}])"));
@@ -160,7 +165,7 @@ TEST_F(SpecTest, PortsOfTheTasksOwnNetworkAreAllPublished) {
                                  .dynamic_ports = {{"http-1", 20001}}}};
     task_.env = {{"NOMAD_PORT_admin", "9000"}, {"NOMAD_PORT_http_1", "20001"}};
     config_.port_map = {{"http-1", 80}};
-    auto spec = container_spec(task_, config_, plugin_, facts_);
+    auto spec = request();
     ASSERT_TRUE(spec) << spec.error().message();
     EXPECT_EQ((*spec)["HostConfig"]["PortBindings"]["80/tcp"],
               json::parse(R"([{"HostIp":"192.0.2.7","HostPort":"20001"}])"));
@@ -223,7 +228,7 @@ TEST_F(SpecTest, EveryKeyIsWhereTheApiHasIt) {
     config_ = *config;
     plugin_.volumes = DockerVolumes{.enabled = true, .selinuxlabel = ""};
     plugin_.allowed_modes = DockerAllowedModes{.ipc = {}, .pid = {}, .userns = {}, .uts = {"host"}};
-    auto spec = container_spec(task_, config_, plugin_, facts_);
+    auto spec = request();
     ASSERT_TRUE(spec) << spec.error().message();
     EXPECT_EQ((*spec)["NetworkingConfig"], json::parse(R"({"EndpointsConfig":{"own":{"Aliases":["db"],
         "MacAddress":"02:42:ac:11:00:02",
@@ -278,7 +283,7 @@ TEST_F(SpecTest, CdiHooksNeedTheDaemon) {
 }
 
 TEST_F(SpecTest, AnImageCannotAskForGpus) {
-    const auto env = [&] { return container_spec(task_, config_, plugin_, facts_).value()["Env"]; };
+    const auto env = [&] { return request().value()["Env"]; };
     EXPECT_EQ(env(), json({"NVIDIA_VISIBLE_DEVICES=void"}));
     task_.env = {{"NVIDIA_VISIBLE_DEVICES", "all"}};
     EXPECT_EQ(env(), json({"NVIDIA_VISIBLE_DEVICES=all"}));
@@ -346,7 +351,7 @@ TEST_F(SpecTest, LabelsCannotBeForged) {
     plugin_.extra_labels = {"task_*", "node_id", "parent_job_id"};
     task_.node_id = "n1";
     task_.task_group_name = "g";
-    auto spec = container_spec(task_, config_, plugin_, facts_);
+    auto spec = request();
     ASSERT_TRUE(spec);
     EXPECT_EQ((*spec)["Labels"], json({{kTaskLabel, "a1/web/1"},
                                        {kOwnerLabel, "me"},
@@ -356,7 +361,7 @@ TEST_F(SpecTest, LabelsCannotBeForged) {
                                        {"com.hashicorp.nomad.task_group_name", "g"},
                                        {"com.hashicorp.nomad.node_id", "n1"}}));
     task_.parent_job_id = "batch";
-    spec = container_spec(task_, config_, plugin_, facts_);
+    spec = request();
     ASSERT_TRUE(spec);
     EXPECT_EQ((*spec)["Labels"]["com.hashicorp.nomad.parent_job_id"], "batch");
 }

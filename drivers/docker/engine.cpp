@@ -4,6 +4,7 @@
 #include <sys/socket.h>
 
 #include "base/clock.h"
+#include "base/disk_usage.h"
 #include "base/json.h"
 #include "base/strings.h"
 #include "http/connection.h"
@@ -144,6 +145,7 @@ Result<DaemonInfo> Engine::info() {
     info.version = text_at(answer, "ServerVersion");
     info.os_type = text_at(answer, "OSType");
     info.default_runtime = text_at(answer, "DefaultRuntime");
+    info.runc_version = text_at(answer, "RuncCommit", "ID");
     info.cpus = int_at(answer, "NCPU");
     if (const json* dirs = member_at(answer, "CDISpecDirs")) info.supports_cdi = !dirs->empty();
     if (const json* runtimes = member_at(answer, "Runtimes"); runtimes && runtimes->is_object())
@@ -276,6 +278,21 @@ Result<std::string> Engine::create(const std::string& name, const json& body) {
 Status Engine::start(const std::string& id) {
     DROVER_CHECK(call({.method = "POST", .url = "/containers/" + id + "/start"}, kSlowCallNs));
     return {};
+}
+
+Result<uint64_t> Engine::disk_usage(const std::string& id) {
+    constexpr size_t kAnonymousNameSize = 64;
+    DROVER_TRY(const auto body,
+               call({.url = "/containers/" + http::escape_segment(id) + "/json?size=1"}, kSlowCallNs));
+    DROVER_TRY(const json answer, parse(body));
+    auto bytes = static_cast<uint64_t>(std::max<int64_t>(int_at(answer, "SizeRw"), 0));
+    if (const auto log = text_at(answer, "LogPath"); log.starts_with('/'))
+        bytes += tree_disk_bytes(log.substr(0, log.rfind('/')));
+    if (const json* mounts = member_at(answer, "Mounts"))
+        for (const json& mount : *mounts)
+            if (text_at(mount, "Name").size() == kAnonymousNameSize)
+                bytes += tree_disk_bytes(text_at(mount, "Source"));
+    return bytes;
 }
 
 Result<ContainerInfo> Engine::inspect(const std::string& id_or_name) {

@@ -27,6 +27,7 @@ struct DaemonInfo {
     std::string os_type;
     std::string bridge_ip;
     std::string default_runtime;
+    std::string runc_version;  // or a commit ID
     std::vector<std::string> runtimes;
     int64_t cpus = 0;
     bool maps_users = false;  // userns-remap, or rootless
@@ -111,6 +112,8 @@ class Engine {
     Result<std::string> create(const std::string& name, const nlohmann::json& body);
     Status start(const std::string& id);
     Result<ContainerInfo> inspect(const std::string& id_or_name);
+    // Measures the writable layer, the anonymous volumes and the log. The daemon must be on this machine.
+    Result<uint64_t> disk_usage(const std::string& id);
     Status kill(const std::string& id, const std::string& signal);  // FailedPrecondition when it does not run
     Status remove(const std::string& id);  // with force and its anonymous volumes; gone is Ok
     // Those that have all the labels: "key" or "key=value".

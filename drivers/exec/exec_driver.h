@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // exec: a program in a container of its own (oci/container_driver.h does all of it but the command line).
 #pragma once
+#include "drivers/bundle/container_driver.h"
 #include "drivers/exec/exec_config.h"
-#include "drivers/oci/container_driver.h"
 
 namespace drover::drivers {
 

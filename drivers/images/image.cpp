@@ -12,12 +12,14 @@ std::string writable_layer(const std::string& dir) {
     return dir + "/overlay/upper";
 }
 
-Result<std::string> mount_root(const Image& image, const std::string& dir) {
+Result<std::string> mount_root(const Image& image, const std::string& dir, Owner root_user) {
     DROVER_CHECK(unmount_root(dir));
     const std::string root = dir + "/rootfs", work = dir + "/overlay/work";
     DROVER_CHECK(make_dirs(work));
     DROVER_CHECK(make_dirs(root));
     DROVER_CHECK(make_dirs(writable_layer(dir), 0755));
+    DROVER_TRY(const auto upper, Directory::open(writable_layer(dir)));
+    DROVER_CHECK(upper.self().set_owner(root_user));  // of the container's "/"
 
     // The kernel's defaults for these features vary, and they would tie a layer to the mount that wrote it.
     std::string options = "index=off,metacopy=off,redirect_dir=off";

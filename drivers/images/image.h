@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "base/directory.h"
 #include "base/result.h"
 
 namespace drover::drivers::images {
@@ -28,7 +29,7 @@ struct Image {
 // Mounts the image with an empty writable layer at `dir`/rootfs, and returns that path. Also uses
 // `dir`/overlay, and replaces whatever an earlier call left in either. `dir` must be closed to other users,
 // because images contain setuid programs.
-Result<std::string> mount_root(const Image& image, const std::string& dir);
+Result<std::string> mount_root(const Image& image, const std::string& dir, Owner root_user = {});
 // Returns the directory that receives the changes to that root.
 std::string writable_layer(const std::string& dir);
 // Unmounts the root and deletes the writable layer. Succeeds if there is neither.

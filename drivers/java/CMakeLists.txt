@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_plugin(NAME drover-driver-java ROOM drivers DEPS base cgroup plugin-sdk
-  LIBS drover_adopt_executor drover_drivers_oci
+  LIBS drover_adopt_executor drover_drivers_bundle
   SRCS
     java_command.cpp
     java_driver.cpp

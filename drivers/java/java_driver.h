@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// java: a JVM in a container of its own, isolated as exec's tasks (drivers/oci/container_driver.h).
+// java: a JVM in a container of its own, isolated as exec's tasks (drivers/bundle/container_driver.h).
 #pragma once
+#include "drivers/bundle/container_driver.h"
 #include "drivers/java/java_command.h"
-#include "drivers/oci/container_driver.h"
 
 namespace drover::drivers {
 

@@ -8,9 +8,11 @@
 #include <set>
 
 #include "base/files.h"
+#include "base/isolation_rules.h"
 #include "base/search_path.h"
 #include "base/strings.h"
 #include "drivers/common/command_path.h"
+#include "drivers/common/isolation.h"
 #include "drivers/qemu/qemu_image.h"
 
 namespace drover::drivers {
@@ -39,6 +41,17 @@ Status check_args(const std::vector<std::string>& args, const std::vector<std::s
                               "args: \"{}\" is not in the plugin's args_allowlist (allowed: {})", arg,
                               join(allowlist, ", "));
         }
+    }
+    return {};
+}
+
+Status check_isolated_args(const sdk::TaskConfig& task, const std::vector<std::string>& args) {
+    for (size_t i = 0; i < args.size(); i += qemu_flag_takes_value(args[i]) ? 2 : 1) {
+        auto refusal = args[i].starts_with('-')
+                           ? refuse_option(task.isolation, "qemu", "args", args[i])
+                           : isolation_refusal(fmt::format("config.args = {:?}", args[i]), task.isolation,
+                                               "name the disk in image_path");
+        if (!refusal.empty()) return Error(Code::PermissionDenied, std::move(refusal));
     }
     return {};
 }
@@ -201,7 +214,8 @@ Result<std::vector<std::string>> qemu_arguments(const sdk::TaskConfig& task, con
         return make_error(Code::InvalidArgument, "accelerator: expected \"tcg\" or \"kvm\", found \"{}\"",
                           config.accelerator);
     DROVER_CHECK(check_args(config.args, plugin.args_allowlist));
-    if (!plugin.args_allowlist.empty()) DROVER_CHECK(check_no_firmware_links(task));
+    if (is_isolated(task)) DROVER_CHECK(check_isolated_args(task, config.args));
+    if (is_isolated(task) || !plugin.args_allowlist.empty()) DROVER_CHECK(check_no_firmware_links(task));
     std::vector<std::string> out = {"-name", "guest=" + value(task.id), "-m",
                                     std::to_string(task.resources.memory_mb) + "M"};
     // A guest that breaks out of its devices' emulation finds a process that may start no other and change no
@@ -239,11 +253,14 @@ Result<std::vector<std::string>> qemu_arguments(const sdk::TaskConfig& task, con
 std::vector<std::string> qemu_environment(const sdk::TaskConfig& task, const QemuPluginConfig& plugin) {
     std::vector<std::string> env;
     for (const auto& [key, text] : task.env) {
-        if (plugin.args_allowlist.empty() || key.starts_with("NOMAD_"))
+        if ((plugin.args_allowlist.empty() && !is_isolated(task)) || key.starts_with("NOMAD_"))
             env.push_back(key + "=" + text);
-        else if (const char* inherited = std::getenv(key.c_str()))
+        else if (const char* inherited = std::getenv(key.c_str());
+                 inherited && !(is_isolated(task) && key == "TMPDIR"))
             env.push_back(key + "=" + inherited);
     }
+    // -snapshot writes there, which then counts towards the disk size.
+    if (is_isolated(task)) env.push_back("TMPDIR=" + task.task_dir() + "/tmp");
     return env;
 }
 

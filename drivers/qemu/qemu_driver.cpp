@@ -11,17 +11,20 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/isolation_rules.h"
 #include "base/log.h"
 #include "base/search_path.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "cgroup/controllers.h"
 #include "drivers/common/command_path.h"
+#include "drivers/common/isolation.h"
 #include "drivers/common/limits.h"
 #include "drivers/common/run_dir.h"
 #include "drivers/common/users.h"
 #include "drivers/qemu/guest_exec.h"
 #include "drivers/qemu/qemu_command.h"
+#include "drivers/qemu/qemu_image.h"
 #include "drivers/qemu/qemu_kvm.h"
 #include "drivers/qemu/qmp.h"
 #include "drover/signals.h"
@@ -33,6 +36,7 @@ namespace {
 using nlohmann::json;
 
 constexpr char kRunDir[] = "drover-qemu";
+constexpr char kDynamicUser[] = "nomad-";  // followed by the ID
 constexpr char kDefaultEmulator[] = "qemu-system-x86_64";
 constexpr int64_t kVersionNs = 20 * kSecond;
 constexpr int64_t kMonitorNs = 3 * kSecond;  // a monitor answers at once or is stuck
@@ -66,6 +70,21 @@ std::vector<std::string> cpu_threads(QmpClient& client) {
     return out;
 }
 
+// Returns the task's dynamic user, and gives it the disk image unless that is outside the allocation.
+Result<sdk::ProcessUser> isolated_user(const sdk::TaskConfig& task, const QemuTaskConfig& config) {
+    if (!task.user.starts_with(kDynamicUser))
+        return Error(Code::PermissionDenied,
+                     isolation_refusal(fmt::format("user = {:?}", task.user), task.isolation,
+                                       "remove it; the emulator gets a user of its own"));
+    DROVER_TRY(auto user, find_user(task.user.substr(std::string_view(kDynamicUser).size())));
+    DROVER_TRY(user, without_system_ids(task, user));
+    if (struct stat kvm{}; config.accelerator == "kvm" && ::stat("/dev/kvm", &kvm) == 0 && kvm.st_gid != 0)
+        user.groups.push_back(kvm.st_gid);
+    const auto disk = find_guest_file("image_path", config.image_path, task.task_dir(), {task.alloc_dir});
+    if (disk && !disk->files.empty()) DROVER_CHECK(disk->files[0].set_owner({user.uid, user.gid}));
+    return user;
+}
+
 }  // namespace
 
 sdk::Capabilities QemuDriver::capabilities() const {
@@ -76,7 +95,8 @@ sdk::Capabilities QemuDriver::capabilities() const {
             .must_create_network = false,
             .accepts_mounts = false,
             .disable_log_collection = false,
-            .dynamic_workload_users = false};
+            .dynamic_workload_users = false,
+            .isolation = ::geteuid() == 0 ? Isolation::Restricted : Isolation::Privileged};
 }
 
 Status QemuDriver::set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) {
@@ -161,7 +181,7 @@ std::string QemuDriver::usable_accelerator(const sdk::TaskConfig& task, const st
     std::string why;
     {
         std::lock_guard lock(kvm_mutex_);
-        KvmAnswer& answer = kvm_[{emulator, task.user}];
+        KvmAnswer& answer = kvm_[{emulator, is_isolated(task) ? kDynamicUser : task.user}];
         if (mono_now() >= answer.ask_again_ns) {
             Status works = check_accelerator(emulator, "kvm", user);
             answer = {.why_not = works ? "" : works.error().message(),
@@ -198,7 +218,9 @@ Result<sdk::ProcessSpec> QemuDriver::prepare(const sdk::TaskConfig& task) {
     DROVER_TRY(std::string emulator, find_emulator(task_config.emulator, plugin, search_path()));
     const std::string sockets = socket_dir(task.id);
     sdk::ProcessSpec spec;
-    if (!task.user.empty()) {
+    if (is_isolated(task)) {
+        DROVER_TRY(spec.user, isolated_user(task, task_config));
+    } else if (!task.user.empty()) {
         DROVER_TRY(spec.user, find_user(task.user));
     }
     if (task_config.accelerator == "kvm") {

@@ -3,12 +3,14 @@ drover_room(NAME base LIBS drover_fmt
   SRCS
     clock.cpp
     directory.cpp
+    disk_usage.cpp
     files.cpp
     glob.cpp
     hidden_paths.cpp
     host_port.cpp
     interfaces.cpp
     ip_address.cpp
+    isolation_rules.cpp
     json.cpp
     launch.cpp
     log.cpp
@@ -31,6 +33,7 @@ drover_test(NAME base DEPS base
     backoff_test.cpp
     clock_test.cpp
     directory_test.cpp
+    disk_usage_test.cpp
     files_test.cpp
     glob_test.cpp
     host_port_test.cpp

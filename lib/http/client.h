@@ -38,6 +38,8 @@ struct ClientOptions {
     TlsOptions tls;                   // for https:// URLs
     ProxyOptions proxy;               // no proxy by default
     int64_t connect_ns = kConnectNs;  // covers DNS lookup, connect and TLS handshake
+    // If set, approves each IP address before a connection to it. A proxy resolves names itself, unchecked.
+    std::function<Status(const std::string& ip)> check_address = {};
 };
 
 struct Request {

@@ -17,6 +17,12 @@ Error unavailable(std::string text) {
     return Error(Code::Unavailable, std::move(text), Retry::Yes);
 }
 
+Status approve(const ClientOptions& options, const Address& address) {
+    if (!options.check_address) return {};
+    DROVER_TRY(const auto destination, parse_host_port(address.text()));
+    return options.check_address(destination.host);
+}
+
 }  // namespace
 
 Result<Route> route_to(const ClientOptions& options, Url to, Traffic traffic) {
@@ -85,6 +91,9 @@ Step Dialer::begin() {
         addresses_ = {address};
         return Step();
     }
+    if (route_.proxy)
+        for (const auto& address : numeric_address(route_.to.host, route_.to.port))
+            DROVER_CHECK(approve(client_->options, address));
     addresses_ = numeric_address(first().host, first().port);
     if (!addresses_.empty()) return Step();
     DROVER_TRY(lookup_, Lookup::start(first().host, first().port, canceller_));
@@ -107,6 +116,7 @@ Step Dialer::look_up() {
 Step Dialer::connect() {
     if (next_ == addresses_.size()) return std::move(*failure_);
     const Address& address = addresses_[next_];
+    if (!route_.proxy) DROVER_CHECK(approve(client_->options, address));
     const int64_t now = mono_now();
     attempt_until_ =
         now + std::max<int64_t>(0, deadline_ - now) / static_cast<int64_t>(addresses_.size() - next_);

@@ -304,6 +304,7 @@ void set_client_defaults(agentconfig::Client& client) {
     client.set_min_dynamic_port(20000);
     client.set_max_dynamic_port(32000);
     client.set_max_kill_timeout(30 * kSecond);
+    client.set_urgent_stop_timeout(30 * kSecond);
     client.set_disable_remote_exec(false);
     client.set_no_host_uuid(true);
     client.set_gc_interval(kMinute);
@@ -317,6 +318,7 @@ void set_client_defaults(agentconfig::Client& client) {
     client.set_cni_config_dir("/opt/cni/config");
     client.set_bridge_network_name("nomad");
     client.set_bridge_network_subnet("172.26.64.0/20");
+    client.set_restricted_network_subnet("172.26.128.0/17");
     client.set_bridge_network_hairpin_mode(false);
     set_template_defaults(*client.mutable_template_());
     auto* artifact = client.mutable_artifact();

@@ -69,6 +69,7 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
     duration("autopilot: server_stabilization_time", c.autopilot().server_stabilization_time(), 0);
     duration("client: gc_interval", c.client().gc_interval(), 10 * kMillisecond);
     duration("client: max_kill_timeout", c.client().max_kill_timeout(), 0);
+    duration("client: urgent_stop_timeout", c.client().urgent_stop_timeout(), 0);
     number("client: gc_max_allocs", c.client().gc_max_allocs(), 0, INT32_MAX);
     const auto& artifact = c.client().artifact();
     for (const auto& [name, size] : {std::pair{"http_max_size", artifact.http_max_size()},

@@ -13,11 +13,13 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     expression_budget.cpp
     feature_level.cpp
     field_path.cpp
+    field_sizes.cpp
     filter.cpp
     gangs.cpp
     image_tasks.cpp
     implied.cpp
     integration_env.cpp
+    isolation.cpp
     job_compare.cpp
     json/decode.cpp
     json/encode.cpp

@@ -388,7 +388,12 @@ void canonicalize(Job& job, const CanonicalizeOptions& options) {
         job.mutable_parameterized_job()->set_payload("optional");
     for (auto& dependency : *job.mutable_dependencies())
         if (dependency.after().empty()) dependency.set_after(std::string(kAfterSuccess));
-    for (auto& group : *job.mutable_task_groups()) fill_group_stored(group, job);
+    for (auto& group : *job.mutable_task_groups()) {
+        if (options.own_network && group.networks().empty()) group.add_networks();
+        if (options.own_network && group.networks(0).mode().empty())
+            group.mutable_networks(0)->set_mode("bridge");
+        fill_group_stored(group, job);
+    }
     // Merged into the groups above; only these two are kept, for old clients to see.
     if (job.has_update()) {
         UpdateStrategy kept;

@@ -14,6 +14,7 @@ void canonicalize_api(Job& job);
 struct CanonicalizeOptions {
     std::string node_pool = "default";  // of the namespace
     int64_t priority_default = 50;
+    bool own_network = false;  // groups that name no network mode get "bridge"
 };
 
 // Both layers: the job as it is stored. Datacenters, node pool, update and reschedule policies by job type,

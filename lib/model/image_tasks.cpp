@@ -68,6 +68,22 @@ std::vector<std::string> docker_daemon_options(const MapValue& config) {
     return found;
 }
 
+int64_t raised_memory_limit(const Task& task, bool has_memory_max) {
+    if (!takes_docker_config(task.driver())) return 0;
+    const int64_t memory_max = has_memory_max ? task.resources().memory_max_mb() : 0;
+    for (const auto* value : config_values(task.config(), "memory_hard_limit")) {
+        const int64_t limit = parse_int(value->string_value()).value_or(value->int_value());
+        if (memory_max >= 0 && limit > std::max(task.resources().memory_mb(), memory_max)) return limit;
+    }
+    return 0;
+}
+
+std::string_view container_network_mode(const Task& task) {
+    const auto values = config_values(task.config(), "network_mode");
+    if (!takes_docker_config(task.driver()) || values.empty()) return {};
+    return values.front()->string_value();
+}
+
 std::string prefetch_attribute(std::string_view driver) {
     return fmt::format("driver.{}.prefetch", driver);
 }

@@ -23,6 +23,12 @@ inline bool takes_docker_config(std::string_view driver) {
 // interpolated value, the option is left for the driver to check.
 std::vector<std::string> docker_daemon_options(const MapValue& config);
 
+// Returns the task's `memory_hard_limit` in MB if that exceeds its memory and memory_max, and otherwise 0.
+// Without memory oversubscription, a task has no memory_max.
+int64_t raised_memory_limit(const Task& task, bool has_memory_max = true);
+// Returns the task's `network_mode`, or an empty string.
+std::string_view container_network_mode(const Task& task);
+
 // Returns the name of the node attribute that lists the config keys which the driver needs for a prefetch.
 std::string prefetch_attribute(std::string_view driver);
 // Returns those keys of the task's config. The result is empty if the node's driver cannot prefetch.

@@ -7,6 +7,7 @@
 #include <limits>
 
 #include "base/strings.h"
+#include "model/image_tasks.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -107,6 +108,8 @@ AllocatedResources ask_of(const TaskGroup& group, bool memory_oversubscription) 
         gets.mutable_cpu()->set_cpu_shares(wants.cpu());
         gets.mutable_memory()->set_memory_mb(sum(wants.memory_mb(), wants.secrets_mb()));
         if (memory_oversubscription) gets.mutable_memory()->set_memory_max_mb(wants.memory_max_mb());
+        if (const int64_t limit = raised_memory_limit(task, memory_oversubscription))
+            gets.mutable_memory()->set_memory_max_mb(limit);
         auto& lifecycle = (*ask.mutable_task_lifecycles())[task.name()];
         if (task.has_lifecycle()) {
             lifecycle.set_hook(task.lifecycle().hook());

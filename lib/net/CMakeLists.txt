@@ -16,6 +16,7 @@ drover_room(NAME net DEPS base crypto LIBS ${DROVER_LIBMNL} nlohmann_json::nlohm
     probe.cpp
     sysctls.cpp
     task_network.cpp
+    tenants.cpp
 )
-drover_test(NAME net SRCS task_network_test.cpp DEPS net)
+drover_test(NAME net SRCS task_network_test.cpp tenants_test.cpp DEPS net)
 drover_fuzz(NAME net_parse SRCS parse_fuzz.cpp DEPS net SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/net_parse)

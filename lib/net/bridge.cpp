@@ -17,6 +17,7 @@
 #include "net/leases.h"
 #include "net/links.h"
 #include "net/sysctls.h"
+#include "net/tenants.h"
 
 namespace drover::net {
 namespace {
@@ -222,11 +223,11 @@ Status validate(const Bridge& bridge) {
 }
 
 Result<Addresses> attach(const Endpoint& endpoint, const std::string& netns) {
-    const auto& bridge = endpoint.bridge;
+    Attachment attachment{endpoint, {}};
+    auto& bridge = attachment.endpoint.bridge;
     DROVER_CHECK(validate(bridge));
     if (endpoint.id.empty() || endpoint.id != valid_utf8(endpoint.id))
         return make_error(Code::InvalidArgument, "expected an endpoint ID in UTF-8, found {:?}", endpoint.id);
-    Attachment attachment{endpoint, {}};
     for (auto& port : attachment.endpoint.ports) DROVER_CHECK(normalize(port));
     DROVER_TRY(const auto mac, parse_mac(endpoint.mac_address));
     Veth veth{veth_name(endpoint.id), bridge.name, bridge.hairpin, netns, mac, {}};
@@ -236,6 +237,11 @@ Result<Addresses> attach(const Endpoint& endpoint, const std::string& netns) {
                           veth.mtu);
 
     DROVER_TRY(const auto state, HostState::lock());
+    if (!bridge.tenant.empty()) {
+        DROVER_TRY(const auto others, state.attachments());
+        DROVER_TRY(bridge, assign_tenant_bridge(bridge, others));
+        veth.bridge = bridge.name;
+    }
     if (!mac.empty()) {
         DROVER_TRY(const auto live, live_ruleset(state));
         DROVER_CHECK(check_mac_free(live, endpoint));
@@ -251,6 +257,10 @@ Result<Addresses> attach(const Endpoint& endpoint, const std::string& netns) {
     const bool known_bridge = std::ranges::count(state.bridges(), bridge) != 0;
     if (!known_bridge) DROVER_CHECK(drop_unused_subnets(state, bridge));
     DROVER_CHECK(create_veth(veth));
+    // Otherwise the host would have a link-local address there.
+    if (const auto setting = "ipv6/conf/" + bridge.name + "/disable_ipv6";
+        !bridge.tenant.empty() && get_sysctl(setting))
+        DROVER_CHECK(set_sysctl(setting, "1"));
     DROVER_CHECK(publish(state, attachment, known_bridge));
     return attachment.addresses;
 }

@@ -9,6 +9,8 @@ namespace drover::net {
 // The address under which endpoints reach a resolver on the host's loopback interface.
 inline constexpr const char* kResolverAddress = "169.254.53.53";
 
+inline constexpr const char* kTenantBridgePrefix = "drover-ns";
+
 struct Bridge {
     std::string name;
     std::string subnet;       // IPv4, in CIDR notation
@@ -19,6 +21,9 @@ struct Bridge {
     // An IPv4 loopback address of the host, to which DNS queries for kResolverAddress are forwarded.
     // Optional.
     std::string resolver = {};
+    // If set, the endpoint joins a bridge of this tenant alone, which attach() names. `subnet` is then the
+    // pool from which that bridge gets its subnet. IPv4 only.
+    std::string tenant = {};
 
     bool operator==(const Bridge&) const = default;
 };

@@ -59,9 +59,24 @@ Rule port_chain_jump(int port) {
     return {"nat", "DROVER-PORTS", "-j " + port_chain(port)};
 }
 
+// The optional parts of the firewall.
+struct Features {
+    bool dns = true;
+    bool tenants = true;
+};
+
+bool is_tenant_bridge(const Bridge& bridge) {
+    return bridge.name.starts_with(kTenantBridgePrefix);
+}
+
+Features features_of(const std::vector<Bridge>& bridges) {
+    return {std::ranges::any_of(bridges, [](const Bridge& bridge) { return !bridge.resolver.empty(); }),
+            std::ranges::any_of(bridges, is_tenant_bridge)};
+}
+
 // The jumps from built-in chains. Only the host itself may reach ports published on loopback, and IPv6 cannot
 // forward from ::1 at all.
-Rules hook_rules(bool v6, bool forwards_dns) {
+Rules hook_rules(bool v6, Features features) {
     const std::string ports = "-m addrtype --dst-type LOCAL -j DROVER-PORTS";
     const std::string except_loopback = (v6 ? "! -d ::1/128 " : "! -d 127.0.0.0/8 ") + ports;
     Rules out = {{"filter", "FORWARD", "-j DROVER-FORWARD"},
@@ -69,13 +84,35 @@ Rules hook_rules(bool v6, bool forwards_dns) {
                  {"nat", "OUTPUT", v6 ? except_loopback : ports},
                  {"nat", "POSTROUTING", "-j DROVER-MASQUERADE"}};
     if (!v6) out.push_back({"mangle", "PREROUTING", "-j DROVER-LOOPBACK"});
-    if (!v6 && forwards_dns)
+    if (!v6 && features.tenants) out.push_back({"mangle", "FORWARD", "-j DROVER-ISOLATION"});
+    if (!v6 && features.dns)
         for (const auto& [table, chain] : kDnsHooks) out.push_back({table, chain, "-j " + dns_chain(chain)});
     return out;
 }
 
-bool forwards_dns(const std::vector<Bridge>& bridges) {
-    return std::ranges::any_of(bridges, [](const Bridge& bridge) { return !bridge.resolver.empty(); });
+// Between a tenant's bridge and other containers, only published ports are reachable. These rules are in the
+// mangle table, so that no ACCEPT of Docker's or of the operator's comes first.
+Rules tenant_rules(const std::vector<Bridge>& bridges) {
+    if (!features_of(bridges).tenants) return {};
+    Rules out;
+    const auto forward = [&](std::string text) {
+        out.push_back({"mangle", "DROVER-ISOLATION", std::move(text)});
+    };
+    const auto tenants = fmt::format("{}+", kTenantBridgePrefix);
+    forward("-m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j RETURN");
+    std::set<std::string> shared = {"docker0", "nomad"};
+    for (const auto& bridge : bridges)
+        if (is_tenant_bridge(bridge))
+            forward(fmt::format("-i {0} -o {0} -j RETURN", bridge.name));
+        else
+            shared.insert(bridge.name);
+    forward(fmt::format("-o {} -j DROP", tenants));
+    for (const auto& name : shared) forward(fmt::format("-i {} -o {} -j DROP", tenants, name));
+    // Clouds serve credentials on link-local addresses, and DNS too.
+    for (const char* rule : {"-p udp --dport 53 -j RETURN", "-p tcp --dport 53 -j RETURN", "-j DROP"})
+        out.push_back(
+            {"mangle", "DROVER-LOOPBACK", fmt::format("-d 169.254.0.0/16 -i {} {}", tenants, rule)});
+    return out;
 }
 
 // Makes queries to kResolverAddress arrive at the host's resolver as if they came from the host, since
@@ -99,12 +136,13 @@ struct Chain {
     std::string table, name;
 };
 
-std::vector<Chain> own_chains(bool v6, bool with_dns) {
+std::vector<Chain> own_chains(bool v6, Features features) {
     std::vector<Chain> out{
         {"filter", "DROVER-FORWARD"}, {"nat", "DROVER-MASQUERADE"}, {"nat", "DROVER-PORTS"}};
     for (int i = 0; i < kPortChains; ++i) out.push_back({"nat", port_chain(i)});
     if (!v6) out.push_back({"mangle", "DROVER-LOOPBACK"});
-    if (!v6 && with_dns)
+    if (!v6 && features.tenants) out.push_back({"mangle", "DROVER-ISOLATION"});
+    if (!v6 && features.dns)
         for (const auto& [table, chain] : kDnsHooks) out.push_back({table, dns_chain(chain)});
     return out;
 }
@@ -139,6 +177,7 @@ Rules bridge_rules(const std::vector<Bridge>& bridges, bool v6) {
                 {"mangle", "DROVER-LOOPBACK", fmt::format("{} 127.0.0.0/8 -i {} -j DROP", side, name)});
     }
     out.insert(out.end(), drops.begin(), drops.end());
+    if (!v6) std::ranges::copy(tenant_rules(bridges), std::back_inserter(out));
     return out;
 }
 
@@ -201,7 +240,7 @@ std::vector<DnatRule> published_ports(std::string_view listing) {
 
 Status add_rules(const Iptables& iptables, const Attachment& attachment) {
     Script script;
-    script.add("-C", hook_rules(iptables.v6, forwards_dns({attachment.endpoint.bridge})));
+    script.add("-C", hook_rules(iptables.v6, features_of({attachment.endpoint.bridge})));
     script.add("-C", bridge_rules({attachment.endpoint.bridge}, iptables.v6));
     for (const auto& port : attachment.endpoint.ports) script.add("-C", {port_chain_jump(port.host_port)});
     script.add("-A", port_rules(attachment, iptables.v6));
@@ -220,7 +259,7 @@ Result<bool> has_rules(const Iptables& iptables) {
 
 bool rules_match(const Iptables& iptables, const Ruleset& ruleset) {
     Script checks, ports;
-    checks.add("-C", hook_rules(iptables.v6, forwards_dns(ruleset.bridges)));
+    checks.add("-C", hook_rules(iptables.v6, features_of(ruleset.bridges)));
     checks.add("-C", shared_rules(ruleset, iptables.v6));
     if (!iptables.restore(checks.text())) return false;
     for (const auto& attachment : ruleset.attachments) ports.add("-A", port_rules(attachment, iptables.v6));
@@ -239,14 +278,14 @@ Status replace_rules(const Iptables& iptables, const Ruleset& ruleset) {
     if (const auto created = iptables.run("filter", {"-N", kAdminChain});
         !created && !iptables.run("filter", {"-S", kAdminChain}))
         return created.error();
-    const bool dns = forwards_dns(ruleset.bridges);
+    const auto features = features_of(ruleset.bridges);
     Script script;
-    for (const auto& chain : own_chains(iptables.v6, dns)) script.reset_chain(chain.table, chain.name);
+    for (const auto& chain : own_chains(iptables.v6, features)) script.reset_chain(chain.table, chain.name);
     script.add("-A", shared_rules(ruleset, iptables.v6));
     for (const auto& attachment : ruleset.attachments) script.add("-A", port_rules(attachment, iptables.v6));
     DROVER_CHECK(iptables.restore(script.text()));
     Script hooks;
-    for (const auto& hook : hook_rules(iptables.v6, dns)) {
+    for (const auto& hook : hook_rules(iptables.v6, features)) {
         const auto check = split(fmt::format("-C {} {}", hook.chain, hook.text), ' ');
         DROVER_TRY(const bool present, exists(iptables.run(hook.table, check)));
         if (!present) hooks.line(hook.table, hook_command(iptables, hook));
@@ -255,10 +294,10 @@ Status replace_rules(const Iptables& iptables, const Ruleset& ruleset) {
 }
 
 Status delete_rules(const Iptables& iptables) {
-    for (const auto& hook : hook_rules(iptables.v6, true))  // each fails if the jump is missing
+    for (const auto& hook : hook_rules(iptables.v6, {}))  // each fails if the jump is missing
         static_cast<void>(
             iptables.run(hook.table, split(fmt::format("-D {} {}", hook.chain, hook.text), ' ')));
-    const auto chains = own_chains(iptables.v6, true);
+    const auto chains = own_chains(iptables.v6, {});
     Script script;
     for (const auto& chain : chains) script.reset_chain(chain.table, chain.name);
     for (const auto& chain : chains) script.line(chain.table, "-X " + chain.name);

@@ -17,11 +17,12 @@ namespace drover::net {
 // optional.
 void to_json(nlohmann::json& json, const Bridge& bridge) {
     json = {{"name", bridge.name},       {"subnet", bridge.subnet},     {"subnet_ipv6", bridge.subnet_ipv6},
-            {"hairpin", bridge.hairpin}, {"routable", bridge.routable}, {"resolver", bridge.resolver}};
+            {"hairpin", bridge.hairpin}, {"routable", bridge.routable}, {"resolver", bridge.resolver},
+            {"tenant", bridge.tenant}};
 }
 void from_json(const nlohmann::json& json, Bridge& bridge) {
-    bridge = {json.at("name"),    json.at("subnet"),   json.at("subnet_ipv6"),
-              json.at("hairpin"), json.at("routable"), json.value("resolver", "")};
+    bridge = {json.at("name"),     json.at("subnet"),          json.at("subnet_ipv6"),  json.at("hairpin"),
+              json.at("routable"), json.value("resolver", ""), json.value("tenant", "")};
 }
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(PortMapping, host_ip, host_port, container_port)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Endpoint, bridge, id, mac_address, ports)

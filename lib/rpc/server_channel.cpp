@@ -23,7 +23,6 @@ constexpr int64_t kBlockingDefaultNs = 5 * kMinute;
 // Extra time before a blocking query times out. It is added to the query's wait time and to the jitter (up to
 // 1/16 of the wait time) that servers apply.
 constexpr int64_t kBlockingSlackNs = 20 * kSecond;
-constexpr int kMessageBytesMax = 256 << 20;
 
 // Returns an RPC's timeout. For a blocking query it depends on the requested wait time.
 int64_t deadline_of(const google::protobuf::MethodDescriptor& method,
@@ -64,7 +63,7 @@ struct Call {
 
 grpc::ChannelArguments arguments() {
     auto out = channel_arguments();
-    out.SetMaxReceiveMessageSize(kMessageBytesMax);
+    out.SetMaxReceiveMessageSize(-1);  // lists can be long, and the servers are trusted
     out.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
     out.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);  // also the connect timeout; allows for WAN latency
     out.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 2000);

@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "base/directory.h"
+#include "base/disk_usage.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -49,7 +50,8 @@ Status check_output(const std::string& path, std::string_view which) {
 // With dynamic_workload_users a host makes up a user for each task whose job names none, by its number alone.
 Result<ProcessUser> task_user(const std::string& user, const Capabilities& capabilities) {
     constexpr std::string_view kMadeUp = "nomad-";
-    if (capabilities.dynamic_workload_users && starts_with(user, kMadeUp))
+    if ((capabilities.dynamic_workload_users || capabilities.isolation != Isolation::Privileged) &&
+        starts_with(user, kMadeUp))
         if (const std::string id = user.substr(kMadeUp.size()); parse_uint(id).value_or(0) != 0) return find_user(id);
     return find_user(user);
 }
@@ -350,6 +352,11 @@ Result<TaskStats> ProcessDriver::task_stats(const std::string& task_id) {
     DROVER_TRY(cgroup::Stats now, task->process->stats());
     std::lock_guard lock(mutex_);
     return task->usage.measure(now, task->process->started_ns(), core_mhz_);
+}
+
+Result<uint64_t> ProcessDriver::task_disk_usage(const std::string& task_id) {
+    DROVER_TRY(auto task, find(task_id));
+    return deleted_file_bytes(task->process->procs().value_or(std::vector<pid_t>()));
 }
 
 Status ProcessDriver::signal_task(const std::string& task_id, const std::string& signal) {

@@ -141,6 +141,16 @@ grpc::ServerWriteReactor<driverpb::DriverTaskEvent>* DriverService::TaskEvents(C
     return events_.subscribe();
 }
 
+DriverService::Reactor* DriverService::TaskDiskUsage(Context* context,
+                                                     const driverpb::TaskDiskUsageRequest* request,
+                                                     driverpb::TaskDiskUsageResponse* response) {
+    return run(context, "TaskDiskUsage", request->task_id(), [this, request, response]() -> Status {
+        DROVER_TRY(const uint64_t bytes, driver_.task_disk_usage(request->task_id()));
+        response->set_bytes(bytes);
+        return {};
+    });
+}
+
 DriverService::Reactor* DriverService::PrefetchTask(Context* context,
                                                     const driverpb::PrefetchTaskRequest* request,
                                                     driverpb::PrefetchTaskResponse* /*response*/) {

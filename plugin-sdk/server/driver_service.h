@@ -38,6 +38,8 @@ class DriverService final : public driverpb::Driver::CallbackService {
     grpc::ServerWriteReactor<driverpb::DriverTaskEvent>* TaskEvents(Context*,
                                                                     const driverpb::TaskEventsRequest*) override;
     Reactor* SignalTask(Context*, const driverpb::SignalTaskRequest*, driverpb::SignalTaskResponse*) override;
+    Reactor* TaskDiskUsage(Context* context, const driverpb::TaskDiskUsageRequest* request,
+                           driverpb::TaskDiskUsageResponse* response) override;
     Reactor* PrefetchTask(Context* context, const driverpb::PrefetchTaskRequest* request,
                           driverpb::PrefetchTaskResponse* response) override;
     Reactor* ConfineTask(Context*, const driverpb::ConfineTaskRequest*,

@@ -27,6 +27,10 @@ Status Driver::confine_task(const std::string&, const std::string&) {
     return make_error(Code::Unimplemented, "driver does not confine tasks");
 }
 
+Result<uint64_t> Driver::task_disk_usage(const std::string& /*task_id*/) {
+    return make_error(Code::Unimplemented, "driver does not measure disk usage");
+}
+
 Status Driver::prefetch_task(const TaskConfig& /*config*/) {
     return make_error(Code::Unimplemented, "driver does not prefetch");
 }

@@ -4,6 +4,11 @@
 namespace drover::sdk::wire {
 namespace {
 
+// A later version's level is at least as strict as all of ours.
+Isolation isolation_from_proto(int level) {
+    return static_cast<Isolation>(std::clamp<int>(level, driverpb::PRIVILEGED, driverpb::RESTRICTED));
+}
+
 template <class M>
 StringMap string_map(const M& in) {
     return StringMap(in.begin(), in.end());
@@ -143,6 +148,7 @@ void to_proto(const Capabilities& in, driverpb::DriverCapabilities* out) {
     out->set_dynamic_workload_users(in.dynamic_workload_users);
     out->set_self_contained(in.self_contained);
     for (const auto& key : in.prefetch_keys) out->add_prefetch_keys(key);
+    out->set_isolation(static_cast<driverpb::IsolationLevel>(in.isolation));
 }
 
 Capabilities from_proto(const driverpb::DriverCapabilities& in) {
@@ -158,6 +164,7 @@ Capabilities from_proto(const driverpb::DriverCapabilities& in) {
     out.dynamic_workload_users = in.dynamic_workload_users();
     out.self_contained = in.self_contained();
     out.prefetch_keys.assign(in.prefetch_keys().begin(), in.prefetch_keys().end());
+    out.isolation = isolation_from_proto(in.isolation());
     return out;
 }
 
@@ -277,6 +284,8 @@ void to_proto(const TaskConfig& in, driverpb::TaskConfig* out) {
     fill_map(in.env, out->mutable_env());
     fill_map(in.device_env, out->mutable_device_env());
     out->mutable_cdi_devices()->Assign(in.cdi_devices.begin(), in.cdi_devices.end());
+    out->set_isolation(static_cast<driverpb::IsolationLevel>(in.isolation));
+    out->set_scratch_dir(in.scratch_dir);
     to_proto(in.resources, out->mutable_resources());
     for (const Mount& mount : in.mounts) {
         driverpb::Mount* to = out->add_mounts();
@@ -321,6 +330,8 @@ TaskConfig from_proto(const driverpb::TaskConfig& in) {
     out.env = string_map(in.env());
     out.device_env = string_map(in.device_env());
     out.cdi_devices.assign(in.cdi_devices().begin(), in.cdi_devices().end());
+    out.isolation = isolation_from_proto(in.isolation());
+    out.scratch_dir = in.scratch_dir();
     out.resources = from_proto(in.resources());
     for (const driverpb::Mount& mount : in.mounts()) {
         out.mounts.push_back({mount.task_path(), mount.host_path(), mount.readonly(), mount.propagation_mode(),

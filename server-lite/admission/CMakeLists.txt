@@ -3,5 +3,6 @@ drover_server_module(
   SRCS
     enforce.cpp
     input.cpp
+    namespace_rules.cpp
     rules.cpp
 )

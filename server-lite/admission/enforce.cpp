@@ -4,6 +4,7 @@
 #include "model/validate.h"
 #include "server-lite/admission/input.h"
 #include "server-lite/admission/limits.h"
+#include "server-lite/admission/namespace_rules.h"
 #include "server-lite/admission/rules.h"
 
 namespace drover::server::admission {
@@ -58,6 +59,7 @@ Status validate_policy(const State& state, model::AdmissionPolicy& policy) {
 
 Status enforce(const State& state, const Submission& submission, std::string& warnings) {
     static const auto kOverride = acl::RequiredCapability::parse("sentinel-override").value();
+    if (!submission.only_reduces) DROVER_CHECK(admit_to_namespace(state, submission.job));
     if (state.admission_policies.size() == 0) return {};
     const auto job = job_value(submission.job);
     auto hard = violations_at(kHardMandatory, state, submission, job);
@@ -82,6 +84,7 @@ Status enforce(const State& state, const Submission& submission, std::string& wa
 }
 
 Status recheck(const State& state, const model::Job& job) {
+    DROVER_CHECK(admit_to_namespace(state, job));
     if (state.table(TableId::AdmissionPolicies) <= job.job_modify_index()) return {};
     Caller submitter;
     submitter.token = state.access_tokens.get(job.nomad_token_id());

@@ -2,6 +2,7 @@
 #include "server-lite/admission/input.h"
 
 #include "base/strings.h"
+#include "model/image_tasks.h"
 #include "server-lite/admission/limits.h"
 
 namespace drover::server::admission {
@@ -98,8 +99,14 @@ class MessageConverter {
 }  // namespace
 
 Result<Value> job_value(const model::Job& job) {
+    // Rules must see the memory limit that a task really gets.
+    model::Job effective = job;
+    for (auto& group : *effective.mutable_task_groups())
+        for (auto& task : *group.mutable_tasks())
+            if (const int64_t limit = model::raised_memory_limit(task))
+                task.mutable_resources()->set_memory_max_mb(limit);
     MessageConverter converter;
-    auto value = converter.convert(job);
+    auto value = converter.convert(effective);
     if (converter.too_large())
         return make_error(Code::ResourceExhausted,
                           "the job has more than {} fields: split it into several jobs", kJobValuesMax);

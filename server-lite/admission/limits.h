@@ -9,7 +9,8 @@ inline constexpr size_t kPoliciesMax = 100;
 inline constexpr size_t kPolicyBytesMax = 32u << 10;
 inline constexpr size_t kJobValuesMax =
     500'000;                                  // fields and elements; each takes a few hundred bytes in HCL
-inline constexpr size_t kViolationsMax = 10;  // reported per policy
+inline constexpr size_t kViolationsMax = 10;  // reported per policy or namespace
 inline constexpr size_t kViolationCharactersMax = 1000;
+inline constexpr int kIsolatedStoredMb = 512;  // what an isolated namespace may store, unless its quota says
 
 }  // namespace drover::server::admission

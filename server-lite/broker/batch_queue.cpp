@@ -59,7 +59,7 @@ uint64_t forecast_basis(const model::Forecast& forecast, const State& state) {
         mix(usage.allocs);
     }
     if (const auto ns = state.namespaces.get(forecast.namespace_()); ns && !ns->quota().empty())
-        mix(state.quota_use_of(ns->name()).allocs);
+        mix(state.quota_use_of(ns->name()).allocs + stopping_use_of_quota(state, ns->quota()).allocs);
     if (forecast.outcome() == model::Forecast::SERVICES || forecast.outcome() == model::Forecast::UNKNOWN)
         mix(state.table(TableId::Jobs));
     return digest;
@@ -93,7 +93,9 @@ BatchQueue::Entry BatchQueue::entry_for(EvalPtr eval, const State& state) const 
         since =
             std::max(since, record->brief.terminal() ? record->brief.modify_time : record->brief.create_time);
     const uint64_t submitted = job ? job->job_modify_index() : eval->job_modify_index();
-    return {std::move(eval), submitted, since, fair_share_ ? age_level(now_ - since) : 0};
+    Entry entry{std::move(eval), submitted, since, fair_share_ ? age_level(now_ - since) : 0};
+    if (job) entry.job_priority = job->priority();
+    return entry;
 }
 
 BatchQueue::Rank BatchQueue::rank_of(const Entry& entry) const {
@@ -101,7 +103,8 @@ BatchQueue::Rank BatchQueue::rank_of(const Entry& entry) const {
     const auto found = shares_.find(eval.namespace_());
     const ShareRank share = found == shares_.end() ? ShareRank() : found->second;
     const int level = entry.age_level + (share.light ? kAgeLevelMax : 0);
-    return {-eval.priority(), -level, share.rank, entry.submitted, queued_job_id(eval)};
+    return {-std::min<int64_t>(eval.priority(), entry.job_priority), -level, share.rank, entry.submitted,
+            queued_job_id(eval)};
 }
 
 BatchQueue::Waiting* BatchQueue::find(const JobId& job) {

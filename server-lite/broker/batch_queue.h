@@ -70,6 +70,7 @@ class BatchQueue {
         int age_level = 0;           // see fair_share.h
         bool exceeds_quota = false;  // even if nothing else used it
         std::shared_ptr<const model::Forecast> forecast = nullptr;
+        int64_t job_priority = INT64_MAX;  // caps the evaluation's, which admission policies do not see
 
         bool reserves() const { return forecast && forecast->outcome() == model::Forecast::FITS; }
         bool never_fits() const {

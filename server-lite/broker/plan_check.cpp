@@ -52,7 +52,7 @@ std::string quota_refusal(const State& state, const cmd::Plan& plan) {
     if (room.name().empty()) return {};
     for (const auto& stop : plan.stops())
         if (const auto record = state.alloc(stop.alloc_id())) room.release(*record);
-    for (const auto& alloc : plan.placements()) room.add(alloc.allocated_resources());
+    for (const auto& alloc : plan.placements()) room.add(alloc);
     const auto lacks = room.lacks({state, *job});
     return lacks.empty() ? "" : lacks.front();
 }

@@ -9,6 +9,7 @@ drover_server_module(
     acl/login_endpoint.cpp
     common.cpp
     health/health_endpoint.cpp
+    health/isolation_problems.cpp
     health/leader_probe.cpp
     health/problems.cpp
     health/utilization.cpp

@@ -384,8 +384,10 @@ void transition(StateWriter& w, const std::string& id, const model::DesiredTrans
     const auto found = w.state().alloc(id);
     if (!found) return;
     change_alloc(w, found, [&](model::Allocation& alloc) {
-        // The one wish that its client has to hear of, also when it was told to stop before.
-        if (wanted.no_shutdown_delay() && !alloc.desired_transition().no_shutdown_delay())
+        // The client must learn of these, even if it was told to stop the allocation before.
+        const auto& known = alloc.desired_transition();
+        if ((wanted.no_shutdown_delay() && !known.no_shutdown_delay()) ||
+            (wanted.urgent_stop() && !known.urgent_stop()) || (wanted.force_stop() && !known.force_stop()))
             alloc.set_alloc_modify_index(w.index());
         alloc.mutable_desired_transition()->MergeFrom(wanted);
     });

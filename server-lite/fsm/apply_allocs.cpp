@@ -4,6 +4,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -31,6 +32,12 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     // otherwise rerun the finished work.
     if (finished_before_moving(*found->alloc)) return;
     const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
+    if (constexpr uint32_t kUrgentStopLevel = 3;
+        evicts && is_stopping(*found) && state::feature_level(w.state()) >= kUrgentStopLevel) {
+        model::DesiredTransition urgent;
+        urgent.set_urgent_stop(true);
+        return transition(w, stop.alloc_id(), urgent);
+    }
     if (evicts && found->brief.terminal() && !held_for_replacement(*found)) return;  // stopping or finished
     change_alloc(w, found, [&](model::Allocation& alloc) {
         alloc.set_desired_status(stop.desired_status());

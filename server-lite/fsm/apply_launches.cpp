@@ -9,11 +9,12 @@
 namespace drover::server {
 namespace {
 
-void put_launch(StateWriter& w, const model::Job& job, int64_t at) {
+void put_launch(StateWriter& w, const model::Job& job, int64_t at, const std::string& refusal = "") {
     auto launch = std::make_shared<cmd::PeriodicLaunch>();
     launch->set_namespace_(job.namespace_());
     launch->set_job_id(job.id());
     launch->set_at(at);
+    launch->set_refusal(refusal);
     w.put<PeriodicLaunches>(std::move(launch));
 }
 
@@ -26,6 +27,7 @@ JobPtr unfinished_child(const State& state, const model::Job& parent) {
 void skip_launch(StateWriter& w, const cmd::PeriodicLaunch& last, int64_t at, const model::Job& unfinished) {
     auto launch = std::make_shared<cmd::PeriodicLaunch>(last);
     launch->set_at(at);
+    launch->clear_refusal();
     if (state::feature_level(w.state()) >= 3) {
         launch->set_skipped(last.skipped() + 1);
         launch->set_unfinished_run_id(unfinished.id());
@@ -66,6 +68,10 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
         const bool up_to_date = parent && !parent->stop() && last && last->at() == launch.last().at() &&
                                 parent->job_modify_index() == launch.parent_modify_index();
         if (!up_to_date) return {};
+        if (!launch.refusal().empty()) {
+            put_launch(w, *parent, launch.child_at(), launch.refusal());
+            return {};
+        }
         if (const auto run =
                 parent->periodic().prohibit_overlap() ? unfinished_child(state, *parent) : nullptr) {
             skip_launch(w, *last, launch.child_at(), *run);

@@ -117,6 +117,9 @@ Status node_drain(StateWriter& w, const cmd::NodeDrain& command) {
     model::DesiredTransition migrate;
     migrate.set_migrate(true);
     for (const auto& id : command.migrate()) transition(w, id, migrate);
+    model::DesiredTransition urgent;
+    urgent.set_urgent_stop(true);
+    for (const auto& id : command.overdue()) transition(w, id, urgent);
     put_evals(w, command.evals());
     return {};
 }

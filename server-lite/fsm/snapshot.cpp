@@ -151,6 +151,14 @@ State StateReader::take(uint64_t changed_at) {
     }
     for (auto& [ns, use] : quota_uses_)
         state_.quota_use.set(ns, std::make_shared<const QuotaUse>(std::move(use)));
+    for (auto& [key, use] : stopping_uses_)
+        state_.stopping_use.set(key, std::make_shared<const QuotaUse>(std::move(use)));
+    each_table([&]<class T>(T) {
+        if constexpr (kIsPaidFor<T>)
+            state_.of<T>().each([&](std::string_view, const RowPtr<T>& row) {
+                count_stored_bytes<T>(state_.stored_bytes, row.get(), 1);
+            });
+    });
     return std::move(state_);
 }
 
@@ -199,6 +207,9 @@ Status StateReader::put(ParsedRecord& record) {
         if (holds_resources(alloc)) add_usage(usage, *record.with_resources);
         if (takes_quota(alloc))
             quota_uses_[record.with_resources->namespace_()].add(
+                QuotaUse(record.with_resources->allocated_resources()));
+        if (is_stopping(alloc))
+            stopping_uses_[pair_key(alloc.brief.ns, alloc.brief.node_id)].add(
                 QuotaUse(record.with_resources->allocated_resources()));
         if (holds_resources(alloc))
             count_requests(state_.request_mix, alloc, record.with_resources->allocated_resources(), 1);

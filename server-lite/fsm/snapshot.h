@@ -67,6 +67,7 @@ class StateReader {
     std::vector<JobPtr> pool_;
     std::unordered_map<std::string, NodeUsage> usages_;  // by node
     std::map<std::string, QuotaUse> quota_uses_;         // by namespace
+    std::map<std::string, QuotaUse> stopping_uses_;      // as State::stopping_use
 };
 
 // Writes the state as snapshot records. Rows refer to jobs by their position in the snapshot. The jobs in

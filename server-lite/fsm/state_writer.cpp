@@ -141,7 +141,7 @@ void StateWriter::remove_job(const std::string& ns, const std::string& id) {
     summaries_.erase({ns, id});
     remove<Summaries>(job_key(ns, id));
     for (const auto& deployment : s_.job_deployments(ns, id)) remove<Deployments>(deployment->id());
-    for (const auto& record : s_.job_allocs(ns, id)) put<Allocs>(record);  // nobody is shown them any more
+    for (const auto& record : s_.job_allocs(ns, id)) put<Allocs>(record);  // wakes blocking queries
     stale_.insert({ns, id});
 }
 
@@ -297,16 +297,29 @@ void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* 
         return static_cast<int>(after && has(*after)) - static_cast<int>(before && has(*before));
     };
     const int of_node = change(holds_resources), of_quota = change(takes_quota);
-    if (of_node == 0 && of_quota == 0) return;
+    const int of_stopping = change(is_stopping);
+    if (of_node == 0 && of_quota == 0 && of_stopping == 0) return;
     std::optional<model::Allocation> parsed;
     if (!given) given = &parsed.emplace((after ? after : before)->alloc.without(kAllocMetrics | kAllocTasks));
     if (of_node != 0) (of_node > 0 ? add_usage : subtract_usage)(*on_node(given->node_id()).usage, *given);
     if (of_node != 0)
         count_requests(s_.request_mix, of_node > 0 ? *after : *before, given->allocated_resources(), of_node);
+    if (of_stopping != 0) count_stopping(*given, of_stopping);
     if (of_quota == 0) return;
     auto [found, fresh] = quota_use_.try_emplace(given->namespace_());
     if (fresh) found->second = s_.quota_use_of(given->namespace_());
     found->second.add(QuotaUse(given->allocated_resources()), of_quota);
+}
+
+void StateWriter::count_stopping(const model::Allocation& alloc, int by) {
+    const auto key = pair_key(alloc.namespace_(), alloc.node_id());
+    const auto* known = s_.stopping_use.find(key);
+    QuotaUse use = known ? **known : QuotaUse();
+    use.add(QuotaUse(alloc.allocated_resources()), by);
+    if (use.allocs == 0)
+        s_.stopping_use.erase(key);
+    else
+        s_.stopping_use.set(key, freeze(std::move(use)));
 }
 
 void StateWriter::put_alloc(const model::Allocation& alloc, JobPtr job, bool handed_over,

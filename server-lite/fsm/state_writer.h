@@ -29,11 +29,15 @@ class StateWriter {
     template <class T>
     void put(RowPtr<T> row) {
         auto before = s_.of<T>().put(row);
+        count_stored_bytes<T>(s_.stored_bytes, row.get(), 1);
+        count_stored_bytes<T>(s_.stored_bytes, before.get(), -1);
         note(T::kId, std::move(before), std::move(row));
     }
     template <class T>
     void remove(std::string_view key) {
-        if (auto before = s_.of<T>().remove(key)) note(T::kId, std::move(before), nullptr);
+        auto before = s_.of<T>().remove(key);
+        count_stored_bytes<T>(s_.stored_bytes, before.get(), -1);
+        if (before) note(T::kId, std::move(before), nullptr);
     }
 
     // Writes the job as the current one and as its version.
@@ -69,6 +73,7 @@ class StateWriter {
     OnNode& on_node(std::string_view node_id);
     // `given` is the allocation with its resources, if the caller has it so.
     void count_resources(const AllocRecord* before, const AllocRecord* after, const model::Allocation* given);
+    void count_stopping(const model::Allocation& alloc, int by);
     const model::JobSummary* summary(const JobId& id) const;
     model::JobSummary& edit_summary(const JobId& id);
     void count_summary(const AllocRecord* before, const AllocRecord& after, const JobId& job);

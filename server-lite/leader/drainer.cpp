@@ -8,10 +8,20 @@
 #include "proto/agent/config.pb.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/state/drains.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {
 namespace {
+
+// The longest wait before one of the allocation's tasks is signalled.
+int64_t shutdown_delay_of(const AllocRecord& record) {
+    const auto* group = record.job ? model::find_group(*record.job, record.alloc.task_group()) : nullptr;
+    if (!group) return 0;
+    int64_t longest = group->shutdown_delay();
+    for (const auto& task : group->tasks()) longest = std::max(longest, task.shutdown_delay());
+    return longest;
+}
 // When what is left leaves all the same; 0: never. Through a part of its time the server may have been away
 // or slept, and nothing could move: then the clients have the time to report that they always have, if the
 // drain has as much.
@@ -76,9 +86,14 @@ void Drainer::look(const std::string& node_id) {
     drain.mutable_event()->set_subsystem("Drain");
     drain.mutable_event()->set_timestamp(replica_.runtime.unix_now());
     if (late) (*drain.mutable_event()->mutable_details())["deadline_reached"] = "true";
-    for (const auto& record : state->node_allocs(node_id))  // system jobs after all others
-        if (stays_on_node(*record->alloc) && (!drains_last(*record) || !strategy.ignore_system_jobs()))
-            drain.add_migrate(record->alloc->id());
+    constexpr uint32_t kOverdueLevel = 3;
+    const bool may_hurry = end > 0 && state::feature_level(*state) >= kOverdueLevel;
+    for (const auto& record : state->node_allocs(node_id)) {  // system jobs after all others
+        if (drains_last(*record) && strategy.ignore_system_jobs()) continue;
+        if (stays_on_node(*record->alloc)) drain.add_migrate(record->alloc->id());
+        const bool overdue = late || shutdown_delay_of(*record) > end - replica_.runtime.unix_now();
+        if (may_hurry && overdue && !record->brief.client_terminal) drain.add_overdue(record->alloc->id());
+    }
     for (auto& eval : node_evals(replica_.runtime, *state, *node, model::kTriggerNodeDrain))
         *drain.add_evals() = std::move(eval);
     term_.propose_with_retry(std::move(command), "end drain", [this, node_id] {

@@ -14,11 +14,24 @@ void add_alloc(const AllocRecord* before, const AllocRecord* after, const State&
     // Count the node as changed for a new allocation too, because the node may have started draining since
     // the plan was made.
     if (!before || freed) out.nodes.emplace(alloc.node_id);
-    if (before && takes_quota(*before) && !(after && takes_quota(*after)))
+    const auto ceased = [&](bool (*is)(const AllocRecord&)) {
+        return before && is(*before) && !(after && is(*after));
+    };
+    if (ceased(takes_quota) || ceased(is_stopping))
         if (const auto of = state.namespaces.get(alloc.ns); of && !of->quota().empty())
             out.freed_quotas.insert(of->quota());
     if (!freed) return;
     if (const auto node = state.node(alloc.node_id)) out.freed_classes.insert(node->computed_class());
+}
+
+// Frees the quota of the allocations that were stopping on a node that is down.
+void add_lost_node(const std::string& node_id, const State& state, Effects& out) {
+    state.stopping_use.each([&](std::string_view key, const auto&) {
+        const size_t separator = key.find('\0');
+        if (key.substr(separator + 1) != node_id) return;
+        if (const auto of = state.namespaces.get(key.substr(0, separator)))
+            out.freed_quotas.insert(of->quota());
+    });
 }
 
 // Returns true if this update shows that a pending allocation has started. Complete and failed count too,
@@ -56,6 +69,7 @@ Effects effects_of(const Changes& changes, StatePtr state) {
             } else if constexpr (std::is_same_v<T, Nodes>) {
                 out.nodes.insert(after ? after->id() : before->id());
                 if (after && node_ready(*after)) out.freed_classes.insert(after->computed_class());
+                if (before && is_gone(*state, before->id())) add_lost_node(before->id(), *state, out);
             } else if constexpr (std::is_same_v<T, Allocs>) {
                 add_alloc(before, after, *state, out);
                 if (!before) out.placed.push_back(change.now<Allocs>());
@@ -64,7 +78,10 @@ Effects effects_of(const Changes& changes, StatePtr state) {
             } else if constexpr (std::is_same_v<T, Namespaces>) {
                 // The namespace may have switched to another quota, which would free capacity in the old one.
                 if (before) out.freed_quotas.insert(before->quota());
-                if (before && after && before->quota() != after->quota()) out.rules_changed = true;
+                if (before && after &&
+                    (before->quota() != after->quota() || before->isolation() != after->isolation() ||
+                     before->max_priority() != after->max_priority()))
+                    out.rules_changed = true;
             } else if constexpr (std::is_same_v<T, Quotas>) {
                 out.freed_quotas.insert(T::key(after ? *after : *before));
                 if (before && after) out.rules_changed = true;  // a guarantee affects who may preempt whom

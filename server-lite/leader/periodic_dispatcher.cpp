@@ -6,7 +6,9 @@
 #include "model/clock_skew.h"
 #include "model/next_launch.h"
 #include "model/status.h"
+#include "server-lite/admission/namespace_rules.h"
 #include "server-lite/replica/new_evals.h"
+#include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {
@@ -14,6 +16,7 @@ namespace {
 
 // Caps timer delays, because the wall clock can jump.
 constexpr int64_t kLaunchTimerMaxNs = kMinute;
+constexpr uint32_t kLaunchRefusalLevel = 3;
 
 // Returns the time from which to compute the next launch. If the last launch lies in the future, the schedule
 // resumes from `steady_since`, but does not repeat that launch.
@@ -87,6 +90,9 @@ void PeriodicDispatcher::reconcile(const JobId& id) {
         launch = periodic_launch(replica_.runtime, *job, missed_several ? now : *due);
         *launch.mutable_last() = *last;
         launch.set_parent_modify_index(job->job_modify_index());
+        if (const auto admitted = admission::admit_to_namespace(*state, *job);
+            !admitted && state::feature_level(*state) >= kLaunchRefusalLevel)
+            launch.set_refusal(admitted.error().message());
     }
     term_.propose_with_retry(std::move(command), "launch a periodic job", [this, id] { reconcile(id); });
 }

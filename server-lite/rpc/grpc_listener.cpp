@@ -230,7 +230,7 @@ Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpLis
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, kKeepaliveMs);
     builder.SetMaxReceiveMessageSize(kMessageBytesMax);
-    builder.SetMaxSendMessageSize(kMessageBytesMax);
+    builder.SetMaxSendMessageSize(-1);  // a list must not fail because one namespace has made it long
     builder.RegisterCallbackGenericService(&impl->service);
     if (more) builder.RegisterService(more);
     impl->server = builder.BuildAndStart();

@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "model/equal.h"
 #include "model/image_tasks.h"
+#include "model/isolation.h"
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/shortage.h"
@@ -223,6 +224,11 @@ GroupFeasibility::GroupFeasibility(const model::Job& job, const model::TaskGroup
             daemon_option_ = options.front();
     }
     drivers_.assign(drivers.begin(), drivers.end());
+    const auto ns = state ? state->namespaces.get(job.namespace_()) : nullptr;
+    if (!ns) return;
+    isolation_ = required_isolation(ns->isolation());
+    if (auto refusals = isolation_refusals(*ns, job, group); !refusals.empty())
+        refusal_ = std::move(refusals.front());
 }
 
 bool GroupFeasibility::same_for_a_kind() const {
@@ -252,6 +258,22 @@ std::string GroupFeasibility::class_reason(const model::Node& node) const {
         if (!check_constraint(*c, node)) return constraint_text(*c);
     if (!daemon_option_.empty() && node.attributes().contains(model::kDockerServedBy))
         return "missing Docker daemon for " + daemon_option_;
+    return isolation_reason(node);
+}
+
+std::string GroupFeasibility::isolation_reason(const model::Node& node) const {
+    if (!refusal_.empty() || isolation_ == Isolation::Privileged) return refusal_;
+    const auto level = isolation_name(isolation_);
+    if (model::enforced_isolation(node) < isolation_)
+        return fmt::format("node cannot enforce isolation level {}; run `drover doctor` on it", level);
+    for (const auto& driver : drivers_) {
+        const bool detected = node.attributes().contains("driver." + driver);
+        if (!detected || model::enforced_isolation(node, driver) >= isolation_) continue;
+        const bool has_oci = driver == model::kDockerDriver &&
+                             model::enforced_isolation(node, model::kOciDriver) >= isolation_;
+        return fmt::format("driver {} cannot enforce isolation level {}{}", driver, level,
+                           has_oci ? R"(; use driver = "oci")" : "");
+    }
     return {};
 }
 

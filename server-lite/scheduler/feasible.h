@@ -44,7 +44,8 @@ std::string computed_class(const model::Node& node);
 // All checks for one group of a job, with those that depend on the class alone done once a class.
 class GroupFeasibility {
  public:
-    // With a state, the volumes that VolumeMatch answers for are left to it.
+    // With a state, the namespace's isolation level applies, and VolumeMatch checks the volumes that it
+    // knows.
     GroupFeasibility(const model::Job& job, const model::TaskGroup& group, const State* state = nullptr);
     // Empty when feasible, else the reason as metrics show it ("missing drivers", "${attr.x} = y", ...).
     const std::string& reason(const model::Node& node);
@@ -60,6 +61,7 @@ class GroupFeasibility {
 
  private:
     std::string class_reason(const model::Node& node) const;
+    std::string isolation_reason(const model::Node& node) const;
     std::string node_reason(const model::Node& node) const;
     std::string network_or_volume_reason(const model::Node& node) const;
     std::vector<const model::Constraint*> constraints() const;
@@ -68,6 +70,8 @@ class GroupFeasibility {
     std::vector<const model::Constraint*> by_class_constraints_, by_node_constraints_;
     std::vector<std::string> drivers_;
     std::string daemon_option_;  // the first option of a docker task that needs a Docker daemon
+    Isolation isolation_ = Isolation::Privileged;
+    std::string refusal_;  // the first thing in the job that its namespace no longer allows
     HardwareRequest devices_;
     std::vector<const model::VolumeRequest*> volumes_;
     bool escaped_ = false;

@@ -11,6 +11,7 @@ namespace drover::server {
 namespace {
 
 constexpr int kChainLengthMax = 32;  // the most links followed along a chain of replacement allocations
+constexpr size_t kChainWalkMax = 100'000;
 constexpr int kPreviousLink = model::Allocation::kPreviousAllocationFieldNumber;
 constexpr int kNextLink = model::Allocation::kNextAllocationFieldNumber;
 
@@ -112,9 +113,13 @@ model::Handover handover_of(const State& state, const AllocRecord& record) {
     model::Handover out;
     auto previous = record.brief.client_terminal ? nullptr : linked_alloc(state, record, kPreviousLink);
     if (!previous) add_offered_disks(state, record, nullptr, out);
-    while (previous && out.predecessors_size() < kChainLengthMax) {
-        add_offered_disks(state, record, previous.get(), out);
-        *out.add_predecessors() = describe_predecessor(state, *previous, record);
+    // A predecessor that still runs is listed at any distance, since it shares its quota with the
+    // replacement.
+    for (size_t links = 0; previous && links < kChainWalkMax; ++links) {
+        const bool has_room = out.predecessors_size() < kChainLengthMax;
+        if (has_room) add_offered_disks(state, record, previous.get(), out);
+        if (has_room || (!previous->brief.client_terminal && has_started_task(*previous)))
+            *out.add_predecessors() = describe_predecessor(state, *previous, record);
         previous = has_started_task(*previous) ? nullptr : linked_alloc(state, *previous, kPreviousLink);
     }
     const auto* last = record.brief.terminal() ? unstarted_chain_end(state, record) : nullptr;

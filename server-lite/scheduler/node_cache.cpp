@@ -3,6 +3,7 @@
 
 #include <unordered_map>
 
+#include "model/isolation.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/feasible.h"
 
@@ -52,6 +53,7 @@ NodeCache updated_cache(const NodeCache& last, const State& state) {
                                    kind_of(kind_key(*node), *node),
                                    std::make_shared<const Hardware>(hardware_of(*node))});
             out.entries.back().has_gpus = out.entries.back().hardware->gpus > 0;
+            out.entries.back().disk_pressure = node->attributes().contains(model::kDiskPressure);
         }
     });
     return out;

@@ -18,6 +18,7 @@ struct NodeCache {
         size_t kind = 0;
         std::shared_ptr<const Hardware> hardware;
         bool has_gpus = false;  // saves reading `hardware`
+        bool disk_pressure = false;
     };
     // Nodes of one kind agree in class, datacenter, pool, readiness, healthy drivers, network modes, the
     // number and sharing of healthy devices, and whether they have a default address.

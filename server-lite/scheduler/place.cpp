@@ -62,6 +62,7 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
         nodes_.emplace_back(cache, entry.node.get());
         columns_.push_back({nodes_.back(), entry.available, entry.allocs_max, entry.kind,
                             entry.hardware.get(), idle, entry.has_gpus});
+        columns_.back().disk_pressure = entry.disk_pressure;
     }
     auto next = by_id_.begin();
     state.usage.each([&](std::string_view id, const UsagePtr& usage) {
@@ -177,11 +178,20 @@ void Placer::describe_hardware(GroupView& v) const {
     }
 }
 
+// Whether the allocations that `after` lacks had reserved enough disk to end the node's disk pressure.
+static bool relieves_disk(const model::Comparable& available, const NodeUsage& before, const NodeUsage& after,
+                          const model::Comparable& need) {
+    return before.used.disk_mb - after.used.disk_mb >
+           need.disk_mb + std::min<int64_t>(available.disk_mb / 16, 2560);
+}
+
 Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUsage& usage,
                           const AllocRecord* updated) const {
     if (!v.volumes.empty() && !(updated && csi_plugin_down(*column.node, *updated->alloc)))
         if (VolumeMatch::Mismatch mismatch; !v.volumes.on(*column.node, usage, &mismatch))
             return {mismatch.reason};
+    if (column.disk_pressure && !updated && !relieves_disk(column.available, *column.usage, usage, v.need))
+        return {"disk nearly full"};
     if (column.allocs_max > 0 && usage.allocs >= column.allocs_max) return {"max allocs"};
     const auto& groups = column.job_groups;
     if (v.distinct_hosts_job && !groups.empty()) return {"distinct_hosts"};

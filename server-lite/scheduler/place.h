@@ -43,6 +43,7 @@ struct PlaceRequest {
     std::string only_node;                // system jobs
     std::string name = {};                // of the allocation: its volumes may depend on it
     GroupCounts rest_of_gang = {};        // the members that need quota after this one
+    const AllocRecord* replaces = nullptr;
 };
 
 struct PlaceOption {

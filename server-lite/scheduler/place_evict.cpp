@@ -26,6 +26,7 @@ NodeUsage usage_without(NodeUsage usage, const std::vector<VictimPtr>& victims, 
 
 QuotaDemand Placer::demand(const PlaceRequest& request, const PlaceOption* option) const {
     QuotaDemand out{state_, job_, request.rest_of_gang};
+    out.replaces = request.replaces;
     if (option)
         out.placed = QuotaUse(option->resources);
     else
@@ -84,6 +85,7 @@ Placer::Eviction Placer::eviction(const PlaceRequest& request, const GroupView& 
     Eviction out;
     out.known = true;
     const auto claim = claim_on(request, column);
+    if (column.disk_pressure && claim.empty()) return out;  // only a guarantee reclaims a full disk
     PreemptionInput input;
     input.candidates = victims_on(column, claim);
     if (input.candidates.empty()) return out;

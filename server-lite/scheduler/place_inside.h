@@ -29,6 +29,7 @@ struct Placer::Column {
     std::map<std::string, int64_t> job_groups = {};  // allocations of this job, by group
     std::unique_ptr<NodeUsage> own_usage = nullptr;  // for the few nodes on which the plan does something
     bool reserved = false;                           // `usage` includes another job's reservation
+    bool disk_pressure = false;
 
     NodeUsage& change_usage() {
         if (!own_usage) usage = (own_usage = std::make_unique<NodeUsage>(*usage)).get();

@@ -60,12 +60,12 @@ void Placer::restored(const AllocRecord& record) {
 }
 
 void Placer::placed(const model::Allocation& alloc) {
-    quota_.add(alloc.allocated_resources());
+    quota_.add(alloc);
     change(alloc, 1);
 }
 
 void Placer::withdrawn(const model::Allocation& alloc) {
-    quota_.add(alloc.allocated_resources(), -1);
+    quota_.add(alloc, -1);
     if (ranking_ && !state_.quotas.empty()) ranking_->evictions.clear();  // they depend on quota usage
     change(alloc, -1);
 }

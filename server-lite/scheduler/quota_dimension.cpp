@@ -34,7 +34,15 @@ int64_t least_amount(const QuotaDemand& demand, const model::TaskGroup& group,
                      const QuotaDimension& dimension) {
     if (!dimension.device) {
         QuotaUse use(model::ask_of(group, oversubscribes_memory(demand.state, demand.job)));
-        for (const auto& task : group.tasks()) use.cores += task.resources().cores();
+        const auto add_ports = [&](const auto& networks) {
+            for (const auto& network : networks)
+                use.ports += network.reserved_ports_size() + network.dynamic_ports_size();
+        };
+        add_ports(group.networks());
+        for (const auto& task : group.tasks()) {
+            use.cores += task.resources().cores();
+            add_ports(task.resources().networks());
+        }
         return dimension.of(use);
     }
     int64_t sum = 0;
@@ -81,6 +89,8 @@ QuotaDimensions dimensions_of(const model::QuotaResources& resources) {
     add("memory_max", " MB", resources.memory_max_mb(),
         [](const QuotaUse& use) { return use.sum.memory_max_mb; });
     add("allocations", "", resources.allocations(), [](const QuotaUse& use) { return use.allocs; });
+    add("disk", " MB", resources.disk_mb(), [](const QuotaUse& use) { return use.sum.disk_mb; });
+    add("ports", "", resources.ports(), [](const QuotaUse& use) { return use.ports; });
     // Unlike the other amounts, a device count of 0 means none.
     for (const auto& device : resources.devices())
         out.push_back(

@@ -41,7 +41,8 @@ struct QuotaDemand {
     const model::Job& job;
     GroupCounts unplaced = {};
     QuotaUse placed = {};
-    const model::Node* node = nullptr;  // if set, assume this node's devices where they match
+    const model::Node* node = nullptr;      // if set, assume this node's devices where they match
+    const AllocRecord* replaces = nullptr;  // the allocation whose place one of them takes
 
     int64_t of(const QuotaDimension& dimension) const;
 };

@@ -60,8 +60,12 @@ bool Guarantees::protects(const Victim& victim, std::span<const VictimPtr> taken
 bool Guarantees::borrows(const Victim& victim, const QuotaDimensions& claimed,
                          std::span<const VictimPtr> taken) const {
     const auto holds = [&](const QuotaDimension& dimension) { return dimension.of(victim.use) > 0; };
-    return std::ranges::any_of(claimed, holds) && victim.first().job->type() != model::kJobTypeSystem &&
-           !shares_quota(victim) && !within_guarantee(victim, taken);
+    // An isolated team must not be able to block a guaranteed GPU by taking its node's memory or ports.
+    const bool is_in_the_way =
+        std::ranges::any_of(claimed, holds) ||
+        (!claimed.empty() && isolation_of(state_, victim.first().brief.ns) != Isolation::Privileged);
+    return is_in_the_way && victim.first().job->type() != model::kJobTypeSystem && !shares_quota(victim) &&
+           !within_guarantee(victim, taken);
 }
 
 }  // namespace drover::server

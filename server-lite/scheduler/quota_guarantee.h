@@ -26,6 +26,7 @@ class Guarantees {
     // Returns true if the victim is within its quota's guarantee. System jobs ignore this protection.
     bool protects(const Victim& victim, std::span<const VictimPtr> taken = {}) const;
     // Returns true if the victim holds one of the `claimed` resources beyond its quota's guarantee, if any.
+    // In an isolated namespace, it need not hold one of them.
     bool borrows(const Victim& victim, const QuotaDimensions& claimed,
                  std::span<const VictimPtr> taken = {}) const;
 

@@ -9,7 +9,7 @@ namespace {
 constexpr std::string_view kExceedsWholeQuota = "; it cannot fit until the quota is raised";
 }
 
-QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_(&state) {
+QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_(&state), job_(&job) {
     const auto quota = quota_name_of(state, job.namespace_());
     const auto& limit = quota_limit_in(state, quota, job.region());
     limits_ = dimensions_of(limit.region_limit());
@@ -17,32 +17,78 @@ QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_
     if (limits_.empty() && guaranteed_.empty()) return;
     name_ = quota;
     now_ = before_ = use_of_quota(state, name_);
+    auto stopping = stopping_use_of_quota(state, name_);
+    for (const auto& one : limits_) stopping_now_.push_back(one.of(stopping));
+    // The replacements of other jobs are not looked up. Counting both for a while errs on the safe side.
+    if (stopping.allocs > 0)
+        for (const auto& record : state.job_allocs(job.namespace_(), job.id())) {
+            if (!is_stopping(*record) || is_gone(state, record->alloc->node_id())) continue;
+            const auto next = state.alloc(record->alloc->next_allocation());
+            if (!next || !takes_quota(*next)) continue;
+            const QuotaUse old_use(record->alloc->allocated_resources()),
+                use(next->alloc->allocated_resources());
+            for (size_t i = 0; i < limits_.size(); ++i)
+                stopping_now_[i] -= std::min(limits_[i].of(old_use), limits_[i].of(use));
+        }
+    stopping_before_ = stopping_now_;
 }
 
-void QuotaHeadroom::add(const model::AllocatedResources& resources, int times) {
-    if (!name_.empty()) now_.add(QuotaUse(resources), times);
+void QuotaHeadroom::add(const model::Allocation& placed, int times) {
+    if (name_.empty()) return;
+    const QuotaUse use(placed.allocated_resources());
+    now_.add(use, times);
+    const auto previous = state_->alloc(placed.previous_allocation());
+    for (size_t i = 0; i < limits_.size(); ++i)
+        stopping_now_[i] -= times * shared_amount(limits_[i], previous.get(), limits_[i].of(use));
 }
 
 bool QuotaHeadroom::counts(const AllocRecord& record) const {
     return !name_.empty() && takes_quota(record) && quota_name_of(*state_, record.brief.ns) == name_;
 }
 
+// The plan stops another job's allocation only by preempting it, and that takes a bounded time.
+bool QuotaHeadroom::takes_time_to_stop(const AllocRecord& record) const {
+    return record.brief.job_id == job_->id() && record.brief.ns == job_->namespace_() &&
+           !record.brief.client_terminal && !is_gone(*state_, record.alloc->node_id());
+}
+
+int64_t QuotaHeadroom::shared_amount(const QuotaDimension& limit, const AllocRecord* previous,
+                                     int64_t amount) const {
+    if (!previous || !takes_time_to_stop(*previous) || !previous->alloc->next_allocation().empty()) return 0;
+    return std::min(amount, limit.of(QuotaUse(previous->alloc->allocated_resources())));
+}
+
+void QuotaHeadroom::count(const AllocRecord& record, int by) {
+    if (!counts(record)) return;
+    const QuotaUse use(record.alloc->allocated_resources());
+    now_.add(use, by);
+    if (!takes_time_to_stop(record)) return;
+    for (size_t i = 0; i < limits_.size(); ++i) stopping_now_[i] -= by * limits_[i].of(use);
+}
+
 void QuotaHeadroom::release(const AllocRecord& record) {
-    if (counts(record)) add(record.alloc->allocated_resources(), -1);
+    count(record, -1);
 }
 
 void QuotaHeadroom::restore(const AllocRecord& record) {
-    if (counts(record)) add(record.alloc->allocated_resources());
+    count(record, 1);
 }
 
 std::vector<std::string> QuotaHeadroom::lacks(const QuotaDemand& demand) const {
     std::vector<std::string> out;
-    for (const auto& limit : limits_) {
-        const int64_t wanted = demand.of(limit), used = limit.of(now_);
-        if (used + wanted <= std::max(limit.amount, limit.of(before_))) continue;
-        out.push_back(fmt::format("{} of quota {}: {}{} asked for, {} allowed, {} used{}", limit.name, name_,
-                                  limit.text(wanted), limit.unit, limit.text(limit.amount), limit.text(used),
-                                  wanted > limit.amount ? kExceedsWholeQuota : ""));
+    for (size_t i = 0; i < limits_.size(); ++i) {
+        const auto& limit = limits_[i];
+        const int64_t wanted = demand.of(limit), running = limit.of(now_), before = limit.of(before_);
+        const int64_t stopping =
+            std::max<int64_t>(0, stopping_now_[i] - shared_amount(limit, demand.replaces, wanted));
+        if (running + wanted <= std::max(limit.amount, before) &&
+            running + stopping + wanted <= std::max(limit.amount, before + stopping_before_[i]))
+            continue;
+        out.push_back(fmt::format(
+            "{} of quota {}: {}{} asked for, {} allowed, {} used{}{}", limit.name, name_, limit.text(wanted),
+            limit.unit, limit.text(limit.amount), limit.text(running + stopping),
+            stopping > 0 ? fmt::format(" ({} still stopping)", limit.text(stopping)) : "",
+            wanted > limit.amount ? kExceedsWholeQuota : ""));
     }
     return out;
 }
@@ -87,8 +133,10 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
         eval.job_modify_index() != job.job_modify_index())
         return false;
     const QuotaHeadroom headroom(state, job);
-    // A job with live allocations may free quota by replacing them, so it needs a full evaluation.
-    if (headroom.name() != eval.quota_limit_reached() || state.job_of_live_alloc(job.namespace_(), job.id()))
+    // A job with unfinished allocations may replace them, so it needs a full evaluation.
+    const auto unfinished = [](const AllocPtr& record) { return !record->brief.client_terminal; };
+    if (headroom.name() != eval.quota_limit_reached() ||
+        std::ranges::any_of(state.job_allocs(job.namespace_(), job.id()), unfinished))
         return false;
     // So does one that may free quota by preemption, or whose message names a limit that has changed.
     if (may_preempt(state.config(), job.type()) ||

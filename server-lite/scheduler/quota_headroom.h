@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tracks how much of its namespace's quota a job can still use, while a plan is built or checked. Pure.
+//
+// A stopping allocation counts until it has ended. Its replacement starts only then, so the two count as
+// one, with the larger of their amounts. A job at its limit can therefore still be updated.
 #pragma once
 #include <string>
 #include <vector>
@@ -14,7 +17,7 @@ class QuotaHeadroom {
 
     const std::string& name() const { return name_; }  // the quota's name; empty if it does not apply
     bool has_guarantee() const { return !guaranteed_.empty(); }
-    void add(const model::AllocatedResources& resources, int times = 1);
+    void add(const model::Allocation& placed, int times = 1);
     void release(const AllocRecord& record);
     void restore(const AllocRecord& record);  // undoes release()
     // Returns a message for each limit that the changes so far, plus `demand`, would exceed. The current
@@ -29,11 +32,18 @@ class QuotaHeadroom {
 
  private:
     bool counts(const AllocRecord& record) const;
+    void count(const AllocRecord& record, int by);
+    bool takes_time_to_stop(const AllocRecord& record) const;
+    // Returns the part of a replacement's amount that `previous`, which may be null, already covers.
+    int64_t shared_amount(const QuotaDimension& limit, const AllocRecord* previous, int64_t amount) const;
 
     const State* state_;
+    const model::Job* job_;
     std::string name_;
     QuotaDimensions limits_, guaranteed_;
-    QuotaUse before_, now_;
+    QuotaUse before_, now_;  // of the allocations that are meant to run
+    // For each of limits_, what stopping allocations use beyond their replacements.
+    std::vector<int64_t> stopping_before_, stopping_now_;
 };
 
 // Returns true if a gang or an allocation of the job is larger than its whole quota.

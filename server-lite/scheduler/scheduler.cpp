@@ -69,6 +69,8 @@ model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::stri
     alloc.set_node_name(option.node->name());
     alloc.set_job_id(work.job->id());
     alloc.set_task_group(group.name());
+    if (const auto level = isolation_of(work.state, alloc.namespace_()); level != Isolation::Privileged)
+        alloc.set_isolation(std::string(isolation_name(level)));
     *alloc.mutable_allocated_resources() = std::move(option.resources);
     *alloc.mutable_metrics() = std::move(metric);
     alloc.set_desired_status(std::string(model::kAllocDesiredRun));

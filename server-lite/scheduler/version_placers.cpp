@@ -30,6 +30,7 @@ std::optional<PlaceOption> VersionPlacers::select(const PlaceWish& wish, PlaceRe
                                                   model::AllocationMetric& metric, const Steer& steer) {
     Placer& placer = placer_of(wish.earlier);
     if (wish.earlier && wish.stop) placer.stopped(*wish.stop->alloc);
+    request.replaces = wish.previous.get();
     if (steer) steer(placer, request);
     auto option = placer.select(request, metric);
     if (wish.earlier && wish.stop) placer.restored(*wish.stop->alloc);

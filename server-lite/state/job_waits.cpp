@@ -186,7 +186,11 @@ OptionalWait stalled_drain(const State& state, const model::Job& job, int64_t no
 
 OptionalWait skipped_launches(const State& state, const model::Job& job) {
     const auto last = state.periodic_launches.get(Jobs::key(job));
-    if (!last || last->skipped() == 0 || !model::is_periodic_active(job)) return {};
+    if (!last || !model::is_periodic_active(job)) return {};
+    if (!last->refusal().empty())
+        return make_wait("launch-skipped", "The latest launch was refused: " + last->refusal(), last->at(),
+                         "");
+    if (last->skipped() == 0) return {};
     const auto run = state.job(job.namespace_(), last->unfinished_run_id());
     if (!run || run->status() == model::kJobStatusDead) return {};
     return make_wait("launch-skipped",

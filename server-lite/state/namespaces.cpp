@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "base/isolation_rules.h"
+#include "model/isolation.h"
 #include "model/status.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
 
 QuotaUse::QuotaUse(const model::AllocatedResources& of_one) : allocs(1), sum(model::comparable(of_one)) {
+    ports = of_one.shared().ports_size();
     for (const auto& [name, task] : of_one.tasks()) {
+        for (const auto& network : task.networks())
+            ports += network.reserved_ports_size() + network.dynamic_ports_size();
         cores += task.cpu().reserved_cores_size();
         for (const auto& device : task.devices())
             devices[{device.vendor(), device.type(), device.name()}] +=
@@ -16,6 +21,7 @@ QuotaUse::QuotaUse(const model::AllocatedResources& of_one) : allocs(1), sum(mod
 void QuotaUse::add(const QuotaUse& other, int by) {
     allocs += by * other.allocs;
     cores += by * other.cores;
+    ports += by * other.ports;
     by > 0 ? sum.add(other.sum) : sum.subtract(other.sum);
     for (const auto& [name, count] : other.devices)
         if ((devices[name] += by * count) == 0) devices.erase(name);
@@ -23,6 +29,28 @@ void QuotaUse::add(const QuotaUse& other, int by) {
 
 bool takes_quota(const AllocRecord& record) {
     return !record.brief.terminal() || held_for_replacement(record);
+}
+
+Isolation isolation_of(const State& state, std::string_view ns) {
+    const auto* found = state.namespaces.find(ns);
+    return found ? required_isolation((*found)->isolation()) : Isolation::Privileged;
+}
+
+int64_t priority_ceiling(const model::Namespace& ns) {
+    if (ns.max_priority() > 0) return ns.max_priority();
+    return required_isolation(ns.isolation()) == Isolation::Privileged ? INT64_MAX : kDefaultMaxPriority;
+}
+
+std::vector<std::string> isolation_refusals(const model::Namespace& ns, const model::Job& job,
+                                            const model::TaskGroup& group) {
+    const auto level = required_isolation(ns.isolation());
+    auto out = model::isolation_violations(job, group, level);
+    if (const int64_t ceiling = priority_ceiling(ns); job.priority() > ceiling)
+        out.push_back(isolation_refusal(
+            fmt::format("priority = {}", job.priority()), level,
+            fmt::format("use at most {}, or ask an operator to raise the namespace's -max-priority",
+                        ceiling)));
+    return out;
 }
 
 Rows<Namespaces> initial_namespaces() {
@@ -38,6 +66,26 @@ QuotaUse use_of_quota(const State& state, std::string_view quota) {
     QuotaUse out;
     state.namespaces.each_in(Namespaces::ByQuota, quota, [&](const RowPtr<Namespaces>& each) {
         out.add(state.quota_use_of(each->name()));
+    });
+    return out;
+}
+
+QuotaUse stopping_use_of_quota(const State& state, std::string_view quota) {
+    QuotaUse out;
+    state.namespaces.each_in(Namespaces::ByQuota, quota, [&](const RowPtr<Namespaces>& each) {
+        const auto prefix = pair_key(each->name(), "");
+        state.stopping_use.scan_prefix(prefix, [&](std::string_view key, const auto& use) {
+            if (!is_gone(state, std::string(key.substr(prefix.size())))) out.add(*use);
+            return true;
+        });
+    });
+    return out;
+}
+
+int64_t stored_bytes_of_quota(const State& state, std::string_view quota) {
+    int64_t out = 0;
+    state.namespaces.each_in(Namespaces::ByQuota, quota, [&](const RowPtr<Namespaces>& each) {
+        if (const auto* bytes = state.stored_bytes.find(each->name())) out += *bytes;
     });
     return out;
 }

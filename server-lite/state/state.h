@@ -158,9 +158,13 @@ struct State {
 
     Table<std::shared_ptr<const RequestClass>> request_mix;  // derived from the allocations
 
-    // Both follow from the allocations.
+    // These follow from the allocations.
     Table<UsagePtr> usage;                             // by node id
     Table<std::shared_ptr<const QuotaUse>> quota_use;  // by namespace
+    Table<std::shared_ptr<const QuotaUse>>
+        stopping_use;  // by pair_key(namespace, node ID); see is_stopping()
+
+    Table<int64_t> stored_bytes;  // by namespace; see count_stored_bytes()
 
     Table<std::monostate> dependents;  // derived from the summaries; see dependencies.h
 

@@ -28,7 +28,7 @@ drover_use_pch(example_plugins_test STD PRIVATE)
 drover_test(NAME plugin_suite LABEL e2e SRCS suite_test.cpp DEPS sdk_testing TIMEOUT 1200)
 add_dependencies(plugin_suite_test drover-driver-mock drover-driver-raw_exec drover-driver-exec drover-device-mock
   drover-driver-faulty)
-drover_plugin(NAME drover-driver-faulty ROOM drivers SRCS faulty_driver.cpp DEPS base cgroup plugin-sdk LIBS drover_drivers_oci
+drover_plugin(NAME drover-driver-faulty ROOM drivers SRCS faulty_driver.cpp DEPS base cgroup plugin-sdk LIBS drover_drivers_bundle
   TEST_ONLY)
 # Real JVMs and virtual machines.
 drover_test(NAME java_conformance LABEL e2e DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 600

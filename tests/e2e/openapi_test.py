@@ -298,7 +298,7 @@ class Responses(unittest.TestCase):
             limit = {"Region": "global", "RegionLimit": {"CPU": 100}}
             for path in ("quota", "quota/{name}"):
                 self.call(f"PUT /v1/{path}", {"Name": "team", "Limits": [limit]})
-            for path in ("namespace", "namespaces", "namespace/{name}"):
+            for path in ("namespace", "namespaces", "namespace/{name}", "namespaces/check"):
                 self.call(f"PUT /v1/{path}", {"Name": "team", "Quota": "team"})
             self.get("/v1/namespace", "s", "/{name}")
             self.get("/v1/quota", "s", "/{name}", "-usages", "/usage/{name}")

@@ -132,11 +132,11 @@ class SharedGpuCluster(unittest.TestCase):
         self.assertIn("Weight = 2", self.shell("vision namespace status vision"))
 
     def check_csv_escaping(self) -> None:
-        name = '=SUM(1,"2")'
+        name = '=SUM(1,"2")\x1b[2J'
         self.server.run_job(job(name, [task()]))
         rows = wait_for("a row", lambda: list(csv.DictReader(
             self.server.cli("usage", "-csv", "-job", name).stdout.splitlines())))
-        self.assertEqual([row["job"] for row in rows], ["'" + name])
+        self.assertEqual([row["job"] for row in rows], ["'" + name.replace("\x1b", "\\u001b")])
 
     def check_bad_input(self) -> None:
         for command, message in {"usage -period week": "expected hour, day or month",

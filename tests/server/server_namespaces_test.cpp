@@ -103,6 +103,57 @@ TEST_F(ServerNamespaces, RestrictDriversAndNetworkModes) {
     EXPECT_NE(refusal<JobPlanResponse>("Job.Plan", plan), "");
 }
 
+TEST_F(ServerNamespaces, PlaceOnlyWhereTheirIsolationLevelIsEnforced) {
+    model::Namespace team;
+    team.set_name("team");
+    team.set_isolation("restricted");
+    ASSERT_EQ(put(team), "");
+    ASSERT_EQ(submit(job_in("team", "web")), "");
+    const auto placed_with = [&](const char* agent, const char* driver) {
+        (*client_.node.mutable_attributes())["drover.isolation"] = agent;
+        (*client_.node.mutable_attributes())["driver.mock"] = "1";
+        (*client_.node.mutable_attributes())["driver.mock.isolation"] = driver;
+        auto& bridge = *client_.node.mutable_node_resources()->add_networks();
+        bridge.set_mode("bridge");
+        client_.node.mutable_node_resources()->add_node_networks()->set_mode("bridge");
+        for (const std::string plugin : {"bridge", "firewall", "host-local", "loopback", "portmap"})
+            (*client_.node.mutable_attributes())["plugins.cni.version." + plugin] = "v1.0.0";
+        EXPECT_TRUE(client_.register_node());
+        advance(kSecond);
+        AllocListRequest request;
+        request.mutable_query()->set_namespace_("team");
+        return ask<AllocListResponse>(server_->port(), "Alloc.List", request).allocs_size();
+    };
+    EXPECT_EQ(placed_with("", "restricted"), 0) << "an older agent with a newer plugin";
+    EXPECT_EQ(placed_with("restricted", "baseline"), 0);
+    EXPECT_EQ(placed_with("restricted", "restricted"), 1);
+}
+
+TEST_F(ServerNamespaces, LimitWhatTheirJobsMayDeclare) {
+    model::Namespace team;
+    team.set_name("team");
+    team.set_isolation("baseline");
+    ASSERT_EQ(put(team), "");
+    const auto refuses = [&](const std::function<void(model::Job&)>& change, std::string_view expected) {
+        auto job = job_in("team", "web");
+        change(job);
+        const auto message = submit(job);
+        EXPECT_NE(message.find(expected), std::string::npos) << message;
+    };
+    refuses([](auto& job) { job.set_priority(51); }, "priority");
+    refuses([](auto& job) { job.set_type("system"); },
+            "type = \"system\" is not allowed at isolation level baseline");
+    refuses([](auto& job) { (*job.mutable_meta())["large"] = std::string(10 << 20, 'x'); }, "but at most");
+    team.clear_isolation();  // as from a client that does not know the field
+    team.set_max_priority(70);
+    ASSERT_EQ(put(team), "");
+    refuses([](auto& job) { job.mutable_task_groups(0)->mutable_tasks(0)->set_driver("raw_exec"); },
+            "level baseline");
+    auto job = job_in("team", "web");
+    job.set_priority(70);
+    EXPECT_EQ(submit(job), "");
+}
+
 TEST_F(ServerNamespaces, ChooseTheNodePoolsOfTheirJobs) {
     FakeClient other(server_->port());
     other.node.set_node_pool("gpu");
@@ -205,6 +256,9 @@ TEST_F(ServerNamespaces, EnforceASharedQuotaAcrossManyJobs) {
     EXPECT_TRUE(settled(kAllowed));
     const auto first = client_.allocs().front();
     stop(first.namespace_(), first.job_id());
+    advance(kSecond);
+    EXPECT_TRUE(settled(kAllowed)) << "a stopping allocation still counts";
+    ASSERT_TRUE(client_.report({first}, "complete"));
     EXPECT_TRUE(settled(kAllowed + 1)) << "another takes its place";
 }
 
@@ -216,8 +270,7 @@ TEST_F(ServerNamespaces, RejectInvalidQuotas) {
                   (*storage.mutable_map_value()->mutable_fields())["VariablesMB"].set_int_value(5);
               }),
               "quota \"small\", region \"global\": Storage cannot be limited; CPU, Cores, MemoryMB, "
-              "MemoryMaxMB, Devices "
-              "and Allocations can");
+              "MemoryMaxMB, DiskMB, Ports, StoredMB, Devices and Allocations can");
     EXPECT_EQ(put_quota([](auto& quota) {  // API clients send 0 for an unset limit
                   auto& storage = *quota.mutable_limits(0)->mutable_region_limit()->mutable_storage();
                   (*storage.mutable_map_value()->mutable_fields())["VariablesMB"].set_int_value(0);

@@ -23,7 +23,7 @@ NO_WRITE = ("/v1/acl/identity/", "/v1/acl/oidc/auth-url", "/v1/agent/", "/v1/cli
             "/v1/jobs/parse", "/v1/operator/raft/transfer-leadership", "/v1/system/reconcile/", "/v1/validate/")
 # The suffixes of the paths that return an index although they may change nothing.
 MAY_NOT_WRITE = ("/migration/release", "/plan", "/search", "/search/fuzzy", "/statuses", "/system/gc",
-                 "/snapshot/finish", "/volumes/snapshot")
+                 "/namespaces/check", "/snapshot/finish", "/volumes/snapshot")
 
 
 def strict(schema: Any) -> Any:

@@ -31,6 +31,8 @@ std::string DiskTransfer::run(const model::Handover& handover) {
         success = "Migrated " + disk;
         const auto found = take(predecessor);
         if (!found) failure = fmt::format("Begins without {}: {}", disk, found.error().message());
+        ran_out_of_space_ = !found && found.error().system_errno() == ENOSPC;
+        if (ran_out_of_space_) return failure;
         if (found && *found) return success;
     }
     return failure.empty() ? success : failure;
@@ -48,9 +50,14 @@ Result<bool> DiskTransfer::take(const Predecessor& from) {
     if (!is_uuid(from.alloc_id())) return make_error(Code::InvalidArgument, "its ID is not a UUID");
     DROVER_TRY(const auto dir, Directory::open(dir_));
     if (dir.exists(kReceivedDisk)) DROVER_CHECK(install_received(dir));
-    const auto local = Directory::open(join_path(alloc_root_, from.alloc_id()));
+    auto local = Directory::open(join_path(alloc_root_, from.alloc_id()));
     if (!from.has_disk() && from.disk_error().empty() && local && disk_has_data(*local, parts_)) {
-        DROVER_CHECK(move_disk(*local, dir, parts_));
+        if (local->self().device == dir.self().device) {
+            DROVER_CHECK(move_disk(*local, dir, parts_));
+        } else if (!disk_has_data(dir, parts_)) {  // one of them has a file system of its own
+            DROVER_TRY(const auto chunks, pack_disk(std::move(*local), parts_, true));
+            DROVER_CHECK(receive(chunks, dir));
+        }
         return true;
     }
     // If this allocation already has data, an earlier run() was interrupted. Do not download again: only a
@@ -65,13 +72,16 @@ Result<bool> DiskTransfer::take(const Predecessor& from) {
     return false;
 }
 
-// Downloads into a staging directory, and installs the files only after all are synced to disk.
 Status DiskTransfer::fetch(const Predecessor& from, const Directory& dir) {
     DROVER_TRY(const auto response, request_archive(from));
+    return receive([&] { return response->read(mono_now() + kDiskIdleTimeoutNs); }, dir);
+}
+
+// Unpacks into a staging directory, and installs the files only after all are synced to disk.
+Status DiskTransfer::receive(const DiskChunks& chunks, const Directory& dir) {
     DROVER_CHECK(dir.remove_all(kIncomingDisk));
     DROVER_TRY(const auto incoming, dir.ensure_dir(kIncomingDisk, {0700}));
-    const auto unpacked =
-        unpack_disk([&] { return response->read(mono_now() + kDiskIdleTimeoutNs); }, incoming, parts_);
+    const auto unpacked = unpack_disk(chunks, incoming, parts_);
     if (!unpacked) {
         DROVER_CHECK(dir.remove_all(kIncomingDisk));
         return unpacked.error();

@@ -22,6 +22,7 @@ class DiskTransfer {
     // Returns the outcome as the text of a task event. May block for many minutes. There must be at least one
     // predecessor, and those on this node must have ended.
     std::string run(const model::Handover& handover);
+    bool ran_out_of_space() const { return ran_out_of_space_; }  // after run()
     void cancel();  // may be called while another thread is in run()
 
  private:
@@ -29,6 +30,7 @@ class DiskTransfer {
 
     Result<bool> take(const Predecessor& from);
     Status fetch(const Predecessor& from, const Directory& dir);
+    Status receive(const DiskChunks& chunks, const Directory& dir);
     Status install_received(const Directory& dir);
     Result<std::unique_ptr<http::Exchange>> request_archive(const Predecessor& from);
 
@@ -37,6 +39,7 @@ class DiskTransfer {
     const DiskParts parts_;
     http::Canceller canceller_;
     bool cancelled_ = false;
+    bool ran_out_of_space_ = false;
     std::promise<void> stop_;
     std::future<void> stopped_ = stop_.get_future();
 };

@@ -49,5 +49,8 @@ std::shared_ptr<LifecycleHook> make_group_services_hook(AllocControl& control, c
 // Idempotent. `networks` must outlive the operation.
 void remove_alloc_network(const AllocNetworks& networks, DriverLookup find_driver,
                           const std::string& alloc_id, std::function<void(Status)> done);
+// Starts to remove the networks of all allocations for which `is_known` returns false.
+void remove_unknown_networks(const AllocNetworks& networks, const DriverLookup& find_driver,
+                             const std::function<bool(const std::string& alloc_id)>& is_known);
 
 }  // namespace drover::agent

@@ -12,6 +12,7 @@
 #include "agent/task/events.h"
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/isolation.h"
 #include "base/uuid.h"
 #include "model/status.h"
 
@@ -104,13 +105,23 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
         }
         transfer_ = std::make_unique<DiskTransfer>(deps_.peers, deps_.alloc_root, control_.alloc()->id(),
                                                    disk_parts(task_names()));
-        auto taken = callback_on(control_.strand(), weak_from_this(),
-                                 [](HandoverHook& self, const std::string& outcome) {
-                                     self.emit_event(outcome);
-                                     self.finish();
-                                 });
+        auto taken =
+            callback_on(control_.strand(), weak_from_this(), std::mem_fn(&HandoverHook::finish_transfer));
         thread_ = std::thread(
             [transfer = transfer_.get(), handover, taken]() mutable { taken(transfer->run(handover)); });
+    }
+
+    // If the disk's own limit is the obstacle, starting empty would lose data that a larger size can still
+    // save.
+    void finish_transfer(const std::string& outcome) {
+        const bool limited = required_isolation(control_.alloc()->isolation()) == Isolation::Restricted;
+        if (limited && transfer_->ran_out_of_space())
+            return finish(
+                Error(Code::ResourceExhausted,
+                      "the previous allocation's data exceeds ephemeral_disk.size, which is a hard limit at "
+                      "isolation level restricted; raise it within 24 hours, or remove sticky and migrate"));
+        emit_event(outcome);
+        finish();
     }
 
     void await_successor(const std::string& successor) {
@@ -125,9 +136,9 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
         return *watch_;
     }
     void emit_event(const std::string& text) { control_.emit_event(events::task_setup(unix_now(), text)); }
-    void finish() {
+    void finish(Status status = {}) {
         watch_.reset();
-        if (done_) std::exchange(done_, nullptr)({});
+        if (done_) std::exchange(done_, nullptr)(std::move(status));
     }
 
     AllocControl& control_;

@@ -251,4 +251,16 @@ void remove_alloc_network(const AllocNetworks& networks, DriverLookup find_drive
     });
 }
 
+void remove_unknown_networks(const AllocNetworks& networks, const DriverLookup& find_driver,
+                             const std::function<bool(const std::string&)>& is_known) {
+    for (const auto& id : networks.all()) {
+        if (is_known(id)) continue;
+        remove_alloc_network(networks, find_driver, id, [id](const Status& removed) {
+            if (!removed)
+                log::error("client", "cannot remove a network that nobody needs",
+                           {{"alloc_id", id}, {"error", removed.error().message()}});
+        });
+    }
+}
+
 }  // namespace drover::agent

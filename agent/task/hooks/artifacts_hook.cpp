@@ -95,6 +95,9 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
                              .placed = placed_,
                              .since_ns = ready_since_ns(control_.record()),
                              .job_namespace = context.alloc->namespace_()};
+        wanted.restricted = context.config.isolation == Isolation::Restricted;
+        if (wanted.restricted)
+            wanted.bytes_max = static_cast<uint64_t>(context.group->ephemeral_disk().size_mb()) << 20;
         wanted.on_placed =
             callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::record_placed));
         wanted.on_progress =

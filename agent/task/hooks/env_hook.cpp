@@ -115,6 +115,8 @@ Status env_hook(TaskContext& context) {
     config.user = user;
     config.env = context.env.env;
     config.alloc_dir = context.dir.path();
+    config.isolation = required_isolation(alloc.isolation());
+    if (config.isolation == Isolation::Restricted) config.scratch_dir = context.dir.scratch();
     config.stdout_path = context.output_path("stdout");
     config.stderr_path = context.output_path("stderr");
     return {};

@@ -30,6 +30,14 @@ LogStream make_stream(const TaskContext& context, const char* which) {
     stream.max_file_bytes =
         static_cast<uint64_t>(config.has_max_file_size_mb() ? config.max_file_size_mb() : kMaxFileMbDefault)
         << 20;
+    if (context.config.isolation != Isolation::Restricted) return stream;
+    // Logs that fill the disk before they rotate would block their tasks for good.
+    const auto disk = static_cast<uint64_t>(context.group->ephemeral_disk().size_mb()) << 20;
+    const uint64_t share =
+        std::max<uint64_t>(disk / 10 * 9 / (2 * static_cast<uint64_t>(context.group->tasks_size())), 4096);
+    stream.max_file_bytes = std::clamp<uint64_t>(stream.max_file_bytes, 1, share);
+    stream.max_files =
+        static_cast<uint32_t>(std::min<uint64_t>(stream.max_files, share / stream.max_file_bytes));
     return stream;
 }
 

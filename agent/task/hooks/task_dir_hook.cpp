@@ -45,6 +45,7 @@ Status keep_in_memory(const TaskContext& context, const char* folder, int64_t si
 constexpr Owner kDefaultContainerUser{65534, 65534};  // of exec and java, whatever its name on this host
 
 bool may_have_user_namespace(const TaskContext& context) {
+    if (context.config.isolation == Isolation::Restricted && !is_host_container(*context.task)) return true;
     const auto& attributes = context.node->attributes();
     const auto driver = "driver." + context.task->driver();  // absent until the driver's first fingerprint
     if (attributes.contains(driver) && !attributes.contains(driver + ".userns")) return false;
@@ -121,6 +122,10 @@ Status task_dir_hook(TaskContext& context) {
     const auto reach = reach_of(context);
     if (reach != Reach::OfImage) take_over_files(context);
     DROVER_CHECK(context.dir.build_task(context.task->name(), owner, reach));
+    if (reach == Reach::ByPath && context.config.isolation != Isolation::Privileged) {
+        DROVER_TRY(const auto dir, Directory::open(context.dir.task(context.task->name())));
+        DROVER_CHECK(dir.self().set_mode(0700));
+    }
     const auto secrets_mb = std::max<int64_t>(context.task->resources().secrets_mb(), 1);
     DROVER_CHECK(keep_in_memory(context, "/secrets", secrets_mb));
     if (!has_secret_words(context)) return {};

@@ -4,6 +4,7 @@
 #include "agent/task/hooks/hook.h"
 #include "base/strings.h"
 #include "model/image_tasks.h"
+#include "model/isolation.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -16,9 +17,22 @@ bool same_user(const std::string& one, const std::string& other) {
     return first && second && first->uid == second->uid;
 }
 
+// Servers check this too, but may know an older state of the node, or be of an older version.
+Status check_isolation(const TaskContext& context) {
+    const Isolation level = context.config.isolation;
+    if (context.capabilities.isolation < level)
+        return make_error(Code::FailedPrecondition,
+                          "driver {} cannot enforce isolation level {} on this node", context.task->driver(),
+                          isolation_name(level));
+    const auto violations = model::isolation_violations(context.alloc->job(), *context.group, level);
+    if (!violations.empty()) return Error(Code::PermissionDenied, violations.front());
+    return {};
+}
+
 }  // namespace
 
 Status validate_hook(TaskContext& context) {
+    DROVER_CHECK(check_isolation(context));
     const auto& task = *context.task;
     for (const auto& network : context.group->networks()) {
         if (network.mode().empty() || network.mode() == "host") continue;

@@ -144,6 +144,11 @@ class Driver {
     // An error with Retry::Yes is retried; any other fails the update. Nomad never calls it.
     virtual Status prefetch_task(const TaskConfig& config);
 
+    // Returns the bytes that the task has written to the node's disk outside TaskConfig::alloc_dir, for
+    // example to a writable layer. drover asks about once a minute. May block. The default: Unimplemented,
+    // counted as 0.
+    virtual Result<uint64_t> task_disk_usage(const std::string& task_id);
+
  protected:
     const DriverContext& context() const { return context_; }
 

@@ -47,6 +47,9 @@ class ProcessDriver : public Driver {
     Status destroy_task(const std::string& task_id, Force force) override;
     Result<TaskStatus> inspect_task(const std::string& task_id) override;
     Result<TaskStats> task_stats(const std::string& task_id) override;
+    // Counts the deleted files that the task keeps open. Override it to add what the driver stores for the
+    // task.
+    Result<uint64_t> task_disk_usage(const std::string& task_id) override;
     Status signal_task(const std::string& task_id, const std::string& signal) override;
     Status confine_task(const std::string& task_id, const std::string& shared_cpus) override;
     Result<ExecOutput> exec_task(const std::string& task_id, const std::vector<std::string>& command,

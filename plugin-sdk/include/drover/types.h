@@ -15,6 +15,7 @@
 #include <variant>
 #include <vector>
 
+#include "base/isolation.h"
 #include "base/result.h"
 
 namespace drover::sdk {
@@ -82,6 +83,9 @@ struct Capabilities {
     // The top-level task config keys that Driver::prefetch_task() reads, including all required keys.
     // Empty if the driver does not prefetch.
     std::vector<std::string> prefetch_keys = {};
+    // The strictest level that start_task() enforces when TaskConfig::isolation asks for it. The driver gets
+    // no task of a stricter namespace. See docs/reference/plugin-protocol.md for what each level demands.
+    Isolation isolation = Isolation::Privileged;
     friend bool operator==(const Capabilities&, const Capabilities&) = default;
 };
 
@@ -211,6 +215,11 @@ struct TaskConfig {
     std::optional<NetworkIsolation> network_isolation;  // absent: the host's network
     std::optional<DnsConfig> dns;
     std::vector<std::string> cdi_devices = {};  // from device plugins, never from the job; empty under Nomad
+    Isolation isolation =
+        Isolation::Privileged;  // of the task's namespace; never above the driver's capability
+    // At Isolation::Restricted, an existing directory of root's for everything else that the task can write,
+    // such as writable layers. It counts against the disk size, and the allocation's tasks share it.
+    std::string scratch_dir = {};
 
     std::string task_dir() const { return alloc_dir + "/" + name; }          // holds local, secrets, private, tmp
     std::string shared_alloc_dir() const { return alloc_dir + "/alloc"; }    // holds data, logs, tmp

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/health/isolation_problems.h"
 #include "server-lite/endpoints/health/problems.h"
 #include "server-lite/endpoints/health/server_reporter.h"
 #include "server-lite/endpoints/health/utilization.h"
@@ -56,16 +57,23 @@ class HealthService {
         const auto state = replica_.store.snapshot();
         const auto now = replica_.runtime.unix_now();
         const auto of_jobs = jobs ? cache_.get(replica_) : std::make_shared<const ProblemVector>();
+        const auto may_read = [&, read_job = acl::RequiredCapability::parse("read-job").value()](auto ns) {
+            return scope.caller().rights.may(read_job, ns);
+        };
         const auto of_nodes =
-            nodes ? find_node_problems(*state, leader->heartbeats.reports(), now) : ProblemVector();
-        const auto of_region = find_region_problems(*state, replica_.region);
+            nodes ? find_node_problems(*state, leader->heartbeats.reports(), now, may_read) : ProblemVector();
+        auto of_region = find_region_problems(*state, replica_.region);
+        // Only a management token can set a level. Without ACLs, anyone could change it back.
+        if (endpoints_.resolver().enabled() && scope.caller().rights.management())
+            std::ranges::move(find_unisolated_teams(*state), std::back_inserter(of_region));
         auto of_servers = servers ? server_problems(leader->health, now) : ProblemVector();
         if (servers)
             add_membership_problems(*state, replica_.region, replica_.log().peers(),
                                     leader->federation.errors(), of_servers);
 
         std::vector<const cluster::Problem*> visible;
-        for (const auto* found : {&of_region, &std::as_const(of_servers), &of_nodes, of_jobs.get()})
+        for (const auto* found :
+             {&std::as_const(of_region), &std::as_const(of_servers), &of_nodes, of_jobs.get()})
             for (const auto& problem : *found)
                 if (problem.job_id().empty() || scope.includes(problem.namespace_()))
                     visible.push_back(&problem);

@@ -4,7 +4,9 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/clock_skew.h"
+#include "model/isolation.h"
 #include "model/status.h"
+#include "server-lite/endpoints/health/isolation_problems.h"
 #include "server-lite/keyring/key_exchange.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/state/canaries.h"
@@ -150,6 +152,22 @@ void add_disk_problem(const ProblemSubject& subject, const std::string& director
                 fmt::format("The file system of {} is full. Free space or inodes there.", directory));
 }
 
+// On a node that isolates no team, an unpatched runtime gives a job nothing that it cannot simply ask for.
+void add_runtime_problem(const State& state, const model::Node& node, const ProblemSubject& subject) {
+    const auto unpatched = [](const auto& attribute) {
+        return attribute.first.ends_with(".runtime.unpatched");
+    };
+    const auto found = std::find_if(node.attributes().begin(), node.attributes().end(), unpatched);
+    const auto is_isolated = [](const AllocPtr& record) {
+        return !record->brief.terminal() && !record->alloc->isolation().empty();
+    };
+    if (found != node.attributes().end() && std::ranges::any_of(state.node_allocs(node.id()), is_isolated))
+        subject.add("runtime-unpatched", kSeverityWarning,
+                    fmt::format("Isolated tasks run under {}, which has known container escapes. Run on the "
+                                "node: drover doctor",
+                                found->second));
+}
+
 void add_restore_problems(const State& state, const model::Node& node, const ProblemSubject& subject) {
     if (node.has_drain_strategy() && waits_for_nodes(state))
         subject.add(
@@ -182,7 +200,7 @@ void add_device_problems(const model::Node& node, const ProblemSubject& subject)
 }  // namespace
 
 ProblemVector find_job_problems(const State& state, int64_t now) {
-    ProblemVector out;
+    ProblemVector out = find_allocation_problems(state, now);
     state.jobs.each([&](std::string_view, const JobPtr& job) {
         // A parent stands for its finished runs.
         const bool finished_run = !job->parent_id().empty() && job->status() == model::kJobStatusDead &&
@@ -198,9 +216,14 @@ ProblemVector find_job_problems(const State& state, int64_t now) {
     return out;
 }
 
-ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now) {
+ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now,
+                                 const std::function<bool(std::string_view)>& may_read) {
     ProblemVector out;
     CertificateProblems certificates(now);
+    bool any_isolated = false;
+    state.namespaces.each([&](std::string_view name, const auto&) {
+        any_isolated |= isolation_of(state, name) != Isolation::Privileged;
+    });
     state.nodes.each([&](std::string_view, const NodePtr& node) {
         const ProblemSubject subject(out, *node);
         if (is_cut_off(node.get())) {
@@ -213,10 +236,14 @@ ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& 
         }
         add_restore_problems(state, *node, subject);
         add_device_problems(*node, subject);
+        if (any_isolated) add_runtime_problem(state, *node, subject);
         const auto found = reports.find(node->id());
         if (found == reports.end()) return;
         add_clock_problem(subject, found->second->report.time(), found->second->time);
         add_disk_problem(subject, found->second->report.full_disk());
+        if (node->attributes().contains(model::kDiskPressure))
+            subject.add("disk-pressure", kSeverityWarning,
+                        describe_disk_pressure(state, found->second->report, may_read));
         for (const auto& certificate : found->second->report.certificates())
             certificates.add(subject, certificate);
     });

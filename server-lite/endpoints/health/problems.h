@@ -9,10 +9,11 @@ namespace drover::server {
 
 using ProblemVector = std::vector<cluster::Problem>;
 
-// Returns the problems of the jobs in all namespaces. Visits every allocation of every job that is not
-// stopped.
+// Returns the problems of the jobs in all namespaces. Visits every allocation.
 ProblemVector find_job_problems(const State& state, int64_t now);
-ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now);
+// `may_read` tells whether the caller may see the jobs of a namespace.
+ProblemVector find_node_problems(const State& state, const Heartbeats::Reports& reports, int64_t now,
+                                 const std::function<bool(std::string_view)>& may_read);
 // Returns the problems that concern every user of the region.
 ProblemVector find_region_problems(const State& state, const std::string& region);
 // `reports` is keyed by server ID.

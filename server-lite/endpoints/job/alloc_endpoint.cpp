@@ -2,6 +2,7 @@
 // The Alloc service, and the question whose turn it is to restart.
 #include "model/status.h"
 #include "proto/cluster/restart.pb.h"
+#include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/leader/rolling_restart.h"
@@ -20,7 +21,6 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const List
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
     auto add = [&](const ListPosition& at, const AllocPtr& record) {
         if (!scope.includes(record->brief.ns)) return true;
-        if (!s.job(record->brief.ns, record->brief.job_id)) return true;  // purged, and about to end
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
             if (view == 0) return record->job;
             if (view == 1)
@@ -45,11 +45,20 @@ void alloc_stop(Replica& replica, const cluster::AllocStopRequest& r,
     const auto record = state->alloc(r.alloc_id());
     if (!record) return done(make_error(Code::NotFound, "alloc not found"));
     const auto job = state->job(record->alloc->namespace_(), record->alloc->job_id());
+    if (job && !r.force() && !record->brief.terminal())
+        if (const auto refusal = admission::replacement_refusal(*state, *job, record->alloc->task_group());
+            !refusal.empty())
+            return done(
+                make_error(Code::FailedPrecondition,
+                           "the allocation would not be replaced: {}. To stop it anyway, use `drover alloc "
+                           "stop -force` or `drover job stop`",
+                           refusal));
     auto command = command_for(r.write());
     auto& transition = *command.mutable_alloc_transition();
     auto& wanted = (*transition.mutable_transitions())[r.alloc_id()];
     wanted.set_migrate(true);
-    if (r.no_shutdown_delay()) wanted.set_no_shutdown_delay(true);
+    if (r.no_shutdown_delay() || r.force()) wanted.set_no_shutdown_delay(true);
+    wanted.set_force_stop(r.force());
     if (r.reschedule()) wanted.set_reschedule(true);
     auto& eval = *transition.add_evals();
     eval = new_eval(replica.runtime, job ? *job : *record->job, model::kTriggerAllocStop);

@@ -2,6 +2,7 @@
 // The Dispatch service: dispatches parameterized jobs and force-launches periodic jobs.
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/field_sizes.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/dispatch.pb.h"
@@ -79,6 +80,11 @@ Status check_parameters(const Job& job, const JobDispatchRequest& request) {
     if (bytes > kPayloadBytesMax)
         return make_error(Code::InvalidArgument, "the payload has {} bytes, at most {} are allowed", bytes,
                           kPayloadBytesMax);
+    DROVER_CHECK(model::check_bytes("the idempotency token", request.idempotency_token().size(),
+                                    model::kNameBytesMax));
+    size_t meta_bytes = 0;
+    for (const auto& [key, value] : request.meta()) meta_bytes += key.size() + value.size();
+    DROVER_CHECK(model::check_bytes("the dispatched meta", meta_bytes, model::kTextBytesMax));
     std::set<std::string> known(config.meta_optional().begin(), config.meta_optional().end());
     std::vector<std::string> missing, unknown;
     for (const auto& key : config.meta_required()) {

@@ -2,15 +2,16 @@
 #include "server-lite/endpoints/job/job_admission.h"
 
 #include "base/strings.h"
+#include "model/field_sizes.h"
 #include "model/gangs.h"
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/acl/default_identities.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/nomad_defaults.h"
-#include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
@@ -30,9 +31,21 @@ model::CanonicalizeOptions defaults_of(const agentconfig::Server& config, const 
                                        const std::string& ns) {
     model::CanonicalizeOptions out;
     out.priority_default = config.job_default_priority();
-    if (const auto of = state.namespaces.get(ns))
-        if (const auto& pool = of->node_pool_configuration().default_(); !pool.empty()) out.node_pool = pool;
+    const auto of = state.namespaces.get(ns);
+    if (!of) return out;
+    if (const auto& pool = of->node_pool_configuration().default_(); !pool.empty()) out.node_pool = pool;
+    out.priority_default = std::min(out.priority_default, priority_ceiling(*of));
+    out.own_network = required_isolation(of->isolation()) == Isolation::Restricted;
     return out;
+}
+
+Status check_eval_priority(const agentconfig::Server& config, const State& state, const std::string& ns,
+                           int64_t priority) {
+    int64_t most = config.job_max_priority();
+    if (const auto of = state.namespaces.get(ns)) most = std::min(most, priority_ceiling(*of));
+    if (priority >= 0 && priority <= most) return {};
+    return make_error(Code::OutOfRange, "Eval priority must be between 1 and {} inclusively, found {}", most,
+                      priority);
 }
 
 Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state,
@@ -125,6 +138,7 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     if (job.id().empty() && job.name().empty() && job.task_groups().empty())
         return make_error(Code::InvalidArgument, "missing job for registration");
     DROVER_CHECK(model::check_size(job));
+    DROVER_CHECK(model::check_field_sizes(job));
     if (job.namespace_().empty()) job.set_namespace_(namespace_of(write));
     DROVER_CHECK(check_payload(state, job));
     keep_parent(state, job);
@@ -156,8 +170,10 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
     if (const auto errors = driver_configs.validate(state, job, places); !errors.empty())
         return Error(Code::InvalidArgument, model::format_errors(errors));
-    DROVER_CHECK(admit_to_namespace(state, job));
-    if (!is_built_in_pool(job.node_pool()) && !all_node_pools(state).get(job.node_pool()))
+    // A pool that the namespace refuses is reported as such, whether or not it exists.
+    const auto ns = state.namespaces.get(job.namespace_());
+    if (ns && admission::may_use_pool(*ns, job.node_pool()) && !is_built_in_pool(job.node_pool()) &&
+        !all_node_pools(state).get(job.node_pool()))
         return make_error(
             Code::InvalidArgument,
             "job {:?} is in nonexistent node pool {:?}: create it with `drover node pool apply`", job.id(),

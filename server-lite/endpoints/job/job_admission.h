@@ -12,8 +12,7 @@
 
 namespace drover::server {
 
-// Everything that must be said about a job before it may be stored. Fills in what was left out, and
-// `warnings`.
+// Validates a submitted job, and fills in its defaults and `warnings`. admission::enforce() must follow.
 Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs, const State& state,
              model::Job& job, const cluster::WriteOptions& write, const DriverConfigs::Places& places,
              std::string& warnings);
@@ -42,6 +41,10 @@ Status admit_schedule(Runtime& runtime, const model::Job& job);
 // What a job of the namespace gets that does not say it.
 model::CanonicalizeOptions defaults_of(const agentconfig::Server& config, const State& state,
                                        const std::string& ns);
+
+// Checks the priority that a request gives its evaluation. 0 means the job's.
+Status check_eval_priority(const agentconfig::Server& config, const State& state, const std::string& ns,
+                           int64_t priority);
 
 // A job's type stays. Whether it is launched by itself may only change while it is stopped: nothing would end
 // what it has started.

@@ -14,7 +14,6 @@
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
-#include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/leader/evaluations.h"
 #include "server-lite/scheduler/fallback.h"
 #include "server-lite/state/job_diagnosis.h"
@@ -36,8 +35,10 @@ std::string accessor_of(const Caller& caller) {
 }
 
 // Keeps what runs: counts (and resources) of groups that exist already.
-void preserve(Job& job, const Job* existing, const cluster::JobRegisterRequest& request) {
-    if (!existing || existing->stop()) return;
+Status preserve(const agentconfig::Server& config, Job& job, const Job* existing,
+                const cluster::JobRegisterRequest& request) {
+    if (!existing || existing->stop() || !(request.preserve_counts() || request.preserve_resources()))
+        return {};
     for (auto& group : *job.mutable_task_groups()) {
         const auto* old = model::find_group(*existing, group.name());
         if (!old) continue;
@@ -47,6 +48,8 @@ void preserve(Job& job, const Job* existing, const cluster::JobRegisterRequest& 
             if (const auto* old_task = model::find_task(*old, task.name()))
                 *task.mutable_resources() = old_task->resources();
     }
+    return model::validate(job, {config.job_max_priority(), config.job_max_count()})
+        .context("with the preserved counts and resources");
 }
 
 // What is answered when the log entry of this index has changed the job, just now or, to a request that
@@ -118,7 +121,12 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     if (auto may = may_mount(resolver, *state, request.write().auth_token(), job); !may)
         return done(may.error());
     job.set_nomad_token_id(accessor_of(**caller));
-    preserve(job, state->job(job.namespace_(), job.id()).get(), request);
+    if (auto valid = preserve(replica.config, job, state->job(job.namespace_(), job.id()).get(), request);
+        !valid)
+        return done(std::move(valid).error());
+    if (auto valid = check_eval_priority(replica.config, *state, job.namespace_(), request.eval_priority());
+        !valid)
+        return done(std::move(valid).error());
     if (auto allowed =
             admission::enforce(*state, {job, **caller, "register", request.policy_override()}, warnings);
         !allowed)
@@ -148,6 +156,8 @@ void job_deregister(Replica& replica, const cluster::JobDeregisterRequest& reque
         response.mutable_meta()->set_index(state->index);
         return done(std::move(response));
     }
+    if (auto valid = check_eval_priority(replica.config, *state, ns, request.eval_priority()); !valid)
+        return done(std::move(valid).error());
     auto command = command_for(request.write());
     auto& deregister = *command.mutable_job_deregister();
     deregister.set_namespace_(ns);
@@ -213,7 +223,6 @@ void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRev
         return done(make_error(Code::NotFound, "job \"{}\" in namespace \"{}\" at version {} not found",
                                request.job_id(), ns, request.job_version()));
     if (auto may = may_follow(*current, *wanted); !may) return done(std::move(may).error());
-    if (auto may = admit_to_namespace(*state, *wanted); !may) return done(std::move(may).error());
     if (auto may = may_mount(resolver, *state, request.write().auth_token(), *wanted); !may)
         return done(may.error());
     cmd::JobUpsert upsert;
@@ -343,8 +352,8 @@ Result<uint64_t> job_allocs(const cluster::JobAllocationsRequest& request, const
     const auto ns = namespace_of(request.query());
     const auto job = state.job(ns, request.job_id());
     std::vector<AllocPtr> records = state.job_allocs(ns, request.job_id());
-    std::erase_if(records, [&](const AllocPtr& record) {  // without a job: purged, and about to end
-        return !job || (!request.all() && record->job->create_index() != job->create_index());
+    std::erase_if(records, [&](const AllocPtr& record) {  // a purged job's are listed until they end
+        return job && !request.all() && record->job->create_index() != job->create_index();
     });
     add_stubs(std::move(records), redactor, response);
     return state.table(TableId::Allocs);

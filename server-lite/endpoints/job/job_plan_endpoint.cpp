@@ -2,16 +2,17 @@
 // The Job service's dry runs: plan and validate.
 #include "model/canonicalize.h"
 #include "model/diff.h"
+#include "model/field_sizes.h"
 #include "model/gangs.h"
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/enforce.h"
+#include "server-lite/admission/namespace_rules.h"
 #include "server-lite/broker/queue_report.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
-#include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/evaluations.h"
 #include "server-lite/scheduler/multiregion.h"
@@ -144,8 +145,9 @@ void job_validate(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     response.set_driver_config_validated(true);
     auto errors =
         model::validation_errors(job, {replica.config.job_max_priority(), replica.config.job_max_count()});
+    if (auto sizes = model::check_field_sizes(job); !sizes) errors.push_back(sizes.error().message());
     if (!payload) errors.push_back(payload.error().message());
-    if (auto may = admit_to_namespace(*state, job); !may) errors.push_back(may.error().message());
+    if (auto may = admission::admit_to_namespace(*state, job); !may) errors.push_back(may.error().message());
     if (errors.empty())
         if (auto may = admit_schedule(replica.runtime, job); !may) errors.push_back(may.error().message());
     if (errors.empty())

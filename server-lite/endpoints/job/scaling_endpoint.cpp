@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Scaling service: changes task group counts, and lists scaling policies for autoscalers.
+#include "model/field_sizes.h"
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
@@ -90,12 +91,24 @@ void scale(Replica& replica, TokenResolver& resolver, const std::shared_ptr<cons
     event.set_message(request->message());
     event.set_error(request->error());
     if (request->has_meta()) *event.mutable_meta() = request->meta();
+    constexpr size_t kEventBytesMax = 64u << 10;
+    if (auto fits = model::check_bytes("the scaling event, with its Message and Meta,", event.ByteSizeLong(),
+                                       kEventBytesMax);
+        !fits)
+        return done(std::move(fits).error());
+    if (const auto history = state->scaling.get(job_key(ns, job->id()));
+        history && history->ByteSizeLong() > 2 * model::kTextBytesMax) {  // scaling must go on working
+        event.set_message("The message was dropped: the job's scaling events are too large");
+        event.clear_meta();
+    }
     std::string warnings;
     if (request->has_count()) {
         auto upsert = with_count(replica, *state, *job, group->name(), *request);
         if (!upsert) return done(std::move(upsert).error());
+        const bool only_reduces = request->count() < group->count();
         if (auto allowed = admission::enforce(
-                *state, {upsert->job(), **caller, "scale", request->policy_override()}, warnings);
+                *state, {upsert->job(), **caller, "scale", request->policy_override(), only_reduces},
+                warnings);
             !allowed)
             return done(std::move(allowed).error());
         event.set_count(request->count());

@@ -10,6 +10,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/regions.pb.h"
 #include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/leader/leader.h"
 #include "server-lite/membership/known_servers.h"
 #include "server-lite/membership/members.h"
@@ -240,9 +241,13 @@ void set_config(Replica& replica, const DutyRef<Leader>& current_leader,
         !order.empty() && order != "fair-share" && order != "fifo")
         return done(make_error(Code::InvalidArgument,
                                "the batch queue order is {:?}, expected fair-share or fifo", order));
+    if (auto known = check_isolation_name(r.config().default_isolation()); !known)
+        return done(std::move(known).error());
     auto command = command_for(r.write());
     auto& set = *command.mutable_scheduler_config();
     *set.mutable_config() = r.config();
+    if (r.config().default_isolation().empty())
+        set.mutable_config()->set_default_isolation(replica.store.snapshot()->config().default_isolation());
     if (algorithm.empty()) set.mutable_config()->set_scheduler_algorithm("binpack");
     set.set_check(r.has_cas_index());
     set.set_cas_index(r.cas_index());

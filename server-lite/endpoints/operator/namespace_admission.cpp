@@ -5,7 +5,6 @@
 #include "base/glob.h"
 #include "base/strings.h"
 #include "crypto/digest.h"
-#include "model/image_tasks.h"
 #include "model/status.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/scheduler/quota_dimension.h"
@@ -19,46 +18,9 @@ constexpr size_t kNamespaceBytesMax = 64u << 10;
 constexpr int kLimitsMax = 256;
 constexpr double kFairShareWeightMin = 0.001, kFairShareWeightMax = 1'000'000;
 
-bool contains_name(const NameList& names, const std::string& name) {
-    return std::find(names.begin(), names.end(), name) != names.end();
-}
-
-std::string join_names(const NameList& names) {
-    return join({names.begin(), names.end()}, ", ");
-}
-
-// Fails if `used` is in `disabled`, or is missing from a non-empty `enabled`. `what` names the setting in the
-// error, for example "task driver".
-Status check_allowed(const model::Job& job, std::string_view what, const std::string& used,
-                     const NameList& enabled, const NameList& disabled) {
-    if ((enabled.empty() || contains_name(enabled, used)) && !contains_name(disabled, used)) return {};
-    std::string allowed = enabled.empty() ? "all" : join_names(enabled);
-    if (!disabled.empty()) allowed += " but " + join_names(disabled);
-    return make_error(Code::InvalidArgument,
-                      "job \"{}\": used {} \"{}\" is not allowed in namespace \"{}\"; allowed: {}", job.id(),
-                      what, used, job.namespace_(), allowed);
-}
-
 bool matches_any_glob(const NameList& patterns, const std::string& name) {
     return std::any_of(patterns.begin(), patterns.end(),
                        [&](const std::string& pattern) { return glob_matches(pattern, name); });
-}
-
-Status check_pool(const model::Job& job, const model::NamespaceNodePoolConfiguration& pools) {
-    const auto& pool = job.node_pool();
-    const std::string first =
-        pools.default_().empty() ? std::string(model::kNodePoolDefault) : pools.default_();
-    // If any pool is denied, deny the "all" pool too, because it includes that pool's nodes.
-    const bool denied =
-        matches_any_glob(pools.denied(), pool) || (pool == model::kNodePoolAll && !pools.denied().empty());
-    if (pool == first || (!denied && (pools.allowed().empty() || matches_any_glob(pools.allowed(), pool))))
-        return {};
-    std::string allowed = first;
-    if (!pools.allowed().empty()) allowed += ", " + join_names(pools.allowed());
-    if (!pools.denied().empty()) allowed = "each one but " + join_names(pools.denied());
-    return make_error(Code::InvalidArgument,
-                      "job \"{}\": node pool \"{}\" is not allowed in namespace \"{}\"; allowed: {}",
-                      job.id(), pool, job.namespace_(), allowed);
 }
 
 // Treats zero values as unset, because API clients send them for fields that they do not use.
@@ -89,10 +51,11 @@ Status check_supported_limits(const google::protobuf::Message& limits, std::stri
     for (const auto* field : fields)
         if (field->message_type() == model::Value::descriptor() &&
             is_set(static_cast<const model::Value&>(limits.GetReflection()->GetMessage(limits, field))))
-            return make_error(
-                Code::InvalidArgument,
-                "{}: {} cannot be limited; CPU, Cores, MemoryMB, MemoryMaxMB, Devices and Allocations can",
-                where, field->json_name());
+            return make_error(Code::InvalidArgument,
+                              "{}: {} cannot be limited; CPU, Cores, MemoryMB, MemoryMaxMB, DiskMB, Ports, "
+                              "StoredMB, Devices and "
+                              "Allocations can",
+                              where, field->json_name());
     return {};
 }
 
@@ -114,7 +77,8 @@ Status admit_quota_resources(model::QuotaResources& resources, std::string_view 
 Status admit_guarantee(model::QuotaLimit& limit, std::string_view where) {
     DROVER_CHECK(admit_quota_resources(*limit.mutable_guaranteed(), where));
     const auto& guaranteed = limit.guaranteed();
-    if (guaranteed.allocations() != 0 || guaranteed.memory_max_mb() != 0)
+    if (guaranteed.allocations() != 0 || guaranteed.memory_max_mb() != 0 || guaranteed.disk_mb() != 0 ||
+        guaranteed.ports() != 0 || guaranteed.stored_mb() != 0)
         return make_error(Code::InvalidArgument, "{}: only cpu, cores, memory and devices can be guaranteed",
                           where);
     if (guaranteed.devices_size() > kLimitsMax)
@@ -137,7 +101,13 @@ Status admit_guarantee(model::QuotaLimit& limit, std::string_view where) {
 
 }  // namespace
 
-Status admit_namespace(const model::Namespace& one) {
+Status check_isolation_name(const std::string& name) {
+    if (name.empty() || parse_isolation(name)) return {};
+    return make_error(Code::InvalidArgument,
+                      "the isolation level is {:?}, expected privileged, baseline or restricted", name);
+}
+
+Status admit_namespace(const State& state, model::Namespace& one) {
     DROVER_CHECK(check_name("namespace", one.name()));
     DROVER_CHECK(check_description(one.description()));
     const auto refuse = [&](std::string_view why) {
@@ -147,6 +117,14 @@ Status admit_namespace(const model::Namespace& one) {
         one.has_fair_share_weight() && !(weight >= kFairShareWeightMin && weight <= kFairShareWeightMax))
         return refuse(fmt::format("the fair-share weight is {}, but must be from {} to {}", weight,
                                   kFairShareWeightMin, kFairShareWeightMax));
+    if (const auto known = check_isolation_name(one.isolation()); !known)
+        return refuse(known.error().message());
+    if (one.max_priority() < 0)
+        return refuse(fmt::format("the maximum priority is {}, expected 1 or more", one.max_priority()));
+    const auto stored = state.namespaces.get(one.name());
+    if (one.isolation().empty())
+        one.set_isolation(stored ? stored->isolation() : state.config().default_isolation());
+    if (one.max_priority() == 0 && stored) one.set_max_priority(stored->max_priority());
     const auto& pools = one.node_pool_configuration();
     if (!pools.allowed().empty() && !pools.denied().empty())
         return refuse("node pools are either allowed or denied: one of the two lists must be empty");
@@ -179,29 +157,6 @@ Status admit_quota(model::QuotaSpec& quota) {
         limit.set_hash(crypto::sha256(limit.SerializeAsString()));
     }
     return {};
-}
-
-Status admit_to_namespace(const State& state, const model::Job& job) {
-    const auto of = state.namespaces.get(job.namespace_());
-    if (!of)
-        return make_error(Code::InvalidArgument, "job \"{}\" is in nonexistent namespace \"{}\"", job.id(),
-                          job.namespace_());
-    const auto& may = of->capabilities();
-    // Disabling docker disables oci, which runs the same containers, unless oci is enabled by name.
-    auto disabled = may.disabled_task_drivers();
-    if (contains_name(disabled, model::kDockerDriver) && !contains_name(disabled, model::kOciDriver) &&
-        !contains_name(may.enabled_task_drivers(), model::kOciDriver))
-        *disabled.Add() = model::kOciDriver;
-    for (const auto& group : job.task_groups()) {
-        for (const auto& task : group.tasks())
-            DROVER_CHECK(
-                check_allowed(job, "task driver", task.driver(), may.enabled_task_drivers(), disabled));
-        for (const auto& network : group.networks())
-            DROVER_CHECK(check_allowed(job, "group network mode",
-                                       network.mode().empty() ? "host" : network.mode(),
-                                       may.enabled_network_modes(), may.disabled_network_modes()));
-    }
-    return check_pool(job, of->node_pool_configuration());
 }
 
 }  // namespace drover::server

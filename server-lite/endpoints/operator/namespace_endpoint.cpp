@@ -4,6 +4,7 @@
 #include "base/strings.h"
 #include "model/status.h"
 #include "proto/cluster/namespaces.pb.h"
+#include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/membership/members.h"
@@ -90,7 +91,8 @@ void fill_usage(const State& state, const std::string& region, const model::Quot
     out.set_name(quota.name());
     out.set_create_index(quota.create_index());
     out.set_modify_index(quota.modify_index());
-    const auto use = use_of_quota(state, quota.name());
+    auto use = use_of_quota(state, quota.name());
+    use.add(stopping_use_of_quota(state, quota.name()));
     for (const auto& limit : quota.limits()) {
         if (limit.region() != region) continue;
         auto& used = (*out.mutable_used())[base64_encode(limit.hash())];
@@ -102,6 +104,9 @@ void fill_usage(const State& state, const std::string& region, const model::Quot
         amounts.set_memory_mb(use.sum.memory_mb);
         amounts.set_memory_max_mb(use.sum.memory_max_mb);
         amounts.set_allocations(use.allocs);
+        amounts.set_disk_mb(use.sum.disk_mb);
+        amounts.set_ports(use.ports);
+        amounts.set_stored_mb(stored_bytes_of_quota(state, quota.name()) >> 20);
         for (const auto& device : limit.region_limit().devices()) {
             auto& shown = *amounts.add_devices();
             shown.set_name(device.name());
@@ -113,6 +118,23 @@ void fill_usage(const State& state, const std::string& region, const model::Quot
                 (*out.mutable_devices())[device.name()] =
                     static_cast<double>(devices_of(use, device)) / kDeviceParts;
     }
+}
+
+Result<uint64_t> find_refused_jobs(const cluster::CheckNamespaceRequest& request, const State& state,
+                                   cluster::CheckNamespaceResponse& out) {
+    auto proposed = request.namespace_();
+    DROVER_CHECK(admit_namespace(state, proposed));
+    state.jobs.scan_prefix(job_key(proposed.name(), ""), [&](std::string_view, const JobPtr& job) {
+        const bool has_parent = !job->parent_id().empty() && state.job(job->namespace_(), job->parent_id());
+        if (job->stop() || job->status() == model::kJobStatusDead || has_parent) return true;
+        if (auto reasons = admission::namespace_refusals(proposed, *job); !reasons.empty()) {
+            auto& refused = *out.add_refused();
+            refused.set_job_id(job->id());
+            refused.mutable_reasons()->Assign(reasons.begin(), reasons.end());
+        }
+        return true;
+    });
+    return state.index;
 }
 
 }  // namespace
@@ -143,11 +165,14 @@ void register_namespace_endpoints(Endpoints& e, const Membership& membership) {
             return {};
         });
     e.write<PutNamespaceRequest, WriteMeta>("Namespaces.Put", [&replica](auto r, auto done) {
-        if (auto status = admit_namespace(r->namespace_()); !status) return done(std::move(status).error());
         cmd::NamespaceChange change;
-        *change.add_namespaces() = r->namespace_();
+        auto& one = *change.add_namespaces() = r->namespace_();
+        if (auto status = admit_namespace(*replica.store.snapshot(), one); !status)
+            return done(std::move(status).error());
         propose_change(replica, r->write(), std::move(change), std::move(done));
     });
+    e.read<CheckNamespaceRequest, CheckNamespaceResponse>(
+        "Namespaces.Check", [](const auto&) { return Endpoints::Keys{}; }, find_refused_jobs);
     e.write<DeleteByNameRequest, WriteMeta>("Namespaces.Delete", [&e, &membership](auto r, auto done) {
         std::make_shared<NamespaceDeletion>(e, *r, std::move(done))->run(membership.regions());
     });

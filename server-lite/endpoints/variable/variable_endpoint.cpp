@@ -4,6 +4,7 @@
 #include "base/uuid.h"
 #include "model/own_variables.h"
 #include "model/status.h"
+#include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/variable/variable_admission.h"
 #include "server-lite/keyring/keyring.h"
@@ -304,8 +305,12 @@ void register_variable_endpoints(Endpoints& e, Keyring& keyring, const DutyRef<V
         "Variable.Write",
         [&replica, &deps](auto r, auto done) {
             auto request = *r;
-            if (auto status = admit_variable(*replica.store.snapshot(), request); !status)
-                return done(std::move(status).error());
+            const auto state = replica.store.snapshot();
+            auto status = admit_variable(*state, request);
+            if (status && !request.variable().items().empty())
+                status = admission::check_stored_bytes(*state, request.variable().namespace_(),
+                                                       replica.region, request.variable().ByteSizeLong());
+            if (!status) return done(std::move(status).error());
             std::make_shared<VariableWrite>(deps, std::move(request), std::move(done))->run();
         },
         [&deps](auto request, const State& state, uint64_t index) {

@@ -4,6 +4,7 @@
 // calls are idempotent.
 #include "base/uuid.h"
 #include "model/csi.h"
+#include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/volume/csi_ownership.h"
 #include "server-lite/leader/csi_calls.h"
@@ -81,6 +82,8 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         volume_.set_namespace_(namespace_of(request_->write()));
         if (!state->namespaces.get(volume_.namespace_()))
             return make_error(Code::InvalidArgument, "nonexistent namespace \"{}\"", volume_.namespace_());
+        DROVER_CHECK(admission::check_stored_bytes(*state, volume_.namespace_(), deps_.replica.region,
+                                                   requested.ByteSizeLong()));
         volume_.set_id(requested.id());
         volume_.set_name(requested.name().empty() ? requested.id() : requested.name());
         volume_.set_plugin_id(requested.plugin_id());

@@ -4,6 +4,7 @@
 #include "model/status.h"
 #include "model/volumes.h"
 #include "proto/cluster/volumes.pb.h"
+#include "server-lite/admission/namespace_rules.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/scheduler/feasible.h"
 
@@ -24,6 +25,10 @@ std::string infeasible_reason(const State& state, const HostVolume& volume, cons
     const auto& pool = volume.node_pool();
     if (!pool.empty() && pool != model::kNodePoolAll && pool != node.node_pool())
         return "in another node pool";
+    if (const auto ns = state.namespaces.get(volume.namespace_());
+        ns && !admission::may_use_pool(*ns, node.node_pool()) &&
+        !admission::may_use_pool(*ns, std::string(model::kNodePoolAll)))
+        return "in a node pool that the namespace may not use";
     if (node.status() != model::kNodeStatusReady) return "not ready";
     if (volume.node_id().empty() && !node_ready(node)) return "not eligible";
     if (!node.attributes().contains("plugins.host_volume.mkdir.version"))
@@ -78,6 +83,8 @@ Result<HostVolume> admit_volume(Replica& replica, const cluster::VolumeWriteRequ
     }
     DROVER_CHECK(model::validate_volume(volume));
     if (volume.id().empty()) {
+        DROVER_CHECK(admission::check_stored_bytes(*state, volume.namespace_(), replica.region,
+                                                   volume.ByteSizeLong()));
         DROVER_TRY(const auto node, node_for_volume(*state, volume));
         volume.set_id(replica.runtime.new_uuid());
         volume.set_node_id(node->id());

@@ -282,7 +282,7 @@ TEST_F(RestoreRules, DrainDuringTheWaitIsReportedAsPaused) {
     drain.mutable_drain_spec()->set_deadline(kMinute);
     send<cluster::NodeUpdateResponse>("Node.UpdateDrain", drain);
     const auto paused = [&] {
-        const auto found = find_node_problems(*current(), {}, world_.unix_now());
+        const auto found = find_node_problems(*current(), {}, world_.unix_now(), [](auto) { return true; });
         return std::ranges::count(found, "drain-paused", &cluster::Problem::kind);
     };
     EXPECT_EQ(paused(), 1);

@@ -154,7 +154,9 @@ function Overview({ alloc }) {
         }}
       />
       <AllocDiagnosis alloc={alloc} />
-      {alloc.ClientStatus === 'running' && <Graphs id={alloc.ID} given={takes(alloc)} />}
+      {alloc.ClientStatus === 'running' && (
+        <Graphs id={alloc.ID} given={takes(alloc)} diskSize={alloc.AllocatedResources?.Shared?.DiskMB ?? 0} />
+      )}
       <Tasks alloc={alloc} />
       <ServiceChecks
         path={v1`allocation/${alloc.ID}/services?namespace=${alloc.Namespace}`}

@@ -7,7 +7,7 @@ import { isTransient, records, request, v1 } from '../data/api.js';
 import { useLinked } from '../data/live.js';
 import { megabytes, megahertz } from '../data/model.js';
 import { pause } from '../data/signal.js';
-import { Card, Problem } from './basics.jsx';
+import { Card, Facts, Problem } from './basics.jsx';
 import { colourOf, dark } from './theme.js';
 
 const SAMPLES_MAX = 600;
@@ -70,7 +70,7 @@ function Graph({ title, samples, field, given, text, colour }) {
   );
 }
 
-export default function Graphs({ id, given }) {
+export default function Graphs({ id, given, diskSize }) {
   const [samples, setSamples] = useState([]);
   const [error, setError] = useState();
   useLinked(
@@ -81,12 +81,13 @@ export default function Graphs({ id, given }) {
           setError(null);
           for await (const {
             Timestamp,
+            DiskBytes,
             ResourceUsage: { CpuStats, MemoryStats },
           } of records(response)) {
             const memory = (MemoryStats.RSS || MemoryStats.Usage) / 2 ** 20;
             setSamples((old) => [
               ...old.slice(1 - SAMPLES_MAX),
-              { at: Timestamp / 1e9, cpu: CpuStats.TotalTicks, memory },
+              { at: Timestamp / 1e9, cpu: CpuStats.TotalTicks, memory, disk: (DiskBytes ?? 0) / 2 ** 20 },
             ]);
           }
         } catch (thrown) {
@@ -99,10 +100,14 @@ export default function Graphs({ id, given }) {
     [id],
   );
   if (error) return <Problem error={error} what="resource usage" />;
+  const disk = samples.at(-1)?.disk;
   return (
-    <div class="pair">
-      <Graph title="CPU" samples={samples} field="cpu" given={given.cpu} text={megahertz} colour="job-0" />
-      <Graph title="Memory" samples={samples} field="memory" given={given.memory} text={megabytes} colour="job-1" />
-    </div>
+    <>
+      <div class="pair">
+        <Graph title="CPU" samples={samples} field="cpu" given={given.cpu} text={megahertz} colour="job-0" />
+        <Graph title="Memory" samples={samples} field="memory" given={given.memory} text={megabytes} colour="job-1" />
+      </div>
+      {disk > 0 && <Facts of={{ Disk: `${megabytes(disk)} used of ${megabytes(diskSize)} reserved` }} />}
+    </>
   );
 }

@@ -1,0 +1,436 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/bundle/container_driver.h"
+
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+
+#include "base/clock.h"
+#include "base/disk_usage.h"
+#include "base/files.h"
+#include "base/hash.h"
+#include "base/hidden_paths.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "base/subprocess.h"
+#include "cdi/registry.h"
+#include "cgroup/controllers.h"
+#include "drivers/bundle/bundle_files.h"
+#include "drivers/bundle/cdi_edits.h"
+#include "drivers/bundle/etc_files.h"
+#include "drivers/bundle/root_guards.h"
+#include "drivers/bundle/runtime.h"
+#include "drivers/bundle/seccomp.h"
+#include "drivers/bundle/task_files.h"
+#include "drivers/bundle/user_namespace.h"
+#include "drivers/common/command_path.h"
+#include "drivers/common/isolation.h"
+#include "drivers/common/limits.h"
+#include "drivers/common/mount_targets.h"
+#include "drivers/common/users.h"
+#include "plugin-sdk/process/memory_dir.h"
+
+namespace drover::drivers::oci {
+namespace {
+
+constexpr int64_t kTrialNs = kMinute;       // it may be a JVM on a machine that just booted
+constexpr char kPinnedSources[] = "image";  // in the bundle
+constexpr char kSetupLayers[] = "setup";
+
+// What every root has a place for, beside what it is made of. (The logs' place is in what is mounted at
+// /alloc.)
+const std::vector<std::string> kMountPoints = {"/proc",       "/dev",   "/sys",     "/run", "/alloc",
+                                               "/alloc/logs", "/local", "/secrets", "/tmp"};
+
+// The runtime would create a missing directory, which hides the mistake.
+Status check_work_dir(const std::string& work_dir, const std::vector<ViewEntry>& view) {
+    if (work_dir.find_first_not_of('/') == std::string::npos || !host_path(work_dir, view).empty()) return {};
+    const auto prefix = work_dir.ends_with('/') ? work_dir : work_dir + "/";
+    if (std::ranges::any_of(view, [&](const auto& entry) { return entry.task_path.starts_with(prefix); }))
+        return {};
+    return make_error(Code::NotFound, "work_dir: \"{}\" is not in the task's file system", work_dir);
+}
+
+// The runtime would create missing mount points, but not in a user namespace. Paths below the root's existing
+// entries are left to it, since they belong to what is mounted there.
+Status make_mount_points(const Bundle& bundle) {
+    DROVER_TRY(const auto dir, Directory::open(bundle.root));
+    for (const BindMount& mount : bundle.mounts) {
+        // trusted path: no file access
+        const std::string path = std::filesystem::path(mount.destination).lexically_normal();
+        if (dir.exists(path.substr(0, path.find('/', 1)))) continue;
+        DROVER_CHECK(make_mount_point(
+            dir, path, !mount.type.empty() || Directory::open(mount.source + "/").has_value()));
+        if (mount.type != "tmpfs") continue;
+        // runc gives a tmpfs the mode of an existing mount point.
+        DROVER_TRY(const auto point, dir.find(path));
+        DROVER_CHECK(point.set_mode(01777));
+    }
+    return {};
+}
+
+Status open_root_to_all_users(const Bundle& bundle) {
+    DROVER_TRY(const auto dir, Directory::open(bundle.root));
+    return dir.self().set_mode(01777);
+}
+
+// Programs such as the JVM size themselves by the limits that they find there.
+void show_own_cgroup(const cgroup::Limits& limits, Bundle& bundle) {
+    bundle.visible_limits = container_cgroup_limits(limits);
+    bundle.visible_limits.cpu_shares.reset();  // older JVMs would take a small share for a single CPU
+    bundle.private_cgroups = cgroup::mounted().version == cgroup::Version::V2;
+    bundle.mounts.insert(bundle.mounts.begin(),
+                         {"cgroup", "/sys/fs/cgroup", {"nosuid", "noexec", "nodev", "ro"}, "cgroup"});
+}
+
+// The node's settings may be more generous than the task's isolation level.
+Result<IsolationPluginConfig> settings_for(const sdk::TaskConfig& task, const IsolationTaskConfig& wanted,
+                                           IsolationPluginConfig plugin) {
+    if (!is_isolated(task)) return plugin;
+    DROVER_CHECK(check_isolated_options(task, "exec", isolation_task_schema().encode_value(wanted)));
+    plugin.default_pid_mode = plugin.default_ipc_mode = "private";
+    plugin.no_new_privileges = true;
+    if (plugin.seccomp_profile == "unconfined") plugin.seccomp_profile.clear();
+    if (plugin.pids_limit == 0) plugin.pids_limit = kIsolatedPidsLimit;
+    return plugin;
+}
+
+// The directories of the host or of the image may contain links. What tasks and volumes supply may not.
+Status check_mount_targets(const sdk::TaskConfig& task, const Bundle& bundle) {
+    std::vector<PlannedMount> mounts;
+    mounts.reserve(bundle.overlays.size() + bundle.mounts.size());
+    for (const auto& overlay : bundle.overlays) mounts.push_back({overlay.lower, overlay.destination, true});
+    for (const auto& mount : bundle.mounts) {
+        const bool from_job = mount.source.starts_with(task.alloc_dir + "/") ||
+                              std::ranges::count(task.mounts, mount.source, &sdk::Mount::host_path) > 0;
+        mounts.push_back({mount.source, mount.destination, !from_job});
+    }
+    DROVER_CHECK(resolve_mount_targets(bundle.root, std::move(mounts)));
+    return {};
+}
+
+}  // namespace
+
+Result<std::string> find_in_container(const std::string& command, const sdk::TaskConfig& task,
+                                      const std::vector<ViewEntry>& view, const Bundle& bundle) {
+    auto path = task.env.find("PATH");
+    return find_command(command, "/local", bundle.work_dir,
+                        path == task.env.end() ? kDefaultPath : path->second, view, std::nullopt,
+                        task.task_dir());
+}
+
+sdk::Capabilities ContainerDriver::capabilities() const {
+    return {.send_signals = true,
+            .exec = true,
+            .fs_isolation = sdk::FsIsolation::Image,
+            .network_modes = {sdk::NetworkMode::Host, sdk::NetworkMode::Group},
+            .must_create_network = false,
+            .accepts_mounts = true,
+            .disable_log_collection = false,
+            .dynamic_workload_users = false,
+            .isolation = Isolation::Restricted};
+}
+
+sdk::HclSpec ContainerDriver::task_config_schema() const {
+    sdk::HclSpec spec = command_schema();
+    spec.attributes.merge(isolation_task_schema().spec().attributes);
+    return spec;
+}
+
+Status ContainerDriver::set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) {
+    DROVER_TRY(IsolationPluginConfig config, isolation_plugin_schema().decode(msgpack));
+    for (const std::string* mode : {&config.default_pid_mode, &config.default_ipc_mode}) {
+        if (*mode == "private" || *mode == "host") continue;
+        return make_error(Code::InvalidArgument, "{}: expected \"private\" or \"host\", found \"{}\"",
+                          mode == &config.default_pid_mode ? "default_pid_mode" : "default_ipc_mode", *mode);
+    }
+    DROVER_CHECK(DeniedIds::parse(config.denied_host_uids, config.denied_host_gids));
+    DROVER_CHECK(parse_id_map(config.userns_host_ids));
+    if (const std::string& file = config.seccomp_profile; starts_with(file, "/")) {
+        DROVER_CHECK(load_seccomp_profile(file));
+    } else if (!file.empty() && file != "default" && file != "unconfined") {
+        return make_error(Code::InvalidArgument,
+                          "seccomp_profile: expected default, unconfined or an absolute path, found \"{}\"",
+                          file);
+    }
+    for (const auto& [source, destination] : config.chroot_env)
+        if (!starts_with(source, "/") || !starts_with(destination, "/") ||
+            destination.find("..") != std::string::npos)
+            return make_error(Code::InvalidArgument,
+                              "chroot_env: expected absolute paths, found \"{}\" = \"{}\"", source,
+                              destination);
+    configure(config.state_dir, agent);
+    cores_ = usable_cores(agent);
+    std::lock_guard lock(mutex_);
+    config_ = std::move(config);
+    return {};
+}
+
+IsolationPluginConfig ContainerDriver::config() const {
+    std::lock_guard lock(mutex_);
+    return config_;
+}
+
+Result<std::string> ContainerDriver::runtime() const {
+    return find_runtime(config().runtime);
+}
+
+sdk::Fingerprint ContainerDriver::fingerprint() {
+    auto undetected = [](std::string why) {
+        return sdk::Fingerprint{
+            .attributes = {}, .health = sdk::Health::Undetected, .description = std::move(why), .error = ""};
+    };
+    if (::geteuid() != 0) return undetected("requires root privileges");
+    if (task_cgroup("").empty()) return undetected("requires cgroups");
+    root_files().collect();
+    auto path = runtime();
+    if (!path) return undetected(path.error().message());
+    auto host = task_root({}, {}, config());
+    if (!host) return undetected(host.error().message());
+    const std::vector<ViewEntry> view = view_of(*host);
+    auto command = trial_command(view);
+    if (!command) return undetected(command.error().message());
+    // The trial container has no limits, so it would not notice this.
+    if (const auto usable = cgroup::require_resource_controllers(); !usable)
+        return cannot_start_tasks(usable.error().message());
+    std::string identity = join(*command, " ");
+    for (const std::string& file : {*path, command->empty() ? *path : host_path(command->front(), view)}) {
+        struct stat info {};
+        // trusted path: configured
+        if (::stat(file.c_str(), &info) != 0) return undetected(file + ": " + std::strerror(errno));
+        identity += fmt::format(" {} {} {}", file, info.st_ino, info.st_mtime);
+    }
+    const std::string key = "driver." + name();
+    std::lock_guard lock(trial_mutex_);
+    if (tried_ != identity) {
+        tried_.clear();
+        auto answer = run_command({*path, "--version"}, {.timeout_ns = kRuntimeNs});
+        if (!answer || answer->exit_code != 0)
+            return undetected(
+                fmt::format("{} --version: {}", *path,
+                            answer ? std::string(trim(answer->both())) : answer.error().message()));
+        const std::string line = split(answer->output, '\n').front();
+        auto output = command->empty() ? Result<std::string>("") : try_command(*command);
+        if (!output) return undetected(output.error().message());
+        auto told = read_trial(*output);
+        if (!told) return undetected(told.error().message());
+        attributes_ = std::move(*told);
+        // java has another runtime to tell of.
+        attributes_.insert(
+            {{key, {true, ""}},
+             {key + ".runtime", {*path, ""}},
+             {key + ".runtime.version", {std::string(trim(line.substr(line.rfind(' ') + 1))), ""}}});
+        report_unpatched_runc(name(), runc_version(answer->output), attributes_);
+        tried_ = identity;
+    }
+    auto attributes = attributes_;
+    if (!config().userns_host_ids.empty()) attributes[key + ".userns"] = {true, ""};
+    return {.attributes = attributes, .health = sdk::Health::Healthy, .description = "Healthy", .error = ""};
+}
+
+Result<std::vector<std::string>> ContainerDriver::trial_command(const std::vector<ViewEntry>& view) const {
+    auto found = find_command("true", "/", "/", kDefaultPath, view);
+    return found ? std::vector<std::string>{*found} : std::vector<std::string>();
+}
+
+Result<std::map<std::string, sdk::Attribute>> ContainerDriver::read_trial(const std::string&) const {
+    return std::map<std::string, sdk::Attribute>();
+}
+
+// The runtime stays in the foreground: when this process is killed the container ends by itself, and the next
+// trial, of the same id, clears up.
+Result<std::string> ContainerDriver::try_command(const std::vector<std::string>& command) {
+    sdk::TaskConfig task;
+    const std::string owner = state_dir();  // other agents and drivers may try theirs below the same cgroup
+    task.id = fmt::format("trial-{}-{:016x}", name(), fnv64(owner.data(), owner.size()));
+    task.name = "trial";
+    task.alloc_dir = join_path(bundle_dir(task.id), "alloc");
+    task.msgpack_driver_config = isolation_task_schema().encode(IsolationTaskConfig());
+    // On cgroup v1 the runtime makes all groups above its own in every hierarchy. So this one is at the top
+    // there: left in those that tasks' limits seldom need, the parent of their groups would cost each task a
+    // group more.
+    const std::string group_path =
+        cgroup::mounted().version == cgroup::Version::V1 ? sdk::task_dir_name(task.id) : task_cgroup(task.id);
+    const auto clean_up = [&]() -> Status {
+        DROVER_CHECK(cleanup(task.id));
+        DROVER_TRY(auto group, cgroup::Cgroup::open(group_path));
+        return group.remove(kExecEndsNs);
+    };
+    const auto run = [&]() -> Result<std::string> {
+        DROVER_CHECK(clean_up());
+        DROVER_CHECK(make_dirs(task.shared_alloc_dir(), 0755));  // trusted path: driver state
+        for (const char* dir : {"local", "secrets", "tmp"})
+            DROVER_CHECK(make_dirs(join_path(task.task_dir(), dir), 0755));  // trusted path: driver state
+        DROVER_TRY(sdk::ProcessSpec spec,
+                   prepare(task, group_path, [&](const auto&, auto&) { return command; }));
+        DROVER_CHECK(cgroup::Cgroup::create(spec.cgroup, spec.limits));
+        std::erase(spec.args, "--detach");
+        spec.args.insert(spec.args.begin(), spec.command);
+        DROVER_TRY(auto done, run_command(spec.args, {.timeout_ns = kTrialNs, .environment = &spec.env}));
+        if (done.exit_code == 0) return done.both();
+        return explain(make_error(Code::FailedPrecondition, "{}: exited with code {}: {}", join(command, " "),
+                                  done.exit_code, trim(done.both())),
+                       task.id);
+    };
+    auto output = run();
+    if (Status cleaned = clean_up(); !cleaned)
+        log::warn(name(), "cannot clean up", {{"task", task.id}, {"error", cleaned.error().message()}});
+    return output;
+}
+
+std::string ContainerDriver::bundle_dir(const std::string& task_id) const {
+    return join_path(state_dir(), "." + name() + "/" + sdk::task_dir_name(task_id));
+}
+
+RootFiles ContainerDriver::root_files() const {
+    return RootFiles(join_path(state_dir(), "." + name() + "-files"));
+}
+
+RootFiles ContainerDriver::root_files(const std::string& dir) const {
+    const std::string files = writable_dir(dir);
+    return files == dir ? root_files() : RootFiles(files.substr(0, files.rfind('/')) + "/kept");
+}
+
+Result<uint64_t> ContainerDriver::task_disk_usage(const std::string& task_id) {
+    DROVER_TRY(const uint64_t deleted, ProcessDriver::task_disk_usage(task_id));
+    return deleted + tree_disk_bytes(bundle_dir(task_id));
+}
+
+Result<std::vector<std::string>> ContainerDriver::hidden_paths(const sdk::TaskConfig& task) const {
+    // Only drover's agent lists its files.
+    std::vector<std::string> paths = {"/etc/nomad.d", task.alloc_dir + "/.."};
+    if (!context().task_state_dir.empty()) {
+        DROVER_TRY(paths, read_hidden_paths(context().task_state_dir));
+    }
+    paths.push_back(state_dir());
+    return paths;
+}
+
+Result<sdk::StartedTask> ContainerDriver::start_task(const sdk::TaskConfig& task) {
+    DROVER_TRY(auto started, ProcessDriver::start_task(task));
+    // The container has its own mounts now. After a failure here, cleanup() tries again.
+    for (const char* mount : {kPinnedSources, kSetupLayers})
+        static_cast<void>(sdk::unmount_memory_dir(join_path(bundle_dir(task.id), mount)));
+    unmount_exposed_root(bundle_dir(task.id));
+    return started;
+}
+
+Status ContainerDriver::check_start(const sdk::TaskConfig& task) {
+    DROVER_TRY(const auto isolation, isolation_task_schema().decode(task.msgpack_driver_config));
+    DROVER_TRY(const auto plugin, settings_for(task, isolation, config()));
+    DROVER_TRY(HostView host, task_root(task, isolation, plugin));
+    if (isolation.image_dir.empty()) DROVER_CHECK(add_task_files(task.task_dir(), {}, host));
+    DROVER_TRY(Bundle bundle, task_bundle(task, isolation, plugin, host, bundle_dir(task.id)));
+    DROVER_CHECK(task_limits(task, isolation, plugin, cores_));
+    const std::vector<ViewEntry> view = view_of(bundle, host);
+    DROVER_CHECK(check_work_dir(bundle.work_dir, view));
+    DROVER_CHECK(command_line(task, view, bundle));
+    DROVER_CHECK(runtime());
+    return {};
+}
+
+Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task) {
+    return prepare(task, task_cgroup(task.id),
+                   [&](const auto& view, Bundle& bundle) { return command_line(task, view, bundle); });
+}
+
+Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, const std::string& group_path,
+                                                  const CommandLine& command_line) {
+    DROVER_TRY(IsolationTaskConfig isolation, isolation_task_schema().decode(task.msgpack_driver_config));
+    DROVER_TRY(const auto plugin, settings_for(task, isolation, config()));
+    DROVER_TRY(std::string runtime_path, runtime());
+    const std::string dir = bundle_dir(task.id);
+    DROVER_TRY(const std::string files, make_writable_dir(dir, task));
+    DROVER_TRY(HostView host, task_root(task, isolation, plugin));
+    DROVER_TRY(const auto hidden, hidden_paths(task));
+    if (isolation.image_dir.empty()) DROVER_CHECK(add_task_files(task.task_dir(), hidden, host));
+    DROVER_TRY(const auto edits, cdi::load_edits(task.cdi_devices));
+    EtcFiles etc_files = generate_etc_files(task, host);
+    const bool has_user_namespace = !plugin.userns_host_ids.empty() && isolation.userns_mode != "host";
+    const bool has_layers = isolation.readonly_rootfs == false ||
+                            (!has_user_namespace && (!edits.mounts.empty() || !edits.hooks.empty()));
+    const bool etc_has_layer =
+        has_layers && std::ranges::count(host.entries, "/etc", &HostView::Entry::destination) > 0;
+    if (isolation.image_dir.empty() && !etc_has_layer)
+        DROVER_CHECK(add_to_view(std::exchange(etc_files, {}), dir, hidden, host));
+    DROVER_TRY(Bundle bundle, task_bundle(task, isolation, plugin, host, files));
+    DROVER_CHECK(apply_cdi_edits(edits, host, bundle));
+    const bool edits_root = !edits.mounts.empty() || !bundle.hooks.empty();
+    const std::vector<ViewEntry> view = view_of(bundle, host);
+    DROVER_CHECK(check_work_dir(bundle.work_dir, view));
+    DROVER_TRY(bundle.args, command_line(view, bundle));
+    bundle.masked_paths = paths_to_mask(bundle, host, hidden);
+
+    if (group_path.empty()) return make_error(Code::FailedPrecondition, "{} requires cgroups", name());
+    DROVER_TRY(const auto limits, task_limits(task, isolation, plugin, cores_));
+    sdk::ProcessSpec spec = launch_spec(runtime_path, dir, task, group_path, limits);
+    if (plugin.no_pivot_root) spec.args.insert(spec.args.end() - 1, "--no-pivot");
+    bundle.cgroup = container_cgroup(group_path);
+
+    if (edits_root) DROVER_CHECK(add_setup_layers(host, join_path(dir, kSetupLayers), bundle));
+    DROVER_CHECK(pin_task_writable(host, join_path(dir, kPinnedSources), bundle)
+                     .context(isolation.image_dir.empty() ? "task directory" : "image_dir"));
+    if (bundle.id_map) {
+        // Closed to others, and the agent gave it to the user's number on this machine.
+        DROVER_TRY(const auto alloc, Directory::open(task.alloc_dir + "/"));
+        DROVER_TRY(const auto secrets, alloc.subdir(task.name + "/secrets"));
+        DROVER_CHECK(
+            secrets.self().set_owner({bundle.id_map->first + bundle.uid, bundle.id_map->first + bundle.gid}));
+    }
+    if (!bundle.overlays.empty()) {
+        DROVER_CHECK(make_layers(bundle.overlays));
+        if (bundle.writable_root) DROVER_CHECK(check_layers(files));
+    }
+    const auto& network = task.network_isolation;
+    const bool own_network = network && network->mode == sdk::NetworkMode::Group;
+    if (own_network) spec.network_namespace = network->path;
+    DROVER_CHECK(add_to_bundle(etc_files, dir, bundle));
+    show_own_cgroup(limits, bundle);
+    bundle.writable_root = isolation.readonly_rootfs != true;
+    DROVER_CHECK(make_root(bundle.root, host, kMountPoints));
+    DROVER_CHECK(make_mount_points(bundle));
+    if (bundle.writable_root) DROVER_CHECK(open_root_to_all_users(bundle));
+    // With readonly_rootfs = false, all changes are discarded with the instance.
+    if (!isolation.readonly_rootfs.has_value())
+        DROVER_CHECK(root_files(dir).restore(task.id, files, task.alloc_dir));
+    DROVER_CHECK(check_mount_targets(task, bundle));
+    if (bundle.id_map) {
+        DROVER_CHECK(expose_root(dir, *bundle.id_map, bundle));
+        repeat_locked_options(bundle);
+    }
+    DROVER_TRY(bundle.root, real_path(bundle.root));  // runc takes no symlinks in it
+    DROVER_TRY(const std::string secret, memory_file(task, "config.json"));
+    DROVER_CHECK(write_config(dir, secret, bundle));
+    return spec;
+}
+
+Error ContainerDriver::explain(Error error, const std::string& task_id) {
+    error = explain_launch(std::move(error), bundle_dir(task_id));
+    std::string told = error.message();
+    if (told.find("mkdir ") == std::string::npos || !ends_with(told, "read-only file system")) return error;
+    told += " (below the machine's directories a mount needs one that exists, or readonly_rootfs = false)";
+    return Error(error.code(), told, error.retry());
+}
+
+Result<sdk::ExecProgram> ContainerDriver::exec_program(const sdk::ProcessTask& task,
+                                                       const sdk::ExecRequest& request) {
+    return runtime_exec(config().runtime, bundle_dir(task.id()), task, request);
+}
+
+Status ContainerDriver::cleanup(const std::string& task_id) {
+    const std::string dir = bundle_dir(task_id);
+    DROVER_CHECK(delete_container(config().runtime, dir, task_id, task_cgroup(task_id)));
+    for (const char* mount : {kPinnedSources, kSetupLayers})
+        DROVER_CHECK(sdk::unmount_memory_dir(join_path(dir, mount)));
+    DROVER_CHECK(remove_userns_run_dir(dir));
+    // A full disk must not keep the task from ending.
+    if (const auto kept = root_files(dir).keep(task_id, writable_dir(dir));
+        !kept && kept.error().system_errno() != ENOSPC)
+        return kept;
+    return remove_bundle(dir);
+}
+
+}  // namespace drover::drivers::oci

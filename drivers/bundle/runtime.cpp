@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/bundle/runtime.h"
+
+#include <unistd.h>
+
+#include "base/disk_space.h"
+#include "base/files.h"
+#include "base/json.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "base/subprocess.h"
+#include "base/uuid.h"
+#include "drivers/bundle/bundle_files.h"
+#include "drivers/common/command_path.h"
+
+namespace drover::drivers::oci {
+namespace {
+
+// The task's id in the letters a runtime takes; unique because each task has a runtime root of its own.
+std::string container_id(const std::string& task_id) {
+    std::string id = task_id;
+    for (char& c : id)
+        if (!std::isalnum(static_cast<unsigned char>(c)) && c != '-' && c != '_' && c != '.') c = '_';
+    return id;
+}
+
+// runc waits for the kernel and for its child, but for a few milliseconds: threads that wait with it cost
+// more than they do. Tasks do not see it, their environment is their own.
+constexpr char kRuntimeThreads[] = "GOMAXPROCS=1";
+
+// What the runtime's processes take, which start in the task's group: it may not have less until they are
+// gone. With cgroup v2 the copy in memory that runc runs itself from counts as well: 14.5 MB for one of its
+// processes, and 16 MB were not enough.
+int64_t runtime_memory_bytes() {
+    return (cgroup::mounted().version == cgroup::Version::V2 ? 24 : 16) << 20;
+}
+
+// Enough for the threads of the runtime's process that becomes the task.
+constexpr uint64_t kRuntimePids = 16;
+
+// Without room, runc crashes with a stack dump of a hundred lines.
+Status check_room_for_exec(const sdk::ProcessTask& task) {
+    constexpr uint64_t kNeeded = 5;
+    const auto& group = task.group();
+    if (!group) return {};
+    const auto read = [dir = container_cgroup(group->dir("pids"))](const char* name) {
+        // trusted path: cgroup
+        return parse_uint(trim(read_file(dir + name, 64).value_or("")));
+    };
+    const auto limit = read("/pids.max"), used = read("/pids.current");
+    if (!limit || !used || *used + kNeeded <= *limit) return {};
+    return make_error(Code::ResourceExhausted,
+                      "the task uses {} of its pids_limit of {}, and starting a command needs {} more", *used,
+                      *limit, kNeeded);
+}
+
+}  // namespace
+
+Result<std::string> find_runtime(const std::string& name) {
+    if (!name.empty() && name[0] == '/') return name;
+    if (auto found = find_program(name, kDefaultPath)) return *found;
+    return make_error(Code::NotFound, "{} is not installed (looked in {})", name, kDefaultPath);
+}
+
+std::string runc_version(std::string_view version_output) {
+    constexpr std::string_view kPrefix = "runc version ";
+    const auto line = version_output.substr(0, version_output.find('\n'));
+    return line.starts_with(kPrefix) ? std::string(trim(line.substr(kPrefix.size()))) : "";
+}
+
+sdk::ProcessSpec launch_spec(const std::string& runtime_path, const std::string& dir,
+                             const sdk::TaskConfig& task, const std::string& group_path,
+                             const cgroup::Limits& limits) {
+    sdk::ProcessSpec spec;
+    spec.task_id = task.id;
+    spec.cgroup = group_path;
+    spec.limits = limits;
+    spec.oom_cgroups = {container_cgroup(group_path)};
+    if (auto& limit = spec.limits.memory_limit_bytes; limit && *limit < runtime_memory_bytes()) {
+        spec.memory_limit_cgroup = container_cgroup(group_path);
+        spec.memory_limit_bytes = *limit;
+        limit = runtime_memory_bytes();
+    }
+    // The runtime's threads need room beside the task's, also in the container's cgroup until the task runs.
+    if (constexpr uint64_t kKernelPidsMax = 1 << 22; limits.pids_max) {
+        const uint64_t wanted = *limits.pids_max;
+        spec.limits.pids_max = std::max(wanted, std::min(wanted + 4 * kRuntimePids, kKernelPidsMax));
+        if (wanted < kRuntimePids) {
+            spec.memory_limit_cgroup = container_cgroup(group_path);
+            spec.late_pids_max = wanted;
+        }
+    }
+    // The runtime's own working directory: "/", where nothing can be in the way.
+    spec.command = runtime_path;
+    spec.pid_file = join_path(dir, "pid");
+    spec.args = {"--root",       join_path(dir, "state"),
+                 "--log",        join_path(dir, "log"),
+                 "--log-format", "json",
+                 "run",          "--detach",
+                 "--bundle",     dir,
+                 "--pid-file",   spec.pid_file};
+    spec.args.push_back(container_id(task.id));
+    spec.env = {std::string("PATH=") + kDefaultPath, kRuntimeThreads};
+    spec.stdout_path = task.stdout_path;
+    spec.stderr_path = task.stderr_path;
+    return spec;
+}
+
+cgroup::Limits container_cgroup_limits(cgroup::Limits limits) {
+    if (auto& memory = limits.memory_limit_bytes) memory = std::max(*memory, runtime_memory_bytes());
+    if (auto& pids = limits.pids_max) pids = std::max(*pids, kRuntimePids);
+    return limits;
+}
+
+Error explain_launch(Error error, const std::string& dir) {
+    std::string told = last_error(join_path(dir, "log"));
+    if (told.empty() && ends_with(error.message(), "exited with code 137"))
+        told = "the runtime was killed; is the memory too little to start one?";
+    return told.empty() ? error : Error(error.code(), "start container: " + told, error.retry());
+}
+
+Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::string& dir,
+                                      const sdk::ProcessTask& task, const sdk::ExecRequest& request) {
+    if (task.status().phase != sdk::ProcessPhase::Running)
+        return make_error(Code::FailedPrecondition, "task {} is not running", task.id());
+    if (request.command.empty()) return make_error(Code::InvalidArgument, "command: must not be empty");
+    DROVER_CHECK(check_room_for_exec(task));
+    // trusted path: driver state
+    DROVER_TRY(const std::string config, read_file(join_path(dir, "config.json"), 8 << 20));
+    const auto bundle = try_parse_json(config);
+    if (!bundle.is_object() || !bundle.contains("process") || !bundle["process"].is_object())
+        return make_error(Code::DataLoss, "{}/config.json: has no process", dir);
+    const nlohmann::json& process = bundle["process"];
+    std::string path = kDefaultPath, cwd = "/";
+    if (process.contains("cwd") && process["cwd"].is_string()) cwd = process["cwd"];
+    for (const auto& entry : process.contains("env") ? process["env"] : nlohmann::json::array()) {
+        const std::string text = entry.is_string() ? entry.get<std::string>() : "";
+        if (starts_with(text, "PATH=")) path = text.substr(5);
+    }
+    // Looked for in the task's root, so that a wrong name is a clear error and no exit code.
+    DROVER_TRY(auto command, find_command(request.command.front(), "/local", cwd, path,
+                                          {{"/", fmt::format("/proc/{}/root", task.pid())}}));
+    DROVER_TRY(std::string runtime_path, find_runtime(runtime));
+    sdk::ExecProgram program;
+    program.command = runtime_path;
+    program.network_namespace = fmt::format("/proc/{}/ns/net", task.pid());
+    // On a full disk, a shell in the task is the way to free space.
+    program.pid_file =
+        join_path(is_disk_nearly_full(dir) ? "/run" : dir, "drover-exec-" + short_id(new_uuid()));
+    program.args = {"--root", join_path(dir, "state"), "exec", "--pid-file", program.pid_file};
+    if (request.tty) program.args.push_back("--tty");
+    program.args.push_back(container_id(task.id()));
+    program.args.push_back(command);
+    program.args.insert(program.args.end(), request.command.begin() + 1, request.command.end());
+    program.env = {std::string("PATH=") + kDefaultPath, kRuntimeThreads};
+    return program;
+}
+
+Status delete_container(const std::string& runtime, const std::string& dir, const std::string& task_id,
+                        const std::string& group_path) {
+    // Where the task's group is gone, so are its processes and the container's group, and with them its
+    // mounts: all that the runtime's own delete would see to, which costs as much as half a start.
+    auto group = cgroup::Cgroup::open(group_path);
+    // trusted path: driver state
+    const bool needs_delete = !group || group->exists() || path_exists(join_path(dir, kPoststopMarker));
+    if (needs_delete && path_exists(join_path(dir, "state"))) {  // trusted path: driver state
+        DROVER_TRY(std::string runtime_path, find_runtime(runtime));
+        // Takes the container's process, its cgroups in every hierarchy and its state. "Does not exist" is
+        // fine too.
+        DROVER_TRY(auto deleted, run_command({runtime_path, "--root", join_path(dir, "state"), "delete",
+                                              "--force", container_id(task_id)},
+                                             {.timeout_ns = kRuntimeNs}));
+        if (deleted.exit_code != 0)
+            log::warn("runtime", "the runtime's delete failed",
+                      {{"task", task_id}, {"output", trim(deleted.both())}});
+    }
+    return {};
+}
+
+Status remove_bundle(const std::string& dir) {
+    // trusted path: the agent's scratch directory
+    if (const auto scratch = writable_dir(dir); scratch != dir) DROVER_CHECK(remove_tree(scratch));
+    // The runtime of an exec that was cut off ends with the container, and may write its pid file until then.
+    Status removed = remove_tree(dir);  // trusted path: driver state
+    for (const int64_t deadline = mono_now() + kExecEndsNs; !removed && mono_now() < deadline;
+         ::usleep(10'000))
+        removed = remove_tree(dir);  // trusted path: driver state
+    return removed;
+}
+
+}  // namespace drover::drivers::oci

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/bundle/user_namespace.h"
+
+#include <fcntl.h>
+#include <sched.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <sys/utsname.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <csignal>
+
+#include "base/files.h"
+#include "base/strings.h"
+#include "drivers/common/run_dir.h"
+#include "plugin-sdk/process/memory_dir.h"
+
+namespace drover::drivers::oci {
+namespace {
+
+Result<UniqueFd> open_mapped_namespace(pid_t pid, const IdMap& ids) {
+    for (const char* file : {"uid_map", "gid_map"})
+        DROVER_CHECK(write_file(fmt::format("/proc/{}/{}", pid, file),
+                                fmt::format("0 {} {}\n", ids.first, ids.count)));
+    UniqueFd fd(::open(fmt::format("/proc/{}/ns/user", pid).c_str(), O_RDONLY | O_CLOEXEC));
+    if (!fd) return Error::from_errno("open a user namespace");
+    return fd;
+}
+
+// Only a new process can have a new user namespace. The descriptor keeps it alive afterwards.
+Result<UniqueFd> make_user_namespace(const IdMap& ids) {
+    const pid_t parent = ::getpid();
+    const auto pid =
+        static_cast<pid_t>(::syscall(SYS_clone, CLONE_NEWUSER | SIGCHLD, nullptr, nullptr, nullptr, 0));
+    if (pid < 0) return Error::from_errno("create a user namespace");
+    if (pid == 0) {
+        ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+        while (::getppid() == parent) ::pause();
+        ::_exit(0);
+    }
+    auto fd = open_mapped_namespace(pid, ids);
+    ::kill(pid, SIGKILL);
+    while (::waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
+    }
+    return fd;
+}
+
+}  // namespace
+
+std::string userns_run_dir(const std::string& dir) {
+    return run_dir_path("drover-root", dir);
+}
+
+void unmount_exposed_root(const std::string& dir) {
+    ::umount2((userns_run_dir(dir) + "/root").c_str(),
+              MNT_DETACH | UMOUNT_NOFOLLOW);  // fails if nothing is mounted
+}
+
+Status remove_userns_run_dir(const std::string& dir) {
+    unmount_exposed_root(dir);
+    return remove_run_dir(userns_run_dir(dir));
+}
+
+Status expose_root(const std::string& dir, const IdMap& ids, Bundle& bundle) {
+    const std::string exposed = userns_run_dir(dir), root = exposed + "/root";
+    unmount_exposed_root(dir);
+    DROVER_CHECK(make_run_dir(exposed, 0700, dir));
+    DROVER_TRY(const auto opened, Directory::open(exposed));
+    DROVER_CHECK(opened.ensure_dir("root", {.mode = 0700}));
+    if (::mount(bundle.root.c_str(), root.c_str(), nullptr, MS_BIND, nullptr) != 0)
+        return Error::from_errno("mount the task's root at " + root);
+    bundle.root = root;
+    // Through the group, so that it cannot replace the mount point.
+    return opened.self().set_permissions({0710, Owner{0, ids.first}});
+}
+
+bool IdMapper::is_supported() {
+    utsname system{};
+    if (::uname(&system) != 0) return false;
+    const auto parts = split(system.release, '.');
+    const auto limit = read_file("/proc/sys/user/max_user_namespaces").value_or("0");
+    return parts.size() > 1 && trim(limit) != "0" &&
+           std::pair(parse_int(parts[0]).value_or(0), parse_int(parts[1]).value_or(0)) >=
+               std::pair<int64_t, int64_t>(5, 19);
+}
+
+Result<IdMapper> IdMapper::create(const IdMap& ids, const std::string& mounts_dir) {
+    DROVER_CHECK(sdk::mount_memory_dir(mounts_dir));
+    DROVER_TRY(auto mounts, Directory::open(mounts_dir));
+    DROVER_TRY(auto user_namespace, make_user_namespace(ids));
+    return IdMapper(std::move(user_namespace), std::move(mounts));
+}
+
+Result<std::string> IdMapper::map(const std::string& source, bool read_only) {
+    const UniqueFd tree(
+        ::open_tree(AT_FDCWD, source.c_str(), OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE));
+    struct stat info {};
+    if (!tree || ::fstat(tree.get(), &info) != 0) return Error::from_errno("open " + source);
+    mount_attr attributes{};
+    attributes.attr_set = MOUNT_ATTR_IDMAP | (read_only ? MOUNT_ATTR_RDONLY : 0);
+    attributes.propagation = MS_PRIVATE;  // or unmounting the copy would unmount the original's submounts
+    attributes.userns_fd = static_cast<uint64_t>(namespace_.get());
+    if (::mount_setattr(tree.get(), "", AT_EMPTY_PATH | AT_RECURSIVE, &attributes, sizeof attributes) != 0) {
+        if (errno != EINVAL) return Error::from_errno("map the IDs of " + source);
+        return make_error(Code::Unimplemented, "the file system of {} does not support ID-mapped mounts",
+                          source);
+    }
+    const std::string name = std::to_string(count_++), path = join_path(mounts_.path(), name);
+    if (S_ISDIR(info.st_mode))
+        DROVER_CHECK(mounts_.ensure_dir(name, {0700}));
+    else
+        DROVER_CHECK(mounts_.create(name, {}));
+    if (::move_mount(tree.get(), "", AT_FDCWD, path.c_str(), MOVE_MOUNT_F_EMPTY_PATH) != 0)
+        return Error::from_errno("mount " + path);
+    return path;
+}
+
+}  // namespace drover::drivers::oci

@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/oci/oci_driver.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/disk_usage.h"
+#include "base/files.h"
+#include "base/log.h"
+#include "base/subprocess.h"
+#include "cgroup/controllers.h"
+#include "drivers/bundle/bundle_files.h"
+#include "drivers/bundle/runtime.h"
+#include "drivers/bundle/user_namespace.h"
+#include "drivers/common/isolation.h"
+#include "drivers/common/limits.h"
+#include "net/bridge.h"
+
+namespace drover::drivers::oci {
+
+OciDriver::~OciDriver() {
+    {
+        std::lock_guard lock(mutex_);
+        closing_ = true;
+    }
+    collector_wakeup_.notify_one();
+    if (collector_.joinable()) collector_.join();
+}
+
+sdk::Capabilities OciDriver::capabilities() const {
+    return {.send_signals = true,
+            .exec = true,
+            .fs_isolation = sdk::FsIsolation::Image,
+            .network_modes = {sdk::NetworkMode::Host, sdk::NetworkMode::Group, sdk::NetworkMode::Task},
+            .disable_log_collection = config().docker.disable_log_collection,
+            .prefetch_keys = {"auth", "auth_soft_fail", "force_pull", "image", "image_pull_timeout", "load"},
+            .isolation = IdMapper::is_supported() ? Isolation::Restricted : Isolation::Baseline};
+}
+
+Status OciDriver::set_config(std::string_view msgpack, const std::optional<sdk::AgentConfig>& agent) {
+    DROVER_TRY(OciPluginConfig config, decode_plugin_config(msgpack));
+    configure(config.docker.state_dir, agent);
+    cores_ = usable_cores(agent);
+    std::lock_guard lock(mutex_);
+    config_ = std::move(config);
+    return {};
+}
+
+OciPluginConfig OciDriver::config() const {
+    std::lock_guard lock(mutex_);
+    return config_;
+}
+
+sdk::Fingerprint OciDriver::fingerprint() {
+    const auto undetected = [](std::string reason) {
+        return sdk::Fingerprint{{}, sdk::Health::Undetected, std::move(reason), ""};
+    };
+    if (::geteuid() != 0) return undetected("requires root privileges");
+    if (task_cgroup("").empty()) return undetected("requires cgroups");
+    // Also covers images left by an earlier plugin process, and a disk that something else is filling.
+    if (path_exists(state_dir() + "/.images")) request_collection();
+    if (const Status repaired = path_exists(bundles_dir()) ? net::repair_firewall() : Status(); !repaired)
+        log::warn(name(), "cannot restore the firewall rules", {{"error", repaired.error().message()}});
+
+    const OciPluginConfig plugin = config();
+    const auto runtime = find_runtime(plugin.runtime);
+    if (!runtime) return undetected(runtime.error().message());
+    if (::access(runtime->c_str(), X_OK) != 0) return undetected(Error::from_errno(*runtime).message());
+    if (const auto skopeo = images::find_skopeo(); !skopeo) return undetected(skopeo.error().message());
+    if (is_on_overlayfs(state_dir()))
+        return undetected(
+            fmt::format("cannot store layers in {}, which is itself on overlayfs", state_dir()));
+    if (const auto usable = cgroup::require_resource_controllers(); !usable)
+        return cannot_start_tasks(usable.error().message());
+
+    sdk::Fingerprint found{{}, sdk::Health::Healthy, "Healthy", ""};
+    found.attributes["driver.oci"] = {true, ""};
+    found.attributes["driver.oci.runtime"] = {*runtime, ""};
+    report_unpatched_runc(name(), runtime_version(*runtime), found.attributes);
+    if (plugin.docker.allow_privileged) found.attributes["driver.oci.privileged.enabled"] = {true, ""};
+    if (plugin.docker.volumes_enabled()) found.attributes["driver.oci.volumes.enabled"] = {true, ""};
+    return found;
+}
+
+std::string OciDriver::runtime_version(const std::string& path) {
+    struct stat info {};
+    if (::stat(path.c_str(), &info) != 0) return "";
+    auto file = fmt::format("{} {} {}", path, info.st_ino, info.st_mtime);
+    if (const std::lock_guard lock(mutex_); file == versioned_runtime_) return runtime_version_;
+    const auto answer = run_command({path, "--version"}, {.timeout_ns = kRuntimeNs});
+    if (!answer) return "";
+    const std::lock_guard lock(mutex_);
+    versioned_runtime_ = std::move(file);
+    return runtime_version_ = runc_version(answer->output);
+}
+
+Result<uint64_t> OciDriver::task_disk_usage(const std::string& task_id) {
+    DROVER_TRY(const uint64_t deleted, ProcessDriver::task_disk_usage(task_id));
+    return deleted + tree_disk_bytes(bundle_dir(task_id));
+}
+
+Status OciDriver::recover_task(const sdk::TaskHandle& handle) {
+    cancel_start(handle.config.id);  // a restarted agent must not wait for it, and will start the task again
+    return ProcessDriver::recover_task(handle);
+}
+
+Status OciDriver::stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) {
+    cancel_start(task_id);
+    const std::string chosen =
+        signal.empty() ? Record::read(bundle_dir(task_id)).value_or(Record()).stop_signal : signal;
+    return ProcessDriver::stop_task(task_id, timeout_ns, chosen.empty() ? "SIGTERM" : chosen);
+}
+
+Status OciDriver::destroy_task(const std::string& task_id, sdk::Force force) {
+    cancel_start(task_id);
+    return ProcessDriver::destroy_task(task_id, force);
+}
+
+Result<sdk::TaskStatus> OciDriver::inspect_task(const std::string& task_id) {
+    DROVER_TRY(auto status, ProcessDriver::inspect_task(task_id));
+    if (const auto record = Record::read(bundle_dir(task_id))) {
+        status.attributes["image_id"] = record->image_id;
+        status.network = record->network();
+    }
+    return status;
+}
+
+Status OciDriver::confine_task(const std::string& task_id, const std::string& shared_cpus) {
+    const auto record = Record::read(bundle_dir(task_id));
+    return record && record->own_cpuset ? Status() : ProcessDriver::confine_task(task_id, shared_cpus);
+}
+
+Result<sdk::ExecProgram> OciDriver::exec_program(const sdk::ProcessTask& task,
+                                                 const sdk::ExecRequest& request) {
+    DROVER_TRY(auto program, runtime_exec(config().runtime, bundle_dir(task.id()), task, request));
+    // The runtime joins the network in the bundle, unless the container has a user namespace.
+    if (!path_exists(userns_run_dir(bundle_dir(task.id())))) program.network_namespace.clear();
+    return program;
+}
+
+std::vector<OciDriver::Record> OciDriver::unclaimed_tasks(const std::string& id_prefix) {
+    std::vector<Record> records;
+    const std::string prefix = id_prefix.empty() ? "" : sdk::task_dir_name(id_prefix);
+    for (const std::string& entry : list_dir(bundles_dir()).value_or(std::vector<std::string>())) {
+        if (!entry.starts_with(prefix)) continue;
+        auto record = Record::read(join_path(bundles_dir(), entry));
+        if (record && !find_start(record->task_id) && !ProcessDriver::inspect_task(record->task_id))
+            records.push_back(std::move(*record));
+    }
+    return records;
+}
+
+void OciDriver::remove_dangling_tasks(const DockerDangling& policy) {
+    for (const Record& record : unclaimed_tasks("")) {
+        // While its directory exists, an agent may still recover the task.
+        if (path_exists(record.task_dir) ||
+            unix_now() - record.created_unix_ns < policy.creation_grace.count())
+            continue;
+        log::info(name(), "found a dangling task", {{"task", record.task_id}});
+        if (policy.dry_run) continue;
+        if (const Status removed = destroy_task(record.task_id, sdk::Force::Yes); !removed)
+            log::warn(name(), "cannot clean up",
+                      {{"task", record.task_id}, {"error", removed.error().message()}});
+    }
+}
+
+void OciDriver::request_collection() {
+    std::lock_guard lock(mutex_);
+    if (closing_) return;
+    if (!collector_.joinable()) collector_ = std::thread([this] { run_collector(); });
+    collection_requested_ = true;
+    collector_wakeup_.notify_one();
+}
+
+void OciDriver::run_collector() {
+    int64_t last_sweep = mono_now();
+    for (std::unique_lock lock(mutex_); !closing_;) {
+        collection_requested_ = false;
+        const DockerPluginConfig plugin = config_.docker;
+        lock.unlock();
+        const int64_t period = plugin.dangling().period.count();
+        if (plugin.dangling().enabled && mono_now() - last_sweep >= period) {
+            remove_dangling_tasks(plugin.dangling());
+            last_sweep = mono_now();
+        }
+        const std::chrono::nanoseconds pause(std::min(period, store().collect(plugin).value_or(period)));
+        lock.lock();
+        collector_wakeup_.wait_for(lock, pause, [&] { return collection_requested_ || closing_; });
+    }
+}
+
+}  // namespace drover::drivers::oci
