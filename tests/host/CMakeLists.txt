@@ -5,6 +5,7 @@ function(drover_host_test name label script)
 endfunction()
 
 drover_host_test(cgroup_limits host unified_cgroup_test.py ARGS UnifiedCgroup.test_limits TIMEOUT 1800)
+drover_host_test(isolation host isolation_test.py)
 drover_host_test(power host power_test.py)
 drover_host_test(resources host resources_test.py)
 drover_host_test(service_unit host service_unit_test.py)

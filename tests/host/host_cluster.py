@@ -29,9 +29,9 @@ def shell_job(name: str, script: str, driver: str = "exec", **group: Any) -> Any
 class Cluster:
     """Runs `cluster init -client` on a machine, and connects a CLI to it from outside, where it runs much faster."""
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: Machine, flags: str = "") -> None:
         self._env = {"XDG_CONFIG_HOME": str(machine.directory), "PATH": os.environ["PATH"]}
-        self.init_output = machine.run("drover cluster init -client")
+        self.init_output = machine.run(f"drover cluster init -client {flags}")
         connect, = re.findall(r"drover (cluster connect .*)", self.init_output)
         self.cli(*connect.split())
 
@@ -49,7 +49,7 @@ class Cluster:
     def run_job(self, spec: Any, status: str = "running") -> str:
         """Submits a job in the API's JSON form, waits for an allocation with this status, and returns its ID."""
         self.cli("job", "run", "-detach", "-json", "-", stdin=json.dumps({"Job": spec}))
-        path = f"/v1/job/{spec['ID']}/allocations"
+        path = f"/v1/job/{spec['ID']}/allocations?namespace={spec.get('Namespace', 'default')}"
         return str(wait(f"a {status} allocation of {spec['ID']}",
                         lambda: [one["ID"] for one in self.get(path) if one["ClientStatus"] == status])[0])
 

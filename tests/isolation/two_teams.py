@@ -1,21 +1,27 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A node with ACLs and TLS that two teams, red and blue, share. Helpers run a shell script under each driver."""
+"""A cluster from `drover cluster init -isolation baseline` whose one node teams share. No driver is configured."""
 import base64
 import contextlib
+import functools
+import glob
+import http.server
 import os
 import pathlib
+import shutil
 import subprocess
 import tempfile
-from typing import Any, Iterator
+import threading
+import unittest
+from typing import Any, Iterator, Sequence
 
 import dockerd
 import driver_guest
-from certificates import certificates
-from drover import free_ports, job, task, wait_for
+from drover import ApiError, job, task, wait_for
 from image_builder import busybox_image
-from image_registry import ImageRegistry
+from machine_agent import MachineAgent
+from network import BRIDGE_ADDRESS
+from recommended_cluster import RecommendedCluster
 from require import require, require_prepared, require_program
-from secure_cluster import SecureAgent
 
 DRIVERS = ("exec", "java", "docker", "oci", "qemu")
 POLICY = """namespace "%s" {
@@ -23,7 +29,8 @@ POLICY = """namespace "%s" {
   variables {
     path "*" { capabilities = ["read", "write", "list"] }
   }
-}"""
+}
+host_volume "scratch" { policy = "write" }"""
 JAVA_SHELL = """public class Shell {
     public static void main(String[] args) throws Exception {
         System.exit(new ProcessBuilder(args).inheritIO().start().waitFor());
@@ -35,6 +42,7 @@ def template(destination: str, text: str, **more: Any) -> dict[str, Any]:
     return {"DestPath": destination, "EmbeddedTmpl": text, **more}
 
 
+@functools.cache
 def java_shell_template() -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as directory:
         pathlib.Path(directory, "Shell.java").write_text(JAVA_SHELL)
@@ -46,9 +54,9 @@ def java_shell_template() -> dict[str, Any]:
 class Team:
     """A namespace, and a token with every ordinary capability in it."""
 
-    def __init__(self, agent: SecureAgent, name: str) -> None:
+    def __init__(self, agent: MachineAgent, name: str, *flags: str) -> None:
         self.agent, self.name = agent, name
-        agent.put(f"/v1/namespace/{name}", {"Name": name})
+        agent.cli("namespace", "apply", *flags, name)
         agent.put(f"/v1/acl/policy/{name}", {"Name": name, "Rules": POLICY % name})
         self.token: str = agent.put("/v1/acl/token", {"Type": "client", "Policies": [name]})["SecretID"]
 
@@ -56,16 +64,38 @@ class Team:
         separator = "&" if "?" in path else "?"
         return self.agent.request(method, f"{path}{separator}namespace={self.name}", body, token=self.token)
 
-    def run(self, job_id: str, only_task: dict[str, Any], **group: Any) -> str:
-        """Submits a job that is never retried, and returns its allocation's ID."""
-        self.request("PUT", "/v1/jobs", {"Job": job(
-            job_id, [only_task], RestartPolicy={"Attempts": 0, "Mode": "fail"},
-            ReschedulePolicy={"Attempts": 0, "Unlimited": False}, **group)})
-        allocs = wait_for(f"an allocation of {job_id}", lambda: self.request("GET", f"/v1/job/{job_id}/allocations"))
-        return str(allocs[0]["ID"])
+    def cli(self, *args: str, **options: Any) -> Any:
+        return self.agent.cli(*args, token=self.token, env={"NOMAD_NAMESPACE": self.name}, **options)
+
+    def submit(self, job_id: str, *tasks: dict[str, Any], **group: Any) -> str:
+        """Submits a job that is never retried, and returns its evaluation's ID."""
+        once = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"},
+                "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
+        return str(self.request("PUT", "/v1/jobs", {"Job": job(job_id, list(tasks), **once | group)})["EvalID"])
+
+    def allocs(self, job_id: str) -> Any:
+        return self.request("GET", f"/v1/job/{job_id}/allocations")
+
+    def run(self, job_id: str, *tasks: dict[str, Any], **group: Any) -> str:
+        """Submits a job, and returns its allocation's ID."""
+        self.submit(job_id, *tasks, **group)
+        return str(wait_for(f"an allocation of {job_id}", lambda: self.allocs(job_id))[0]["ID"])
+
+    def placement_failure(self, job_id: str, *tasks: dict[str, Any], **group: Any) -> str:
+        """Submits a job that no node takes, and returns the evaluation's metrics as text."""
+        path = f"/v1/evaluation/{self.submit(job_id, *tasks, **group)}"
+        wait_for("the evaluation", lambda: self.request("GET", path)["Status"] == "complete")
+        return str(self.request("GET", path)["FailedTGAllocs"])
+
+    def alloc(self, alloc_id: str) -> Any:
+        return self.request("GET", f"/v1/allocation/{alloc_id}")
+
+    def shell(self, alloc_id: str, script: str) -> str:
+        done = self.cli("alloc", "exec", "-i=false", "-task", "t", alloc_id, "/bin/sh", "-c", script, ok=False)
+        return str(done.stdout + done.stderr)
 
     def task_state(self, alloc_id: str) -> Any:
-        return (self.request("GET", f"/v1/allocation/{alloc_id}").get("TaskStates") or {}).get("t") or {}
+        return (self.alloc(alloc_id).get("TaskStates") or {}).get("t") or {}
 
     def events(self, alloc_id: str) -> str:
         return "\n".join(event["DisplayMessage"] for event in self.task_state(alloc_id).get("Events") or [])
@@ -81,80 +111,99 @@ class Team:
         return str(wait_for("the task's output", finished, 300, every=0.2))
 
 
+class QuietFiles(http.server.SimpleHTTPRequestHandler):
+    def log_message(self, *_: Any, **__: Any) -> None:
+        pass
+
+
 class SharedNode:
-    def __init__(self, stack: contextlib.ExitStack) -> None:
-        require(not dockerd.missing(), str(dockerd.missing()))
-        self.guest = os.path.dirname(require_prepared("driver-guest/initrd"))
-        self.java_shell = java_shell_template()
-        docker = stack.enter_context(dockerd.Dockerd())
-        self.dns_port, self.consul_port = free_ports(2)
-        self.agent = agent = SecureAgent()
-        stack.push(agent)
-        registry = stack.enter_context(ImageRegistry(password=False))
-        self.image = registry.push("shell:1", busybox_image())
-        agent.env.update(registry.env)
-        agent.secure(stack.enter_context(certificates()), "server")
-        # Make the agent's directory part of what exec and java tasks can see, as /etc/drover.d is in a real
-        # installation.
-        os.chmod(agent.dir, 0o755)
-        visible = [path for path in ("/bin", "/etc", "/lib", "/lib64", "/usr") if os.path.exists(path)]
-        chroot = "".join(f'"{path}" = "{path}"\n' for path in visible)
-        agent.add_config(f"""
+    """`agent` is the server, and `client` the node. A web server on another machine serves `files`."""
+
+    def __init__(self, stack: contextlib.ExitStack, drivers: Sequence[str], disk_mb: int) -> None:
+        self.cluster = RecommendedCluster(servers=1, clients=1)
+        stack.push(self.cluster)
+        self.agent, self.client = self.cluster.servers[0], self.cluster.clients[0]
+        machine = self.client.machine
+        self.files = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        (self.files / "shell.image").write_bytes(busybox_image().archive("shell:1"))
+        web = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(QuietFiles, directory=self.files))
+        threading.Thread(target=web.serve_forever, daemon=True).start()
+        stack.callback(web.server_close)
+        stack.callback(web.shutdown)
+        self.url = f"http://{BRIDGE_ADDRESS}:{web.server_port}"
+        self._install(stack, drivers)
+        if disk_mb:
+            disk = self.files / "disk"
+            machine.ok(f"sh -c 'mkfs.ext4 -q -m 0 {disk} {disk_mb}M && mkdir /var/lib/drover && "
+                       f"mount -o loop {disk} /var/lib/drover && rmdir /var/lib/drover/lost+found'")
+        self.client.add_config(f"""
 client {{
-  chroot_env {{
-    {chroot}"{agent.dir}" = "/host"
-  }}
+  options             = {{ "driver.allowlist" = "raw_exec,{','.join(drivers)}" }}
+  urgent_stop_timeout = "2s"
 }}
 discovery {{
-  dns        = "{self.dns_port}"
-  consul_api = "{self.consul_port}"
-}}
-plugin "java" {{
-  config {{ allow_caps = ["net_bind_service"] }}
-}}
-plugin "docker" {{
-  config {{
-    endpoint   = "unix://{docker.socket}"
-    allow_caps = []
-    allowed_modes {{
-      devices      = ["/dev/pts/*"]
-      network      = []
-      security_opt = []
-    }}
-  }}
-}}
-plugin "qemu" {{
-  config {{
-    image_paths    = ["{self.guest}"]
-    args_allowlist = ["-smp"]
-  }}
+  dns        = "{self.client.ip}:8600"
+  consul_api = "{self.client.ip}:8500"
 }}""")
-        agent.launch()
-        wait_for("a leader", lambda: agent.get("/v1/status/leader"))
-        agent.token = agent.put("/v1/acl/bootstrap")["SecretID"]
-        wait_for("healthy drivers", lambda: any(
-            all(agent.driver_healthy(node, driver) for driver in DRIVERS)
-            for node in agent.get("/v1/nodes")), every=0.2)
-        stack.callback(agent.stop_jobs)
-        self.red, self.blue = Team(agent, "red"), Team(agent, "blue")
+        self.cluster.form("-isolation baseline")
+        wait_for("healthy drivers", lambda: all(
+            self.agent.driver_healthy(self.agent.get("/v1/nodes")[0], driver) for driver in drivers), every=0.2)
+
+    def _install(self, stack: contextlib.ExitStack, drivers: Sequence[str]) -> None:
+        """Gives the machine what the drivers' packages would."""
+        machine = self.client.machine
+        machine.ok(f"ip route add default via {BRIDGE_ADDRESS}")
+        (machine.root / "etc/resolv.conf").write_text(f"nameserver {BRIDGE_ADDRESS}\n")
+        (machine.root / "etc/hosts").write_text("127.0.0.1 localhost\n")
+        for path in (*glob.glob("/etc/java*"), *glob.glob("/etc/containers")):
+            shutil.copytree(path, f"{machine.root}{path}", symlinks=True)
+        if "qemu" in drivers:
+            guest = os.path.dirname(require_prepared("driver-guest/initrd"))
+            for name in ("vmlinuz", "initrd", "disk.img"):
+                (self.files / name).symlink_to(f"{guest}/{name}")
+        if "docker" in drivers:
+            require(not dockerd.missing(), str(dockerd.missing()))
+            daemon: Any = dockerd.Dockerd(bridge="172.17.0.1/16")
+            daemon.enter = machine.enter
+            stack.enter_context(daemon)
+            machine.path("/run/docker.sock").symlink_to(daemon.socket)
+
+    def artifact(self, name: str) -> dict[str, str]:
+        return {"GetterSource": f"{self.url}/{name}", "RelativeDest": "local"}
 
     def script_task(self, driver: str, script: str, *templates: dict[str, Any], **config: Any) -> dict[str, Any]:
         """Returns a task that runs the script and then sleeps."""
         script += "\necho script finished; sleep 3600"
+        shell = {"command": "/bin/sh", "args": ["-c", script]}
         defaults: dict[str, dict[str, Any]] = {
-            "exec": {"command": "/bin/sh", "args": ["-c", script]},
+            "exec": shell,
             "java": {"class": "Shell", "class_path": "local", "args": ["/bin/sh", "-c", script]},
-            "docker": {"image": dockerd.IMAGE, "network_mode": "none", "command": "/bin/sh", "args": ["-c", script]},
-            "oci": {"image": self.image, "command": "/bin/sh", "args": ["-c", script]},
-            "qemu": {"kernel": f"{self.guest}/vmlinuz", "initrd": f"{self.guest}/initrd",
-                     "append": driver_guest.append(script)},
+            "docker": {"image": dockerd.IMAGE, **shell},
+            "oci": {"image": "shell:1", "load": "shell.image", **shell},
+            "qemu": {"kernel": "local/vmlinuz", "initrd": "local/initrd", "append": driver_guest.append(script)},
         }
+        artifacts = {"oci": ["shell.image"], "qemu": ["vmlinuz", "initrd"]}.get(driver, [])
         return dict(task(driver=driver, Config=defaults[driver] | config, Resources={"CPU": 1000, "MemoryMB": 256},
-                         Templates=[*templates, *([self.java_shell] if driver == "java" else [])],
-                         Identity={"File": True}))
+                         Templates=[*templates, *([java_shell_template()] if driver == "java" else [])],
+                         Artifacts=[self.artifact(name) for name in artifacts], Identity={"File": True},
+                         KillSignal="SIGKILL"))
 
 
 @contextlib.contextmanager
-def shared_node() -> Iterator[SharedNode]:
+def shared_node(drivers: Sequence[str] = DRIVERS, disk_mb: int = 0) -> Iterator[SharedNode]:
+    """`disk_mb` puts the node's data directory on a file system of that size."""
     with contextlib.ExitStack() as stack:
-        yield SharedNode(stack)
+        yield SharedNode(stack, drivers, disk_mb)
+
+
+class TeamTest(unittest.TestCase):
+    def assert_refused(self, team: Team, job_id: str, reason: str, *tasks: dict[str, Any], **group: Any) -> None:
+        """Checks that the job is rejected, or that its task `t` fails without starting."""
+        try:
+            alloc_id = team.run(job_id, *tasks, **group)
+        except ApiError as error:
+            self.assertRegex(error.body, reason)
+            return
+        wait_for("a start or failure", lambda: team.task_state(alloc_id).get("State") in ("running", "dead"), every=0.1)
+        self.assertNotIn("Started", [event["Type"] for event in team.task_state(alloc_id)["Events"]])
+        self.assertRegex(team.events(alloc_id), reason)

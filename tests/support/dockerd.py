@@ -84,6 +84,7 @@ class Dockerd:
         if data_root_mb:
             subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={data_root_mb}m", "tmpfs", self.data_root], check=True)
         self.process = None
+        self.enter = []  # a command prefix that runs the daemon in other namespaces
         self.toolkit = os.path.join(self.dir, "toolkit") if gpus else None
         if gpus:
             self.install_toolkit()
@@ -117,7 +118,7 @@ grep -o 'NVIDIA_VISIBLE_DEVICES=[^"]*' $bundle/config.json | tail -1 >>{self.too
         if self.toolkit:
             env["PATH"] = self.toolkit + ":" + env["PATH"]
             command.append(f"--add-runtime=traced={self.toolkit}/traced-runc")
-        self.process = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, env=env,
+        self.process = subprocess.Popen(self.enter + command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, env=env,
                                         start_new_session=True)
         log.close()
         end = time.monotonic() + 60
