@@ -298,8 +298,10 @@ class Responses(unittest.TestCase):
             limit = {"Region": "global", "RegionLimit": {"CPU": 100}}
             for path in ("quota", "quota/{name}"):
                 self.call(f"PUT /v1/{path}", {"Name": "team", "Limits": [limit]})
-            for path in ("namespace", "namespaces", "namespace/{name}", "namespaces/check"):
+            for path in ("namespace", "namespaces", "namespace/{name}"):
                 self.call(f"PUT /v1/{path}", {"Name": "team", "Quota": "team"})
+            self.call("PUT /v1/jobs", {"Job": job("refused", [task()], "batch", 0) | {"ParameterizedJob": {}}})
+            self.call("PUT /v1/namespaces/check", {"Name": "default", "Isolation": "baseline"})
             self.get("/v1/namespace", "s", "/{name}")
             self.get("/v1/quota", "s", "/{name}", "-usages", "/usage/{name}")
             self.get("/v1/usage", "?namespace=*&by=job&period=hour")
