@@ -64,7 +64,7 @@ class Attention(AclPageTest):
             return job("web", [task(Env={"VERSION": version})], Update={"Canary": 1, "MinHealthyTime": 10**7})
 
         for name, weight in (("vision", 3), ("speech", 1)):
-            cls.api("PUT", "/v1/namespace", {"Name": name, "FairShareWeight": weight})
+            cls.api("PUT", "/v1/namespace", {"Name": name, "FairShareWeight": weight, "Isolation": "privileged"})
         slowly = {"Attempts": 1, "Delay": HOUR, "Interval": 2 * HOUR, "Mode": "delay"}
         cls.submit(web("1"), crashing(ODD, f"cannot open {HTML}"), unreachable("api", HTML),
                    crashing("looping", "bad flag", "service", RestartPolicy=slowly, **NO_DEPLOYMENT),
