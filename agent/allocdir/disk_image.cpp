@@ -51,13 +51,10 @@ int64_t image_kb(int64_t size_mb) {
     return (needed + std::min<int64_t>(needed / 47, 16 << 10)) / 31 * 32;
 }
 
-// Without enough free space, the image stays sparse. If the disk then fills up, the node evicts whoever took
-// it.
+// A sparse image would accept writes, and lose them when the node's disk fills up.
 Status size_image(int file, int64_t size_mb) {
-    const off_t bytes = image_kb(size_mb) << 10;
-    if (::fallocate(file, 0, 0, bytes) == 0 || (::ftruncate(file, 0) == 0 && ::ftruncate(file, bytes) == 0))
-        return {};
-    return Error::from_errno(fmt::format("create an ephemeral disk of {} MB", size_mb));
+    if (::fallocate(file, 0, 0, image_kb(size_mb) << 10) == 0) return {};
+    return Error::from_errno(fmt::format("reserve ephemeral_disk.size ({} MB) on the node's disk", size_mb));
 }
 
 Status format_image(const std::string& path, int64_t size_mb) {

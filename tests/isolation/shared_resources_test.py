@@ -192,6 +192,19 @@ class SharedResources(TeamTest):
         self.assertEqual([trusted.alloc(large)["ClientStatus"], red.alloc(within)["ClientStatus"]], ["running"] * 2)
         trusted.shell(large, "rm /big")
 
+    def test_restricted_disk_is_reserved_or_the_allocation_fails(self) -> None:
+        red, green = Team(self.node.agent, "excess"), Team(self.node.agent, "exact", "-isolation", "restricted")
+        hog = red.run("hog", sleeper(16), EphemeralDisk={"SizeMB": 10})
+        reserved = green.run("reserved", sleeper(16), EphemeralDisk={"SizeMB": 50})
+        self.wait_status(red, hog, "running")
+        self.wait_status(green, reserved, "running")
+        image = self.node.client.machine.data / f"alloc/.disks/{reserved}.img"
+        self.assertGreater(image.stat().st_blocks * 512, 50 << 20)
+        red.shell(hog, "fallocate -l 200M /local/big")
+        self.assert_refused(green, "late", r"reserve ephemeral_disk.size \(200 MB\)", sleeper(16),
+                            EphemeralDisk={"SizeMB": 200})
+        red.shell(hog, "rm /local/big")
+
     def test_streams_end_with_their_token(self) -> None:
         agent = self.node.agent
         red = Team(agent, "leaver")

@@ -119,7 +119,7 @@ class HandoverHook final : public LifecycleHook, public std::enable_shared_from_
             return finish(
                 Error(Code::ResourceExhausted,
                       "the previous allocation's data exceeds ephemeral_disk.size, which is a hard limit at "
-                      "isolation level restricted; raise it within 24 hours, or remove sticky and migrate"));
+                      "isolation level restricted; raise the size within 24 hours to keep the data"));
         emit_event(outcome);
         finish();
     }

@@ -48,7 +48,11 @@ std::string advice_to_replace(const State& state, const AllocRecord& record) {
             job ? admission::replacement_refusal(state, *job, record.alloc->task_group()) : "";
         !refusal.empty())
         return "It cannot be replaced: " + refusal;
-    return fmt::format("To replace its allocations, run: drover job restart -reschedule -namespace {} {}",
+    const auto* group = job ? model::find_group(*job, record.alloc->task_group()) : nullptr;
+    const bool must_fit = group && (group->ephemeral_disk().sticky() || group->ephemeral_disk().migrate()) &&
+                          isolation_of(state, record.brief.ns) == Isolation::Restricted;
+    return fmt::format("{}To replace its allocations, run: drover job restart -reschedule -namespace {} {}",
+                       must_fit ? "First check in `alloc status` that its sticky disk fits its size. " : "",
                        record.brief.ns, record.brief.job_id);
 }
 
