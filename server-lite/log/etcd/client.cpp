@@ -162,7 +162,7 @@ void Client::end_watch() {
 Error Client::error(const Connection& connection, const grpc::Status& status) const {
     auto text = fmt::format("etcd at {}: {}", connection.endpoint, status.error_message());
     for (const char* closed :
-         {"Endpoint read failed", "Socket closed", "Connection reset by peer", "Broken pipe"})
+         {"Endpoint read failed", "Socket closed", "Connection reset by peer", "Broken pipe", "Wrap failed"})
         if (text.find(closed) != std::string::npos && text.find("failed to connect") != std::string::npos)
             text += "; it may require https or a trusted client certificate";
     switch (status.error_code()) {
