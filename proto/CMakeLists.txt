@@ -89,6 +89,7 @@ drover_protos(TARGET drover_proto
     proto/cluster/restore.proto
     proto/cluster/rollouts.proto
     proto/cluster/root_keys.proto
+    proto/cluster/runs.proto
     proto/cluster/scaling.proto
     proto/cluster/search.proto
     proto/cluster/volumes.proto
@@ -103,6 +104,7 @@ drover_protos(TARGET drover_proto
     proto/model/login.proto
     proto/model/namespace_file.proto
     proto/model/quota.proto
+    proto/model/run.proto
     proto/model/scaling.proto
 )
 target_link_libraries(drover_proto PUBLIC drover_proto_core)
@@ -132,7 +134,7 @@ add_dependencies(drover_proto_vault drover_proto)
 
 # The log's commands and snapshots, of server-lite alone.
 drover_protos(TARGET drover_proto_raft FILES proto/raft/access.proto proto/raft/command.proto proto/raft/launch.proto proto/raft/login.proto proto/raft/namespace.proto proto/raft/request.proto proto/raft/signing.proto proto/raft/snapshot.proto
-  proto/cluster/scheduling.proto
+  proto/cluster/scheduling.proto proto/model/forecast.proto
   proto/raft/accounting.proto proto/raft/cluster_ca.proto proto/raft/feature_level.proto proto/raft/variable.proto)
 target_link_libraries(drover_proto_raft PUBLIC drover_proto)
 add_dependencies(drover_proto_raft drover_proto)

@@ -155,6 +155,7 @@ std::string spec_bytes(Job job) {
     job.clear_job_modify_index();
     job.clear_submit_time();
     job.clear_nomad_token_id();
+    job.clear_submitter();
     return stable_bytes(job);
 }
 

@@ -233,6 +233,7 @@ std::string_view event_type(const cmd::Command& command) {
         case Command::kAdmissionPolicyRemove:
         case Command::kLoginChange:
         case Command::kPeriodicBegins:
+        case Command::kRunControl:
         case Command::kJobVersionMark:
         case Command::kVolumeChange:
         case Command::kSchedulerConfig:
@@ -372,6 +373,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return job_scaling(w, command.job_scaling());
         case Command::kPeriodicBegins:
             return periodic_begins(w, command.periodic_begins());
+        case Command::kRunControl:
         case Command::KIND_NOT_SET:
             break;
     }

@@ -5,7 +5,7 @@
 #include <set>
 #include <vector>
 
-#include "proto/model/queue.pb.h"
+#include "proto/model/forecast.pb.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {

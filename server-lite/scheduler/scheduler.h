@@ -7,7 +7,7 @@
 #include <functional>
 #include <span>
 
-#include "proto/model/queue.pb.h"
+#include "proto/model/forecast.pb.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/scheduler/place.h"
 

@@ -139,13 +139,14 @@ struct State {
     Rows<Prefetches> prefetches;
     Rows<RemovedMachines> removed_machines;
     Rows<Federation> federation;
+    Rows<Runs> runs;
     auto all() {
         return std::tie(jobs, versions, submissions, summaries, evals, nodes, allocs, deployments,
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
                         access_policies, access_tokens, access_roles, access_bootstrap, signing_keys,
                         namespaces, quotas, auth_methods, binding_rules, one_time_tokens, periodic_launches,
                         scaling, volumes, csi_volumes, node_pools, cluster_ca, join_tokens, machines,
-                        admission_policies, usage_accounts, prefetches, removed_machines, federation);
+                        admission_policies, usage_accounts, prefetches, removed_machines, federation, runs);
     }
     template <class T>
     Rows<T>& of() {

@@ -27,6 +27,7 @@
 #include "proto/model/login.pb.h"
 #include "proto/model/model.pb.h"
 #include "proto/model/quota.pb.h"
+#include "proto/model/run.pb.h"
 #include "proto/model/scaling.pb.h"
 #include "proto/raft/access.pb.h"
 #include "proto/raft/accounting.pb.h"
@@ -82,7 +83,8 @@ enum class TableId {
     UsageAccounts,
     Prefetches,
     RemovedMachines,
-    Federation
+    Federation,
+    Runs
 };
 
 // Defaults for a table: no secondary indexes and no events.
@@ -367,13 +369,23 @@ struct Federation : TableOf<cmd::StoredFederation, TableId::Federation> {
     static std::string key(const Row& /*federation*/) { return ""; }
 };
 
+// The records of finished batch jobs, which outlive the jobs; see runs.h. A namespace's records sort oldest
+// first.
+struct Runs : TableOf<model::Run, TableId::Runs> {
+    static std::string key(const Row& run) { return ordered_key(run.namespace_(), run.sequence()); }
+    enum Group : size_t { ByJob };
+    static std::array<std::string, 1> groups(const Row& run) {
+        return {job_key(run.namespace_(), run.job_id())};
+    }
+};
+
 // All tables of the state, in the order of their TableId values.
 using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
                           ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies,
                           AccessTokens, AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas,
                           AuthMethods, BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes,
                           CsiVolumes, NodePools, ClusterCa, JoinTokens, Machines, AdmissionPolicies,
-                          UsageAccounts, Prefetches, RemovedMachines, Federation>;
+                          UsageAccounts, Prefetches, RemovedMachines, Federation, Runs>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for each table declaration T.
