@@ -42,6 +42,7 @@ drover_room(NAME cli PCH FULL
     job/job_versions.cpp
     job/monitor.cpp
     job/queue_command.cpp
+    job/run_ref.cpp
     migrate/migrate_hold.cpp
     namespace/namespace_commands.cpp
     namespace/quota_commands.cpp

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/job/run_ref.h"
+
+#include "base/strings.h"
+#include "cli/framework/follow.h"
+#include "model/json/json.h"
+#include "model/runs.h"
+
+namespace drover::cli {
+
+Result<RunRef> parse_run_ref(std::string_view text) {
+    constexpr uint64_t kIndexesMax = 100'000;
+    const size_t open = text.rfind('[');
+    if (!text.ends_with(']') || open == std::string_view::npos) return RunRef{std::string(text), {}};
+    RunRef ref{std::string(text.substr(0, open)), {}};
+    const auto invalid = [&] {
+        return make_error(Code::InvalidArgument,
+                          "invalid run {:?}: expected RUN, RUN[3] or RUN[0-9,12], with at most {} indexes", text,
+                          kIndexesMax);
+    };
+    for (const auto& part : split(text.substr(open + 1, text.size() - open - 2), ',')) {
+        const std::string_view range = part;
+        const size_t dash = range.find('-');
+        const auto first = parse_uint(range.substr(0, dash));
+        const auto last = dash == std::string_view::npos ? first : parse_uint(range.substr(dash + 1));
+        if (!first || !last || *last < *first || *last > INT32_MAX ||
+            *last - *first + ref.indexes.size() >= kIndexesMax)
+            return invalid();
+        for (uint64_t index = *first; index <= *last; ++index) ref.indexes.push_back(static_cast<int64_t>(index));
+    }
+    if (ref.job_id.empty() || ref.indexes.empty()) return invalid();
+    std::ranges::sort(ref.indexes);
+    ref.indexes.erase(std::unique(ref.indexes.begin(), ref.indexes.end()), ref.indexes.end());
+    return ref;
+}
+
+Result<model::Run> get_run(api::Client& client, const std::string& job_id, bool brief, uint64_t* index,
+                           int64_t wait_ms) {
+    api::QueryParams query;
+    if (brief) query.emplace_back("brief", "true");
+    if (index && *index > 0) {
+        query.emplace_back("index", std::to_string(*index));
+        query.emplace_back("wait", fmt::format("{}ms", wait_ms));
+    }
+    DROVER_TRY(const auto reply, retry_while_unavailable(
+                                     [&] { return client.get("/v1/run/" + api::escape_segment(job_id), query); }));
+    model::Run run;
+    DROVER_CHECK(model::json::decode(reply.body, run));
+    if (index) *index = reply.index();
+    return run;
+}
+
+Result<model::Run> select_indexes(model::Run run, const std::vector<int64_t>& indexes) {
+    if (indexes.empty()) return run;
+    google::protobuf::RepeatedPtrField<model::RunIndex> all;
+    all.Swap(run.mutable_indexes());
+    run.clear_counts();
+    std::vector<bool> found(indexes.size());
+    for (const auto& range : all)
+        for (auto at = std::ranges::lower_bound(indexes, range.first()); at != indexes.end() && *at <= range.last();
+             ++at) {
+            auto& one = *run.add_indexes() = range;
+            one.set_first(*at);
+            one.set_last(*at);
+            ++(*run.mutable_counts())[one.status()];
+            found[static_cast<size_t>(at - indexes.begin())] = true;
+        }
+    if (const auto lacking = std::find(found.begin(), found.end(), false); lacking != found.end())
+        return make_error(Code::NotFound, "run {:?} has no index {}; see: drover job status {}", run.job_id(),
+                          indexes[static_cast<size_t>(lacking - found.begin())], run.job_id());
+    const auto first_with = [&](std::string_view status) {
+        return std::ranges::find(run.indexes(), status, &model::RunIndex::status);
+    };
+    auto deciding = run.indexes().end();
+    for (const auto status : {model::kRunRunning, model::kRunWaiting, model::kRunHeld})
+        if (deciding == run.indexes().end()) deciding = first_with(status);
+    for (const auto status : model::kRunOutcomes)
+        if (deciding == run.indexes().end()) deciding = first_with(status);
+    if (deciding == run.indexes().end()) deciding = run.indexes().begin();  // a status of a newer server
+    run.set_status(deciding->status());
+    run.set_ended(model::is_outcome(run.status()));
+    run.clear_description();
+    run.clear_exit_code();
+    if (deciding->has_exit_code()) run.set_exit_code(deciding->exit_code());
+    return run;
+}
+
+int exit_code_of(const model::Run& run) {
+    constexpr int64_t kExitCodeMax = 255;
+    if (run.status() == model::kRunSucceeded) return 0;
+    if (run.status() == model::kRunTimedOut) return kExitTimedOut;
+    const bool usable = run.status() == model::kRunFailed && run.exit_code() > 0 && run.exit_code() <= kExitCodeMax;
+    return usable ? static_cast<int>(run.exit_code()) : kExitNoResult;
+}
+
+std::string describe_run(const model::Run& run) {
+    const auto& status = run.status();
+    if (status == model::kRunSucceeded) return status;
+    if (status == model::kRunTimedOut) return "timed out";
+    if (status == model::kRunFailed && run.exit_code() != 0)
+        return fmt::format("failed with exit code {}", run.exit_code());
+    const std::string verb = status == model::kRunFailed ? "" : run.ended() ? "was " : "is ";
+    return verb + status + (run.description().empty() ? "" : ": " + run.description());
+}
+
+std::string describe_counts(const model::Run& run) {
+    std::vector<std::string> parts;
+    const auto add = [&](std::string_view status) {
+        if (const auto count = run.counts().find(std::string(status)); count != run.counts().end())
+            parts.push_back(fmt::format("{} {}", count->second, status));
+    };
+    std::for_each(model::kRunOutcomes.rbegin(), model::kRunOutcomes.rend(), add);
+    for (const auto status : {model::kRunRunning, model::kRunWaiting, model::kRunHeld}) add(status);
+    return join(parts, ", ");
+}
+
+}  // namespace drover::cli
