@@ -42,6 +42,7 @@ drover_room(NAME cli PCH FULL
     job/job_versions.cpp
     job/monitor.cpp
     job/queue_command.cpp
+    job/run_commands.cpp
     job/run_ref.cpp
     migrate/migrate_hold.cpp
     namespace/namespace_commands.cpp
@@ -75,6 +76,7 @@ drover_room(NAME cli PCH FULL
     output/format.cpp
     output/go_template.cpp
     output/hardware_text.cpp
+    output/run_text.cpp
     output/show.cpp
     plugin/plugin_check.cpp
     plugin/plugin_check_config.cpp

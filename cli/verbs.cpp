@@ -63,6 +63,7 @@ std::vector<Command> plugin_run_commands();
 std::vector<Command> queue_commands();
 std::vector<Command> quota_commands();
 std::vector<Command> raft_commands();
+std::vector<Command> run_commands();
 std::vector<Command> service_commands();
 std::vector<Command> setup_consul_commands();
 std::vector<Command> setup_vault_commands();
@@ -136,6 +137,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     queue_commands,
     quota_commands,
     raft_commands,
+    run_commands,
     service_commands,
     setup_consul_commands,
     setup_vault_commands,

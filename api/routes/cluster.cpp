@@ -7,6 +7,7 @@
 #include "proto/cluster/identities.pb.h"
 #include "proto/cluster/queue.pb.h"
 #include "proto/cluster/regions.pb.h"
+#include "proto/cluster/runs.pb.h"
 #include "proto/cluster/search.pb.h"
 
 namespace drover::api {
@@ -50,6 +51,11 @@ void collect_garbage(const ExchangePtr& exchange) {
 // Summaries are counted with each change, so there is nothing to reconcile; scripts may still ask.
 void reconcile_summaries(const ExchangePtr& exchange) {
     exchange->reply_empty();
+}
+
+// A request that does not suit the job is a bad request, which clients must not repeat.
+void fail_run_request(const ExchangePtr& exchange, const Error& error) {
+    error.code() == Code::InvalidArgument ? exchange->fail(400, error.message()) : exchange->fail(error);
 }
 
 void batch_queue(const ExchangePtr& exchange) {
@@ -200,6 +206,10 @@ constexpr Route kClusterRoutes[] = {
     {"PUT", "/v1/operator/scheduler/configuration", set_scheduler_config},
     {"GET", "/v1/operator/upgrade-check/vault-workload-identity", check_vault_identities},
     {"GET", "/v1/queue", batch_queue},
+    {"GET", "/v1/runs", rpc<cluster::RunListRequest>("Runs.List").param("mine").returns("runs")},
+    {"GET", "/v1/run/**",
+     rpc<cluster::RunGetRequest>("Runs.Get").path("job_id").param("brief").returns("run").or_404("run not found").on_error(fail_run_request)},
+    {"PUT", "/v1/run/**", rpc<cluster::RunControlRequest>("Runs.Control").body().path("job_id").on_error(fail_run_request)},
     {"PUT", "/v1/search", search},
     {"GET", "/.well-known/jwks.json", signing_keys},
     {"GET", "/.well-known/openid-configuration", openid_configuration},

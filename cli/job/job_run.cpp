@@ -265,7 +265,8 @@ std::vector<Command> job_run_commands() {
              "deployment. The first task that fails is shown with the end of its log.\n\nExits with 0 if "
              "everything was placed and the deployment succeeded, 2 if some allocations could not be placed, "
              "and 1 on any other failure.\n\nWith -wait, it returns when the job has finished. It then exits "
-             "with 0 if all tasks succeeded, 3 if one failed permanently, and 1 if the outcome is unknown.",
+             "with 0 if it succeeded, 3 if it failed, timed out or did not run, and 1 if it was stopped or "
+             "changed, or the outcome is unknown.",
          .flags = with(job_file_flags(),
                        {kDetach,
                         {"wait", kBool, "Wait for a batch job to finish, and show its progress."},

@@ -6,6 +6,8 @@
 #include "base/strings.h"
 #include "cli/framework/follow.h"
 #include "cli/job/first_failure.h"
+#include "cli/job/run_ref.h"
+#include "model/runs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -18,6 +20,7 @@ constexpr int kExitTaskFailed = 3;
 struct Progress {
     int64_t wanted = 0;
     int64_t complete = 0, running = 0, failed = 0, retrying = 0;
+    std::vector<std::pair<std::string_view, int64_t>> others;  // by status, such as timed-out
     std::string last_failed;
 
     std::string text() const {
@@ -26,13 +29,37 @@ struct Progress {
             if (count > 0) parts.push_back(fmt::format("{} {}", count, what));
         };
         add(running, "running");
-        add(wanted - complete - running - failed - retrying, "waiting");
+        int64_t waiting = wanted - complete - running - failed - retrying;
+        for (const auto& [status, count] : others) waiting -= count;
+        add(waiting, "waiting");
         add(retrying, "to be tried again");
         add(failed, "failed");
+        for (const auto& [status, count] : others) add(count, status);
         return join(parts, ", ");
     }
 };
 
+Progress progress_of(const model::Run& run) {
+    Progress out;
+    for (const auto& [status, count] : run.counts()) out.wanted += count;
+    const auto count = [&](std::string_view status) {
+        const auto found = run.counts().find(std::string(status));
+        return found == run.counts().end() ? 0 : found->second;
+    };
+    out.complete = count(model::kRunSucceeded);
+    out.running = count(model::kRunRunning);
+    out.failed = count(model::kRunFailed);
+    for (const auto status : model::kRunOutcomes)
+        if (status != model::kRunSucceeded && status != model::kRunFailed) out.others.emplace_back(status, count(status));
+    out.others.emplace_back(model::kRunHeld, count(model::kRunHeld));
+    for (const auto& index : run.indexes()) {
+        if (index.status() == model::kRunFailed && !index.alloc_id().empty()) out.last_failed = index.alloc_id();
+        if (index.status() == model::kRunWaiting && !index.alloc_id().empty()) ++out.retrying;
+    }
+    return out;
+}
+
+// For servers that do not compute outcomes.
 Progress progress_of(const model::Job& job, const std::vector<model::AllocationListStub>& allocs) {
     const bool dead = job.status() == model::kJobStatusDead;
     const bool everywhere = model::runs_on_every_node(job.type());
@@ -89,15 +116,19 @@ int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uin
             return fail(in, "Job {} was {} after it was submitted", quoted(id),
                         job.stop() ? "stopped" : "changed");
         // If the job is already dead, the allocations fetched below have their final status.
-        const bool ended = job.status() == model::kJobStatusDead;
+        const bool dead = job.status() == model::kJobStatusDead;
         api::QueryParams query;
-        if (index > 0 && !ended) query = {{"index", std::to_string(index)}, {"wait", "2000ms"}};
+        if (index > 0 && !dead) query = {{"index", std::to_string(index)}, {"wait", "2000ms"}};
         auto reply = retry_while_unavailable([&] { return client.get(job_path(id, "/allocations"), query); });
         auto allocs = reply ? read_list<model::AllocationListStub>(reply->body)
                             : Result<std::vector<model::AllocationListStub>>(reply.error());
         if (!allocs) return fail(in, "Error reading allocations: {}", allocs.error().message());
         index = reply->index();
-        const auto progress = progress_of(job, *allocs);
+        const auto run = get_run(client, id, false);
+        if (!run && run.error().code() != Code::NotFound && run.error().code() != Code::Unimplemented)
+            return fail(in, "Error reading the outcome of job {}: {}", quoted(id), run.error().message());
+        const bool ended = dead && (!run || run->ended());
+        const auto progress = run ? progress_of(*run) : progress_of(job, *allocs);
         if (!failure_shown) {
             const auto why = first_failure(in, client, *allocs, "    ");
             failure_shown = !why.empty();
@@ -110,11 +141,13 @@ int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uin
             std::this_thread::sleep_for(std::chrono::milliseconds(200));  // limits the polling rate
             continue;
         }
-        if (progress.complete == progress.wanted) return kExitOk;
-        if (progress.failed > 0)
+        if (run ? run->status() == model::kRunSucceeded : progress.complete == progress.wanted) return kExitOk;
+        if (!progress.last_failed.empty())
             in.io.error_line(fmt::format(
                 "{} of {} allocations failed permanently. For the last one, see: drover alloc status {}",
                 progress.failed, progress.wanted, limit_id(progress.last_failed, id_length(in))));
+        else if (run)
+            in.io.error_line(fmt::format("Job {} {}", quoted(id), describe_run(*run)));
         else
             in.io.error_line("The job ended before all of its allocations ran");
         return kExitTaskFailed;

@@ -11,7 +11,7 @@ namespace drover::cli {
 // Returns the reason why -wait cannot be used with this job, or an empty string.
 std::string cannot_wait_for(const model::Job& job);
 
-// Prints progress and the first failure. Returns 0 if all tasks succeeded, 3 if one failed permanently, and 1
+// Prints progress and the first failure. Returns 0 if all tasks succeeded, 3 for any other outcome, and 1
 // if the job was changed or the cluster is unreachable.
 int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uint64_t modify_index);
 

@@ -8,7 +8,9 @@
 #include "cli/framework/verb_flags.h"
 #include "cli/job/first_failure.h"
 #include "cli/job/queue_command.h"
+#include "cli/job/run_ref.h"
 #include "cli/output/format.h"
+#include "cli/output/run_text.h"
 #include "cli/output/show.h"
 #include "model/dependencies.h"
 #include "model/status.h"
@@ -46,6 +48,7 @@ class JobStatus {
     void show_health(const model::Job& job);
     void show_children(const JobFacts& facts);
     void show_summary(const JobFacts& facts);
+    void show_run(const model::Job& job);
     void show_evaluations(const JobFacts& facts);
     void show_failures(const JobFacts& facts);
     void show_notes(const JobFacts& facts);
@@ -160,7 +163,7 @@ void JobStatus::show_dependencies(const JobFacts& facts) {
     if (status == model::kDependencyMet || facts.job.stop()) return;
     in_.io.line(fmt::format("\nThe job is {}.", model::describe_dependencies(facts.summary)));
     if (status == model::kDependencyUnsatisfiable)
-        in_.io.line("It will never run. To retry, run that job again and then resubmit this one.");
+        in_.io.line("It will never run. To retry, run `drover job retry` on that job, and then on this one.");
 }
 
 // Explains a failed, degraded or stuck job. Prints nothing if the servers are too old to compute health.
@@ -237,6 +240,18 @@ void JobStatus::show_summary(const JobFacts& facts) {
     }
     title("Summary");
     in_.io.line(table(rows));
+}
+
+// Prints nothing if the servers are too old to compute outcomes.
+void JobStatus::show_run(const model::Job& job) {
+    model::Run run;
+    if (!model::runs_to_completion(job.type()) ||
+        !client_.get_message("/v1/run/" + api::escape_segment(job.id()), run, {{"namespace", job.namespace_()}}))
+        return;
+    title("Run");
+    in_.io.line(key_values(run_facts(run)));
+    if (run.indexes_size() > 1 || (run.indexes_size() == 1 && run.indexes(0).last() > 0))
+        in_.io.line("\n" + indexes_table(run, verbose_));
 }
 
 void JobStatus::show_evaluations(const JobFacts& facts) {
@@ -363,14 +378,15 @@ int JobStatus::show(const JobName& name) {
             show_children(facts);
         } else {
             show_summary(facts);
+            show_run(facts.job);
             show_notes(facts);
             show_evaluations(facts);
             show_failures(facts);
             show_reschedules(facts);
             show_deployment(facts);
-            show_gpu_placement(facts);
+            if (verbose_) show_gpu_placement(facts);
             title("Allocations");
-            in_.io.line(allocs_table(facts.allocs, {verbose_, in_.io.clock()}));
+            in_.io.line(allocs_table(facts.allocs, {verbose_, in_.io.clock(), true}));
         }
     }
     ui_hint(in_, client_, "View job details and metrics",

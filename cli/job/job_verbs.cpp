@@ -190,6 +190,7 @@ int job_history(Invocation& in) {
         KeyValues pairs = {{"Version", std::to_string(job.version())},
                            {"Stable", job.stable() ? "true" : "false"},
                            {"Submit Date", format_time(job.submit_time())}};
+        if (!job.submitter().empty()) pairs.emplace_back("Submitter", job.submitter());
         if (!job.version_tag().name().empty()) pairs.emplace_back("Tag Name", job.version_tag().name());
         if (const auto& about = job.version_tag().description(); !about.empty())
             pairs.emplace_back("Tag Description", about);
@@ -215,7 +216,7 @@ int job_allocs(Invocation& in) {
     if (wants_data(in)) return print_data(in, reply->body);
     auto allocs = read_list<model::AllocationListStub>(reply->body);
     if (!allocs) return fail(in, "Error retrieving allocations: {}", allocs.error().message());
-    in.io.line(allocs_table(*allocs, {id_length(in) == kFullId, in.io.clock()}));
+    in.io.line(allocs_table(*allocs, {id_length(in) == kFullId, in.io.clock(), true}));
     return kExitOk;
 }
 

@@ -114,4 +114,14 @@ std::string describe_counts(const model::Run& run) {
     return join(parts, ", ");
 }
 
+std::vector<std::pair<std::string, std::string>> run_facts(const model::Run& run) {
+    std::vector<std::pair<std::string, std::string>> facts;
+    if (!run.submitter().empty()) facts.emplace_back("Submitter", run.submitter());
+    facts.emplace_back(run.ended() ? "Outcome" : "Progress", run.status());
+    if (run.has_exit_code()) facts.emplace_back("Exit Code", std::to_string(run.exit_code()));
+    if (!run.description().empty()) facts.emplace_back("Reason", run.description());
+    facts.emplace_back("Indexes", describe_counts(run));
+    return facts;
+}
+
 }  // namespace drover::cli

@@ -35,5 +35,7 @@ int exit_code_of(const model::Run& run);
 std::string describe_run(const model::Run& run);
 // Returns the number of indexes with each status, such as "5 succeeded, 2 running, 1 waiting".
 std::string describe_counts(const model::Run& run);
+// Returns the submitter, status and progress, for key_values().
+std::vector<std::pair<std::string, std::string>> run_facts(const model::Run& run);
 
 }  // namespace drover::cli

@@ -1,27 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `usage` command.
-#include "base/escape.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/output/csv.h"
 #include "proto/cluster/accounting.pb.h"
 
 namespace drover::cli {
 namespace {
 
-// Quotes a field as in RFC 4180. A leading apostrophe keeps spreadsheets from evaluating it as a formula.
-std::string usage_csv_field(std::string text) {
-    text = visible(text, "\t\r\n");
-    if (text.find_first_of("=+-@'\t\r\n ") == 0) text.insert(0, "'");
-    if (text.find_first_of(",;\"\t\r\n") == std::string::npos) return text;
-    return '"' + replace_all(text, "\"", "\"\"") + '"';
-}
-
 void print_usage_csv(Invocation& in, const cluster::UsageReport& report) {
     in.io.data_line("namespace,job,start,end,gpu_hours,cpu_hours");
     for (const auto& row : report.rows())
-        in.io.data_line(fmt::format("{},{},{},{},{:.6f},{:.6f}", usage_csv_field(row.namespace_()),
-                                    usage_csv_field(row.job_id()), format_rfc3339(row.start()),
+        in.io.data_line(fmt::format("{},{},{},{},{:.6f},{:.6f}", csv_field(row.namespace_()),
+                                    csv_field(row.job_id()), format_rfc3339(row.start()),
                                     format_rfc3339(row.end()), row.gpu_hours(), row.cpu_hours()));
 }
 

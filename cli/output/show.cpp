@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "cli/output/format.h"
 #include "model/next_launch.h"
+#include "model/status.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -80,6 +81,10 @@ std::string allocs_table(const std::vector<model::AllocationListStub>& allocs, c
     }
     for (const char* title : {"Task Group", "Version", "Desired", "Status", "Created", "Modified"})
         rows[0].push_back(title);
+    const bool indexed = options.with_index && std::ranges::any_of(allocs, [](const auto& alloc) {
+        return alloc.job_type() == model::kJobTypeBatch && model::alloc_index(alloc.name()) > 0;
+    });
+    if (indexed) rows[0].emplace_back("Index");
     for (const auto* alloc : sorted) {
         Row row;
         if (options.verbose) {
@@ -95,6 +100,7 @@ std::string allocs_table(const std::vector<model::AllocationListStub>& allocs, c
              {alloc->task_group(), std::to_string(alloc->job_version()), alloc->desired_status(),
               alloc->client_status(), when(alloc->create_time()), when(alloc->modify_time())})
             row.push_back(cell);
+        if (indexed) row.push_back(std::to_string(model::alloc_index(alloc->name())));
         rows.push_back(std::move(row));
     }
     return table(rows);

@@ -26,6 +26,7 @@ namespace drover::cli {
 struct ShowOptions {
     bool verbose = false;
     int64_t now_ns = 0;
+    bool with_index = false;  // adds a column to the allocations of a batch job that has several
 };
 
 // The Allocations table of job, eval and node status; newest first. "No allocations placed" when empty.

@@ -18,7 +18,7 @@ const Names& skipped() {
     static const Names table{
         {"Job",
          {"id", "status", "status_description", "version", "stable", "create_index", "modify_index",
-          "job_modify_index", "update", "submit_time", "nomad_token_id", "version_tag", "reschedule",
+          "job_modify_index", "update", "submit_time", "nomad_token_id", "submitter", "version_tag", "reschedule",
           "migrate", "task_groups"}},
         {"TaskGroup", {"name", "tasks"}},
         {"Task", {"name", "restart_policy"}},

@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 
+#include "base/clock.h"
 #include "base/strings.h"
 #include "model/canonicalize.h"
 #include "model/cron.h"
@@ -172,6 +173,17 @@ void check_parameterized(const Job& job, Findings& findings) {
                      both);
 }
 
+void check_run_settings(const Job& job, Findings& findings) {
+    constexpr int64_t kRetentionMaxNs = 720 * kHour;
+    if (job.has_retention() && !runs_to_completion(job.type()))
+        findings.add("retention is for batch and sysbatch jobs, this is a {} job", job.type());
+    if (job.has_retention() && (job.retention() <= 0 || job.retention() > kRetentionMaxNs))
+        findings.add("retention is {}, expected more than 0 and at most 720h", format_duration(job.retention()));
+    for (const auto& group : job.task_groups())
+        if (group.has_requeue() && job.type() != kJobTypeBatch)
+            findings.add("group {:?}: requeue is for batch jobs, this is a {} job", group.name(), job.type());
+}
+
 void check_dependencies(const Job& job, Findings& findings) {
     constexpr int kDependenciesMax = 1000;
     if (job.dependencies_size() > kDependenciesMax) {
@@ -215,6 +227,7 @@ std::vector<std::string> validation_errors(const Job& job, const ValidateOptions
     check_periodic(job, findings);
     check_parameterized(job, findings);
     check_dependencies(job, findings);
+    check_run_settings(job, findings);
     check_extras(job, findings);
     return findings.all();
 }

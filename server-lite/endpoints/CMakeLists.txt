@@ -25,6 +25,8 @@ drover_server_module(
     job/job_version_endpoint.cpp
     job/nomad_defaults.cpp
     job/queue_endpoint.cpp
+    job/run_endpoint.cpp
+    job/run_notes.cpp
     job/scaling_endpoint.cpp
     job/service_endpoint.cpp
     node/client_allocs.cpp

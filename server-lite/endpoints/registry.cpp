@@ -43,6 +43,7 @@ void register_pool_endpoints(Endpoints&);
 void register_queue_endpoints(Endpoints&, const DutyRef<Evaluations>&);
 void register_replication_endpoints(Endpoints&);
 void register_restore_endpoints(Endpoints&);
+void register_run_endpoints(Endpoints&);
 void register_scaling_endpoints(Endpoints&);
 void register_search_endpoints(Endpoints&);
 void register_service_endpoints(Endpoints&);
@@ -89,6 +90,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_queue_endpoints(e, duty(&Leader::evaluations));
     register_replication_endpoints(e);
     register_restore_endpoints(e);
+    register_run_endpoints(e);
     register_scaling_endpoints(e);
     register_search_endpoints(e);
     register_service_endpoints(e);

@@ -16,6 +16,7 @@ drover_server_module(
     apply_nodes.cpp
     apply_prefetches.cpp
     apply_restore.cpp
+    apply_runs.cpp
     apply_scaling.cpp
     apply_services.cpp
     apply_variables.cpp

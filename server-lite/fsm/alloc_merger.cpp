@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/node_pools.h"
 #include "server-lite/state/pending_eval.h"
 #include "server-lite/state/restore.h"
@@ -12,26 +13,11 @@
 namespace drover::server {
 namespace {
 
-// Returns true if the task exited successfully by itself, or was stopped because the main tasks had ended.
-bool task_ran_to_end(const model::TaskState& task) {
-    bool succeeded = false;
-    for (const auto& event : task.events()) {
-        if (event.type() == "Leader Task Dead" || event.type() == "Main Tasks Dead") return true;
-        if (event.type() == "Killing") return false;
-        if (event.type() == "Terminated") succeeded = event.exit_code() == 0 && event.signal() == 0;
-    }
-    return succeeded;
-}
-
-// Returns true if the allocation's tasks ended without being told to. The status is not enough, because
-// clients also report an allocation that they stopped as complete.
+// Returns true if the allocation's tasks ended without being told to.
 bool ended_by_itself(const model::Allocation& alloc) {
     if (alloc.client_status() == model::kAllocClientFailed) return alloc.next_allocation().empty();
     if (alloc.client_status() != model::kAllocClientComplete) return false;
-    if (!model::server_terminal(alloc)) return true;
-    for (const auto& [name, task] : alloc.task_states())
-        if (!task_ran_to_end(task)) return false;
-    return !alloc.task_states().empty();
+    return !model::server_terminal(alloc) || tasks_ran_to_end(alloc);
 }
 
 // Returns true if the allocation still counts for its job: it runs, or it is finished batch work.

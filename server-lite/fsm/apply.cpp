@@ -13,7 +13,7 @@
 
 namespace drover::server {
 
-Status job_upsert(StateWriter& w, cmd::JobUpsert command) {
+Status job_upsert(StateWriter& w, cmd::JobUpsert command, bool retry) {
     model::Job job = std::move(*command.mutable_job());
     const std::string ns = job.namespace_(), id = job.id();
     const auto existing = w.state().job(ns, id);
@@ -33,7 +33,7 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command) {
     // Resubmitting a skipped job retries it.
     const bool skipped =
         model::dependencies_status(w.state().summary(ns, id).get()) == model::kDependencyUnsatisfiable;
-    if (!existing || skipped || model::spec_changed(*existing, job)) {
+    if (!existing || skipped || retry || model::spec_changed(*existing, job)) {
         DROVER_TRY(const auto dependencies, initial_dependencies(w.state(), job, w.time()));
         job.set_version(existing ? existing->version() + 1 : 0);
         job.set_create_index(existing ? existing->create_index() : w.index());
@@ -56,7 +56,7 @@ Status job_upsert(StateWriter& w, cmd::JobUpsert command) {
         if (command.is_launched()) keep_schedule(w, existing.get(), job);
         w.put_job(std::move(job), command.versions_kept());
         w.put_dependencies({ns, id}, dependencies);
-        if (existing) keep_array_progress(w, *existing);
+        if (existing && !retry) keep_run_progress(w, *existing);
     }
     if (command.has_eval()) {
         auto eval = command.eval();
@@ -72,6 +72,7 @@ Status job_deregister(StateWriter& w, const cmd::JobDeregister& command) {
     const auto existing = w.state().job(command.namespace_(), command.job_id());
     if (!existing) return make_error(Code::NotFound, "job not found");
     if (command.purge()) {
+        record_purged_run(w, *existing);
         w.remove_job(command.namespace_(), command.job_id());
     } else if (!existing->stop()) {
         auto job = *existing;
@@ -178,6 +179,7 @@ std::string_view event_type(const cmd::Command& command) {
         case Command::kJobUpsert:
         case Command::kJobScaling:
         case Command::kJobLaunch:
+        case Command::kRunControl:
             return "JobRegistered";
         case Command::kJobDeregister:
             return "JobDeregistered";
@@ -233,7 +235,6 @@ std::string_view event_type(const cmd::Command& command) {
         case Command::kAdmissionPolicyRemove:
         case Command::kLoginChange:
         case Command::kPeriodicBegins:
-        case Command::kRunControl:
         case Command::kJobVersionMark:
         case Command::kVolumeChange:
         case Command::kSchedulerConfig:
@@ -374,6 +375,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kPeriodicBegins:
             return periodic_begins(w, command.periodic_begins());
         case Command::kRunControl:
+            return run_control(w, command.run_control());
         case Command::KIND_NOT_SET:
             break;
     }

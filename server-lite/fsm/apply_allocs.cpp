@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies scheduler plans, and allocation updates from clients.
 #include "model/gangs.h"
-#include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 #include "server-lite/state/feature_level.h"
@@ -147,8 +146,10 @@ void apply_client_report(StateWriter& w, const AllocRecord& found, model::Alloca
         status.set_canary(old.canary());
         status.set_modify_index(found.brief.healthy == status.healthy() ? old.modify_index() : w.index());
     }
-    w.put_alloc(patch, found.job, found.handed_over, found.alloc.bytes_without(replaced));
-    if (model::client_terminal(update)) release_volumes(w, found);
+    const bool ends = model::client_terminal(update);
+    w.put_alloc(patch, ends ? version_to_finish_in(w.state(), found) : found.job, found.handed_over,
+                found.alloc.bytes_without(replaced));
+    if (ends) release_volumes(w, found);
 }
 
 // Returns the versions in the job's history and in its allocations, by JobModifyIndex.
@@ -210,24 +211,6 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
     put_evals(w, plan.evals());
     put_evals(w, plan.final_evals());
     return {};
-}
-
-void keep_array_progress(StateWriter& w, const model::Job& before) {
-    const auto job = w.state().job(before.namespace_(), before.id());
-    const auto limit = &model::TaskGroup::max_concurrent;
-    if (std::ranges::equal(before.task_groups(), job->task_groups(), {}, limit, limit)) return;
-    const auto unlimited = [](model::Job of) {
-        for (auto& group : *of.mutable_task_groups()) group.clear_max_concurrent();
-        return of;
-    };
-    if (model::spec_changed(unlimited(before), unlimited(*job))) return;
-    model::Allocation patch;
-    patch.set_modify_index(w.index());
-    for (const auto& record : w.state().job_allocs(before.namespace_(), before.id()))
-        if (record->job->job_modify_index() == before.job_modify_index())
-            w.put_alloc(
-                patch, job, record->handed_over,
-                record->alloc.bytes_without(alloc_fields({model::Allocation::kModifyIndexFieldNumber})));
 }
 
 Status client_update(StateWriter& w, cmd::AllocClientUpdate& command) {

@@ -31,7 +31,10 @@ Status namespace_change(StateWriter& w, const cmd::NamespaceChange& change) {
     }
     for (const auto& quota : change.quotas()) put_row<Quotas>(w, quota);
     for (const auto& one : change.namespaces()) put_row<Namespaces>(w, one);
-    for (const auto& name : change.removed_namespaces()) w.remove<Namespaces>(name);
+    for (const auto& name : change.removed_namespaces()) {
+        w.remove<Namespaces>(name);
+        remove_run_records(w, name);
+    }
     for (const auto& name : change.removed_quotas()) w.remove<Quotas>(name);
     if (!change.removed_namespaces().empty()) prune_accounts(w);
     return {};

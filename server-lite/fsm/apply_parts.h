@@ -9,14 +9,12 @@
 namespace drover::server {
 
 // apply.cpp
-Status job_upsert(StateWriter& w, cmd::JobUpsert command);
+// `retry` creates a version even if nothing has changed, and leaves the earlier run's progress to the caller.
+Status job_upsert(StateWriter& w, cmd::JobUpsert command, bool retry = false);
 void transition(StateWriter& w, const std::string& alloc_id, const model::DesiredTransition& wanted);
 
 // apply_allocs.cpp
 Status apply_plan(StateWriter& w, cmd::Plan& plan);
-// Moves the allocations of `before` to the job's new version if only `max_concurrent` has changed. A new
-// version would otherwise run the finished ones again.
-void keep_array_progress(StateWriter& w, const model::Job& before);
 Status client_update(StateWriter& w, cmd::AllocClientUpdate& command);
 
 // apply_volumes.cpp
@@ -54,6 +52,18 @@ void keep_schedule(StateWriter& w, const model::Job* existing, const model::Job&
 // apply_prefetches.cpp
 void plan_prefetches(StateWriter& w, const cmd::Plan& plan);
 Status prefetch_update(StateWriter& w, const cmd::PrefetchUpdate& update);
+
+// apply_runs.cpp
+// Moves the finished allocations of `before` to the job's new version where it continues an array. A new
+// version would otherwise run them again.
+void keep_run_progress(StateWriter& w, const model::Job& before);
+// Returns the job version under which an allocation ends. That is the current one if an update of its array
+// has not reached it yet.
+JobPtr version_to_finish_in(const State& state, const AllocRecord& record);
+// Records the run of a job that is about to be purged, unless it has ended.
+void record_purged_run(StateWriter& w, const model::Job& job);
+Status run_control(StateWriter& w, const cmd::RunControl& command);
+void remove_run_records(StateWriter& w, const std::string& ns);
 
 // apply_scaling.cpp
 Status job_scaling(StateWriter& w, const cmd::JobScaling& scaling);

@@ -35,9 +35,9 @@ void StateWriter::resolve_dependencies() {
         if (ended && ended->status() != model::kJobStatusDead) continue;
         const auto dependents = dependents_of(s_, id);
         if (dependents.empty()) continue;
-        // job_outcome() cannot see the summaries that this command has changed.
+        // Below kRunsLevel, job_outcome() does not see the summaries that this command has changed.
         const bool skipped = model::dependencies_status(summary(id)) == model::kDependencyUnsatisfiable;
-        const auto outcome = skipped ? model::kOutcomeSkipped : job_outcome(s_, id);
+        const auto outcome = skipped ? model::kOutcomeSkipped : job_outcome(s_, id, summary(id));
         if (outcome.empty()) continue;
         for (const auto& name : dependents)
             if (const auto job = s_.job(id.first, name); job && resolve_dependency(*job, id.second, outcome))
@@ -57,6 +57,7 @@ bool StateWriter::resolve_dependency(const model::Job& job, const std::string& o
     if (status == model::kDependencyMet)
         put_eval(pending_eval(job, model::kTriggerJobRegister, derived_eval_id("dependencies", job, index_)));
     refresh_status(id);
+    refresh_outcome(id);
     return status == model::kDependencyUnsatisfiable;
 }
 

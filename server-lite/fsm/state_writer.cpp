@@ -7,6 +7,7 @@
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/request_mix.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {
@@ -179,7 +180,10 @@ void StateWriter::finish() {
     for (auto& [ns, use] : quota_use_) s_.quota_use.set(ns, freeze(std::move(use)));
     quota_use_.clear();
     ledger_.commit(*this);
-    for (const auto& id : stale_) refresh_status(id);
+    for (const auto& id : stale_) {
+        refresh_status(id);
+        refresh_outcome(id);
+    }
     resolve_dependencies();
     stale_.clear();
     for (auto& [id, summary] : summaries_) {
@@ -213,6 +217,8 @@ std::string StateWriter::job_status(const model::Job& job) const {
         any = true;
         if (!model::eval_terminal(eval->status())) return std::string(model::kJobStatusPending);
     }
+    if (!stopped && has_held_work(summary({job.namespace_(), job.id()})))
+        return std::string(model::kJobStatusPending);
     if (stopped || any) return std::string(model::kJobStatusDead);
     return std::string(model::kJobStatusPending);
 }

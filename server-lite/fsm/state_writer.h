@@ -46,6 +46,12 @@ class StateWriter {
     void put_job_version(model::Job job);  // one that exists, with another mark
     void remove_job(const std::string& ns, const std::string& id);
     void put_dependencies(const JobId& id, const std::vector<model::DependencyStatus>& dependencies);
+    const model::JobSummary* summary(const JobId& id) const;  // with this command's changes; may be null
+    void put_run_controls(const JobId& id, model::RunControls controls);
+    // Stores the record of a run that has ended, and drops the namespace's oldest if it has too many.
+    void put_run_record(model::Run run);
+    // Forgets the outcome of a job that runs again. If it `continues` the same run, also drops the record.
+    void reopen_run(const JobId& id, bool continues);
 
     // Stamps indexes and times; a completed evaluation without failures cancels the job's blocked ones.
     void put_eval(model::Evaluation eval);
@@ -74,11 +80,11 @@ class StateWriter {
     // `given` is the allocation with its resources, if the caller has it so.
     void count_resources(const AllocRecord* before, const AllocRecord* after, const model::Allocation* given);
     void count_stopping(const model::Allocation& alloc, int by);
-    const model::JobSummary* summary(const JobId& id) const;
     model::JobSummary& edit_summary(const JobId& id);
     void count_summary(const AllocRecord* before, const AllocRecord& after, const JobId& job);
     void count_deployment(const AllocRecord* before, const AllocRecord& after);
     void refresh_status(const JobId& id);
+    void refresh_outcome(const JobId& id);
     // Of a job that another is the pattern of, in the summary of that; empty: it did not exist, or does not
     // any more.
     void count_child(const model::Job& child, std::string_view before, std::string_view after);

@@ -10,6 +10,7 @@
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/rollout.h"
 #include "server-lite/scheduler/volume_match.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {
@@ -42,6 +43,27 @@ bool alloc_collectible(const AllocRecord& record, const JobPtr& job, int64_t cut
     return !events.empty() && events.rbegin()->reschedule_time() + policy.interval() < cutoff;
 }
 
+// Returns the dead jobs that their `retention` protects. If a namespace's have too many allocations, those that
+// ended last are preferred.
+std::set<JobPtr> retained_jobs(const State& state, int64_t now) {
+    constexpr size_t kRetainedAllocsMax = 20'000;
+    std::multimap<int64_t, JobPtr, std::greater<>> by_end;
+    state.jobs.each_in(Jobs::ByStatus, model::kJobStatusDead, [&](const JobPtr& job) {
+        if (job->retention() == 0) return;
+        const auto record = latest_run_record(state, job->namespace_(), job->id());
+        const int64_t end = std::max(job->submit_time(), record ? record->finish_time() : 0);
+        if (now - end < job->retention()) by_end.emplace(end, job);
+    });
+    std::set<JobPtr> retained;
+    std::map<std::string_view, size_t> allocs;  // by namespace
+    for (const auto& [end, job] : by_end) {
+        auto& count = allocs[job->namespace_()];
+        if (count < kRetainedAllocsMax) retained.insert(job);
+        count += std::max<size_t>(1, state.allocs.count_in(Allocs::ByJob, Jobs::key(*job)));
+    }
+    return retained;
+}
+
 struct Collector {
     const State& state;
     const GcCutoffs& cutoffs;
@@ -50,6 +72,7 @@ struct Collector {
     std::map<std::string, uint64_t> kept_from =
         {};  // per periodic job: create index of the oldest child to keep
     std::map<const model::VolumeRequest*, StaticClaims> claims = {};
+    std::set<JobPtr> retained = cutoffs.retention > 0 ? retained_jobs(state, cutoffs.retention) : std::set<JobPtr>();
 
     // Returns true if the allocation records which node has a sticky volume's data. Such an allocation is
     // kept as long as its job.
@@ -70,6 +93,7 @@ struct Collector {
     bool eval(const model::Evaluation& e, int64_t cutoff) {
         if (!model::eval_terminal(e.status()) || e.modify_time() > cutoff) return false;
         const auto job = state.job(e.namespace_(), e.job_id());
+        if (retained.contains(job)) return false;
         // A batch job's history is kept as long as the job.
         const bool keep = model::runs_to_completion(e.type()) && job && !job->stop();
         bool all = true;
@@ -108,7 +132,7 @@ struct Collector {
             const bool never_ends = model::is_periodic(*job) || model::is_parameterized(*job);
             if (never_ends ? !job->stop() : job->status() != model::kJobStatusDead) return;
             if (!job->stop() && !model::runs_to_completion(job->type())) return;
-            if (is_kept_run(*job)) return;
+            if (is_kept_run(*job) || retained.contains(job)) return;
             for (const auto& version : state.job_versions(job->namespace_(), job->id()))
                 if (version->has_version_tag()) return;
             std::set<std::string> ids, of;
@@ -226,10 +250,10 @@ void Janitor::begin(const State& /*state*/) {
     collect_expired_tokens();
     const auto& config = replica_.config;  // outlives the timers
     schedule(kInterval, [&config](int64_t now) {
-        return GcCutoffs{now - config.eval_gc_threshold(), now - config.batch_eval_gc_threshold(), 0, 0, 0};
+        return GcCutoffs{now - config.eval_gc_threshold(), now - config.batch_eval_gc_threshold(), 0, 0, 0, now};
     });
     schedule(config.job_gc_interval(), [&config](int64_t now) {
-        return GcCutoffs{0, 0, now - config.job_gc_threshold(), 0, 0};
+        return GcCutoffs{0, 0, now - config.job_gc_threshold(), 0, 0, now};
     });
     schedule(kInterval, [&config](int64_t now) {
         return GcCutoffs{0, 0, 0, now - config.node_gc_threshold(), 0};

@@ -10,6 +10,7 @@ namespace drover::server {
 
 struct GcCutoffs {  // unix ns: what changed after these stays. 0: that kind is not looked at
     int64_t eval = 0, batch_eval = 0, job = 0, node = 0, deployment = 0;
+    int64_t retention = 0;  // the current time, against which jobs' `retention` is checked; 0 ignores it
 };
 cmd::Reap collectible(const State& state, const GcCutoffs& cutoffs);
 

@@ -42,6 +42,7 @@ drover_server_module(LIBS re2
     reservation.cpp
     restore_wait.cpp
     rollout.cpp
+    run_controls.cpp
     scheduler.cpp
     schedulers.cpp
     shortage.cpp

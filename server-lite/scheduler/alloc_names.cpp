@@ -32,8 +32,7 @@ bool AllocNames::take_if_free(const std::string& name) {
     return true;
 }
 
-bool AllocNames::finish(std::string_view name) {
-    const auto index = model::alloc_index(name);
+bool AllocNames::finish(int64_t index) {
     if (!is_free(index)) return false;
     finished_.resize(static_cast<size_t>(count_));
     finished_[static_cast<size_t>(index)] = true;

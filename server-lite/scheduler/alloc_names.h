@@ -21,8 +21,8 @@ class AllocNames {
     AllocNames(const std::string& job, const std::string& group, int64_t count);
     void take(const std::string& name);
     bool take_if_free(const std::string& name);
-    // Takes the name of a completed array element; cheaper than take(). Returns false if it was not free.
-    bool finish(std::string_view name);
+    // Takes an index that needs no allocation; cheaper than take(). Returns false if it was not free.
+    bool finish(int64_t index);
     void free(const std::string& name);
     std::string next();  // returns the lowest free name; restarts at index 0 when all are taken
     // Returns names for canaries, without reserving them. The names of the allocations in `replaced` are used

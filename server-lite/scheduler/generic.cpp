@@ -9,6 +9,7 @@
 #include "server-lite/scheduler/prefetch.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/restore_wait.h"
+#include "server-lite/scheduler/run_controls.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/version_placers.h"
 
@@ -225,6 +226,8 @@ void schedule_generic(Work& work, const Steer& steer) {
     std::vector<IncompleteGang> incomplete;
     if (work.placer) {
         incomplete = recover_gangs(work, wanted);
+        drop_requeues(work, wanted, incomplete);
+        hold_placements(work, wanted);
         limit_arrays(work, wanted);
     }
     work.desired = std::move(wanted.desired);

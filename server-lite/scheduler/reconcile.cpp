@@ -7,6 +7,7 @@
 #include "server-lite/scheduler/array.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
+#include "server-lite/scheduler/run_controls.h"
 
 namespace drover::server {
 namespace {
@@ -21,7 +22,7 @@ class Reconciler {
         const auto& eval = in_.eval;
         for (const auto& record : in_.state.job_allocs(eval.namespace_(), eval.job_id()))
             if (batch_ && !in_.job->stop() && is_finished_element(*in_.job, *record))
-                finished_[record->alloc.task_group()].push_back(record->brief.name);
+                finished_[record->alloc.task_group()].push_back(model::alloc_index(record->brief.name));
             else
                 groups[record->alloc->task_group()].emplace(record->alloc->id(), record);
         if (!in_.job || in_.job->stop()) {
@@ -29,6 +30,8 @@ class Reconciler {
             out_.deployment = rollout_.finish(false);
             return std::move(out_);
         }
+        for (const auto& group : in_.job->task_groups())
+            set_aside_indexes(in_, group, groups[group.name()], finished_[group.name()], out_);
         for (const auto& [name, allocs] : groups)
             if (!model::find_group(*in_.job, name)) stop_all(name, allocs);
         // Who leaves is known of all groups before anybody is asked whether there is a place to stay.
@@ -130,10 +133,7 @@ class Reconciler {
         auto& desired = out_.desired[group.name()];
         const bool replaced = !alloc.next_allocation().empty();
         if (!survives_disconnect(*record, in_.state.node(alloc.node_id()).get(), in_.now)) {
-            if (!replaced) {
-                s.lost.emplace(alloc.id(), record);
-                return;
-            }
+            if (!replaced) return static_cast<void>(s.lost.emplace(alloc.id(), record));
             desired.set_stop(desired.stop() + 1);
             return stop(record, why::kLost, std::string(model::kAllocClientLost));
         }
@@ -236,8 +236,8 @@ class Reconciler {
         for (const auto* set : {&s.keep, &s.migrate, &s.again, &s.lost, &s.away, &s.absent})
             for (const auto& [id, record] : *set) out.names.take(record->alloc->name());
         auto& desired = out_.desired[group.name()];
-        for (const auto name : finished_[group.name()])
-            if (out.names.finish(name)) {
+        for (const int64_t index : finished_[group.name()])
+            if (out.names.finish(index)) {
                 --out.count;
                 desired.set_ignore(desired.ignore() + 1);
             }
@@ -485,7 +485,7 @@ class Reconciler {
     Rollout rollout_;
     const Fallback fallback_{in_.state, in_.job};
     const bool batch_ = in_.job && in_.job->type() == model::kJobTypeBatch;
-    std::map<std::string_view, std::vector<std::string_view>> finished_;  // names of array elements, by group
+    std::map<std::string_view, std::vector<int64_t>> finished_;  // by group: indexes that need no allocation
     Reconciled out_;
 };
 

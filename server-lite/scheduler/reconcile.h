@@ -8,23 +8,9 @@
 
 #include "base/clock.h"
 #include "server-lite/scheduler/rollout.h"
+#include "server-lite/state/stop_reasons.h"
 
 namespace drover::server {
-
-namespace why {
-inline constexpr std::string_view kNotNeeded = "alloc not needed due to job update";
-inline constexpr std::string_view kMigrating = "alloc is being migrated";
-inline constexpr std::string_view kUpdating = "alloc is being updated due to job update";
-inline constexpr std::string_view kLost = "alloc is lost since its node is down";
-inline constexpr std::string_view kRescheduled = "alloc was rescheduled because it failed";
-inline constexpr std::string_view kInPlace = "alloc updating in-place";
-inline constexpr std::string_view kReconnected = "alloc not needed due to disconnected client reconnect";
-inline constexpr std::string_view kRejected = "alloc is being replaced because its deployment failed";
-inline constexpr std::string_view kNodeTainted = "alloc not needed as node is tainted";
-inline constexpr std::string_view kGangRestarted = "alloc is being restarted with its gang";
-inline constexpr std::string_view kGangRequeued = "alloc was requeued because its gang is incomplete";
-inline constexpr std::string_view kGangFailed = "alloc was stopped because its gang failed";
-}  // namespace why
 
 inline constexpr int64_t kRescheduleWindow = kSecond;  // what is due this soon is due now
 
@@ -75,6 +61,7 @@ struct Reconciled {
     std::vector<AllocPtr> reconnected;   // were replaced, and stay after all
     std::map<std::string, model::DesiredUpdates> desired;
     std::map<std::string, int64_t> deferred;  // by group: placements that wait for max_concurrent
+    std::map<std::string, int64_t> held;      // by group: placements that wait for `job release`
     DeploymentPlan deployment;
 };
 

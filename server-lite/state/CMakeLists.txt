@@ -3,6 +3,7 @@ drover_server_module(
   SRCS
     accounting.cpp
     alloc_record.cpp
+    attempts.cpp
     canaries.cpp
     csi_plugins.cpp
     dependencies.cpp
@@ -17,6 +18,7 @@ drover_server_module(
     removals.cpp
     request_mix.cpp
     restore.cpp
+    runs.cpp
     scores.cpp
     state.cpp
     state_store.cpp

@@ -4,13 +4,14 @@
 #include <deque>
 
 #include "model/dependencies.h"
+#include "model/runs.h"
 #include "model/status.h"
+#include "server-lite/state/attempts.h"
+#include "server-lite/state/feature_level.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {
-
-// Clients report an allocation that reached its time limit as complete, with this description.
-constexpr std::string_view kTimedOutDescription = "allocation exceeded max_run_duration";
 
 std::string dependent_key(const JobId& awaited, std::string_view dependent) {
     return pair_key(job_key(awaited.first, awaited.second), dependent);
@@ -20,7 +21,8 @@ bool only_launches_children(const model::Job& job) {
     return model::is_periodic(job) || model::is_parameterized(job);
 }
 
-// Whether the current version of a dead job did all its work. Allocations that were replaced do not count.
+// Whether the current version of a dead job did all its work, as decided below kRunsLevel. Allocations that
+// were replaced do not count.
 bool completed_all_work(const model::Job& job, const std::vector<AllocPtr>& allocs) {
     const bool per_node = model::runs_on_every_node(job.type());
     std::map<std::pair<std::string_view, std::string_view>, AllocPtr> latest;  // by name and node
@@ -36,7 +38,7 @@ bool completed_all_work(const model::Job& job, const std::vector<AllocPtr>& allo
     for (const auto& group : job.task_groups()) missing += group.count();
     for (const auto& [slot, record] : latest) {
         if (record->brief.client_status != model::kAllocClientComplete || record->brief.server_terminal ||
-            record->alloc->client_description() == kTimedOutDescription)
+            timed_out(*record))
             return false;
         --missing;
     }
@@ -81,7 +83,8 @@ Result<model::DependencyStatus> evaluate_dependency(const State& state, const mo
     status.set_job_id(id);
     status.set_after(dependency.after());
     status.set_status(std::string(model::kDependencyWaiting));
-    if (const auto outcome = job_outcome(state, {job.namespace_(), id}); !outcome.empty())
+    if (const auto outcome = job_outcome(state, {job.namespace_(), id}, state.summary(job.namespace_(), id).get());
+        !outcome.empty())
         model::resolve_dependency(status, outcome, now);
     return status;
 }
@@ -119,13 +122,20 @@ int64_t eligible_time(const State& state, const model::Job& job) {
     return time;
 }
 
-std::string_view job_outcome(const State& state, const JobId& id) {
+std::string_view job_outcome(const State& state, const JobId& id, const model::JobSummary* summary) {
     const auto job = state.job(id.first, id.second);
     if (job && job->status() != model::kJobStatusDead) return {};
     const auto allocs = state.job_allocs(id.first, id.second);
     // A stopped job is already dead while its tasks shut down.
     if (!std::ranges::all_of(allocs, [](const AllocPtr& record) { return record->brief.client_terminal; }))
         return {};
+    if (job && is_run(*job) && state::feature_level(state) >= kRunsLevel) {
+        const auto outcome =
+            summary && !summary->outcome().empty() ? summary->outcome() : run_of(state, *job, summary).status();
+        if (outcome == model::kRunSucceeded) return model::kOutcomeSucceeded;
+        if (outcome == model::kRunSkipped) return model::kOutcomeSkipped;
+        return outcome == model::kRunCancelled ? model::kOutcomeStopped : model::kOutcomeFailed;
+    }
     if (!job || job->stop()) return model::kOutcomeStopped;
     if (!dependency_hold(state, *job).empty()) return model::kOutcomeSkipped;
     return completed_all_work(*job, allocs) ? model::kOutcomeSucceeded : model::kOutcomeFailed;

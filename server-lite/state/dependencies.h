@@ -13,8 +13,9 @@ std::vector<JobPtr> jobs_awaiting_dependencies(const State& state);
 // Returns when the job was submitted or its last dependency was met, whichever is later.
 int64_t eligible_time(const State& state, const model::Job& job);
 
-// Returns how a job has ended, or an empty string if it has not.
-std::string_view job_outcome(const State& state, const JobId& id);
+// Returns how a job has ended, in the terms of DependencyStatus, or an empty string if it has not. `summary`
+// is the job's, and may be null.
+std::string_view job_outcome(const State& state, const JobId& id, const model::JobSummary* summary);
 // Returns the dependencies' statuses for a job that is about to be registered. Fails on unknown jobs and
 // cycles.
 Result<std::vector<model::DependencyStatus>> initial_dependencies(const State& state, const model::Job& job,

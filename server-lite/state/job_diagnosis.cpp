@@ -3,9 +3,11 @@
 
 #include "base/strings.h"
 #include "model/status.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
 #include "server-lite/state/job_health.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {
@@ -29,25 +31,6 @@ std::string failure_text(const model::TaskEvent& event) {
     const auto text = event.signal() != 0 ? fmt::format("was killed by signal {}", event.signal())
                                           : fmt::format("exited with code {}", event.exit_code());
     return event.message().empty() ? text : fmt::format("{} ({})", text, event.message());
-}
-
-// Blames the task that failed first, since its failure stops the others.
-Diagnosis diagnose_alloc(const AllocRecord& record) {
-    const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
-    Diagnosis found{Diagnosis::Cause::Allocation,
-                    fmt::format("Allocation {:.8} is {}", alloc.id(), alloc.client_status()),
-                    alloc.modify_time(), alloc.id()};
-    if (!alloc.client_description().empty()) found.description += ": " + alloc.client_description();
-    for (const auto& [name, task] : alloc.task_states()) {
-        const auto* event = task.failed() || awaits_restart(task) ? failure_event(task) : nullptr;
-        if (!event || (!found.task.empty() && event->time() >= found.time)) continue;
-        found.task = name;
-        found.time = event->time();
-        found.description = fmt::format("Task {:?} {}", name, failure_text(*event));
-        if (!task.failed()) found.description += fmt::format("; restart {} is pending", task.restarts());
-    }
-    found.description = summary_line(found.description);
-    return found;
 }
 
 // Diagnoses the most recently modified allocation of a job that `matches`.
@@ -116,6 +99,7 @@ Diagnosis diagnose_checks(const State& state, const model::Job& job) {
 // Returns true if the allocation is one of those that `health` counts as failed, unknown or restarting.
 bool impairs(const model::JobHealth& health, const AllocRecord& record) {
     const auto& alloc = record.brief;
+    if (!alloc.server_terminal && timed_out(record)) return health.failed() > 0;
     if (alloc.server_terminal || alloc.over) return false;
     if (alloc.client_status == model::kAllocClientFailed) return health.failed() > 0;
     if (alloc.client_status == model::kAllocClientUnknown) return health.unknown() > 0;
@@ -128,6 +112,10 @@ Diagnosis diagnose_own_health(const State& state, const model::Job& job, const m
         return {};
     if (const auto hold = dependency_hold(state, job); !hold.empty())
         return {Diagnosis::Cause::Dependency, summary_line(hold), job.submit_time()};
+    if (!impaired && has_held_work(state.summary(job.namespace_(), job.id()).get()))
+        return {Diagnosis::Cause::Dependency,
+                summary_line("The job is held. To let it start, run: drover job release " + job.id()),
+                job.submit_time()};
     const auto key = Jobs::key(job);
     auto found =
         diagnose_latest(state, key, [&](const AllocRecord& record) { return impairs(health, record); });
@@ -136,7 +124,9 @@ Diagnosis diagnose_own_health(const State& state, const model::Job& job, const m
     if (!found.description.empty() || !impaired) return found;
     // The scheduler may have stopped the allocation that failed, as it does in a gang.
     found = diagnose_latest(state, key, [](const AllocRecord& record) {
-        return !record.brief.over && record.brief.client_terminal;
+        return record.brief.client_terminal &&
+               (!record.brief.over || (record.brief.server_terminal && record.alloc->next_allocation().empty() &&
+                                       record.alloc->desired_status() == model::kAllocDesiredEvict));
     });
     if (!found.description.empty()) return found;
     return {Diagnosis::Cause::Allocation,
@@ -150,6 +140,28 @@ std::string summary_line(std::string_view text) {
     text = trim(text);
     const auto line = valid_utf8(replace_all(text.substr(0, kSummaryBytesMax), "\n", " "));
     return text.size() > kSummaryBytesMax ? line + "..." : line;
+}
+
+// Blames the task that failed first, since its failure stops the others.
+Diagnosis diagnose_alloc(const AllocRecord& record) {
+    const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
+    Diagnosis found{Diagnosis::Cause::Allocation,
+                    fmt::format("Allocation {:.8} is {}", alloc.id(), alloc.client_status()),
+                    alloc.modify_time(), alloc.id()};
+    if (timed_out(record)) found.description = fmt::format("Allocation {:.8} reached its time limit", alloc.id());
+    else if (alloc.desired_status() == model::kAllocDesiredEvict)
+        found.description = fmt::format("Allocation {:.8} was preempted", alloc.id());
+    else if (!alloc.client_description().empty()) found.description += ": " + alloc.client_description();
+    for (const auto& [name, task] : alloc.task_states()) {
+        const auto* event = task.failed() || awaits_restart(task) ? failure_event(task) : nullptr;
+        if (!event || (!found.task.empty() && event->time() >= found.time)) continue;
+        found.task = name;
+        found.time = event->time();
+        found.description = fmt::format("Task {:?} {}", name, failure_text(*event));
+        if (!task.failed()) found.description += fmt::format("; restart {} is pending", task.restarts());
+    }
+    found.description = summary_line(found.description);
+    return found;
 }
 
 Diagnosis diagnose_job(const State& state, const model::Job& job, const model::JobHealth& health) {

@@ -21,5 +21,7 @@ Diagnosis diagnose_deployment(const State& state, const model::Deployment& deplo
 
 // Returns the text as one line of limited length.
 std::string summary_line(std::string_view text);
+// Explains why an allocation failed or restarts.
+Diagnosis diagnose_alloc(const AllocRecord& record);
 
 }  // namespace drover::server

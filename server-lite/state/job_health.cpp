@@ -4,8 +4,11 @@
 #include <algorithm>
 #include <map>
 
+#include "model/runs.h"
 #include "model/status.h"
+#include "server-lite/state/attempts.h"
 #include "server-lite/state/dependencies.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {
@@ -28,7 +31,7 @@ void count_alloc(const State& state, const model::Job& job, const AllocRecord& r
         if (status == model::kAllocClientComplete) ++counts.complete_earlier;
         return;
     }
-    if (batch && status == model::kAllocClientComplete) ++counts.complete;
+    if (batch && status == model::kAllocClientComplete) ++(timed_out(record) ? counts.failed : counts.complete);
     if (status != model::kAllocClientFailed || !record.alloc->next_allocation().empty()) return;
     if (job.type() != model::kJobTypeSystem || !is_gone(state, record.alloc->node_id())) ++counts.failed;
 }
@@ -73,7 +76,7 @@ bool has_dependency(const SummaryPtr& summary, std::string_view status) {
 // What decides a job's status besides the counts in JobHealth.
 struct HealthFacts {
     int64_t missing = 0;
-    int64_t throttled = 0;  // queued elements of arrays that are making progress
+    int64_t throttled = 0;  // queued elements of arrays and held jobs that are making progress
     bool restarting = false;
 };
 
@@ -94,6 +97,19 @@ const char* health_status(const State& state, const model::Job& job, const model
     if (health.starting() > 0) return "starting";
     if (health.running() > 0) return "running";
     return model::runs_to_completion(job.type()) ? "complete" : "scaled down";
+}
+
+// The outcome overrides the counts, which do not know why the members of a gang ended.
+void apply_outcome(std::string_view outcome, model::JobHealth& health) {
+    if (outcome == model::kRunSucceeded) {
+        health.set_status("complete");
+        health.set_complete(health.desired());
+        health.set_failed(0);
+    } else if (outcome == model::kRunCancelled) {
+        health.set_status("stopped");
+    } else if (!is_impaired(health.status())) {
+        health.set_status("failed");
+    }
 }
 
 model::JobHealth own_health(const State& state, const model::Job& job) {
@@ -118,13 +134,18 @@ model::JobHealth own_health(const State& state, const model::Job& job) {
     const auto summary = state.summary(job.namespace_(), job.id());
     if (summary)
         for (const auto& [name, group] : summary->summary()) groups[name].queued = group.queued();
+    const bool held = has_held_work(summary.get());
     for (const auto& group : job.task_groups()) {
         const auto& counts = groups[group.name()];
         facts.missing += add_group_counts(job, group, counts, health);
-        if (group.max_concurrent() > 0 && counts.running + counts.starting > 0)
+        if ((group.max_concurrent() > 0 || held) && counts.running + counts.starting > 0)
             facts.throttled += counts.queued;
     }
+    if (summary)
+        for (const auto& [name, indexes] : summary->controls().groups())
+            facts.missing -= indexes.cancelled_size();
     health.set_status(health_status(state, job, health, facts));
+    if (summary && !summary->outcome().empty()) apply_outcome(summary->outcome(), health);
     if (has_dependency(summary, "waiting")) health.set_status("waiting");
     // The job did nothing wrong: a failure handler is skipped whenever its dependency succeeds.
     if (has_dependency(summary, "unsatisfiable")) health.set_status("skipped");
@@ -162,6 +183,7 @@ std::vector<ServicePtr> failing_services(const State& state, const model::Job& j
 
 model::JobHealth job_health(const State& state, const model::Job& job) {
     auto health = own_health(state, job);
+    if (const auto summary = state.summary(job.namespace_(), job.id())) health.set_outcome(summary->outcome());
     if (job.stop() || (!model::is_periodic(job) && !model::is_parameterized(job))) return health;
     JobPtr last;
     for (const auto& run : state.job_children(job.namespace_(), job.id()))

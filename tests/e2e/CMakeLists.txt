@@ -77,6 +77,7 @@ drover_python_test(NAME variables LABEL e2e SCRIPT variables_test.py TIMEOUT 600
 drover_python_test(NAME var_lock LABEL e2e SCRIPT var_lock_test.py TIMEOUT 600)
 drover_python_test(NAME capabilities LABEL e2e SCRIPT capabilities_test.py TIMEOUT 600)
 drover_python_test(NAME remote_access LABEL e2e SCRIPT remote_access_test.py TIMEOUT 600)
+drover_python_test(NAME runs LABEL e2e SCRIPT runs_test.py TIMEOUT 600)
 drover_python_test(NAME gangs_and_arrays LABEL e2e SCRIPT gangs_and_arrays_test.py TIMEOUT 600)
 drover_python_test(NAME cli_tools LABEL e2e SCRIPT cli_tools_test.py TIMEOUT 600)
 drover_python_test(NAME operator_tools LABEL e2e SCRIPT operator_tools_test.py TIMEOUT 600)

@@ -111,7 +111,8 @@ plugin "mock" {{
         explained = (r"Free GPUs on the node after this placement: 0, of which 0 stranded \(0 before\)\.\n"
                      r".* estimated from 2 GPU requests\.")
         self.assertRegex(agent.cli("alloc", "status", "-verbose", second).stdout, explained)
-        self.assertRegex(agent.cli("job", "status", "second").stdout, "Latest GPU Placement\n.*\n" + explained)
+        self.assertRegex(agent.cli("job", "status", "-verbose", "second").stdout,
+                         "Latest GPU Placement\n.*\n" + explained)
         other = self.given(second)[0]["DeviceIDs"]
         self.assertEqual({mine[0], other[0]}, {"d0", "d1"})
         wait_for("it was told", lambda: self.output(second) == f"have {other[0]}\n")

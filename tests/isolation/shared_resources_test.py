@@ -34,6 +34,13 @@ class SharedResources(TeamTest):
             agent.delete(f"/v1/job/{each['ID']}?namespace={each['Namespace']}&no_shutdown_delay=true")
         wait_for("the jobs' end", lambda: all(one["ClientStatus"] in ("complete", "failed")
                                               for one in agent.get("/v1/allocations?namespace=*")))
+        # Finished allocations keep their files, and a task that starts on a full disk fails.
+        node_id = agent.get("/v1/nodes")[0]["ID"]
+
+        def emptied() -> bool:
+            agent.put(f"/v1/client/gc?node_id={node_id}", {})
+            return not self.node.client.machine.ok("find /var/lib/drover/alloc -mindepth 1 -maxdepth 1").strip()
+        wait_for("an empty disk", emptied, every=0.2)
 
     def team_with_quota(self, name: str, **limit: Any) -> Team:
         self.node.agent.put("/v1/quota", {"Name": name, "Limits": [{"Region": "global", **limit}]})

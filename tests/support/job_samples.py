@@ -29,7 +29,7 @@ FIELDS: Overrides = {
     "GangPolicy": {"Recovery": "together", "RequiredTopology": "${meta.block}", "PreferredTopology": ["${meta.rack}"]},
     "Job": {"Region": "global", "Namespace": "default", "Type": "service", "NodePool": "all",
             **omit("Multiregion", "Periodic", "ParameterizedJob", "Update", "Reschedule", "Migrate", "Payload",
-                   "Scheduler", "Dependencies", "Gangs")},
+                   "Scheduler", "Dependencies", "Gangs", "Retention")},
     "JobUILink": {"URL": "https://docs.example"},
     "LogConfig": omit("Enabled"),
     "MigrateStrategy": {"HealthCheck": "task_states", "HealthyDeadline": MINUTE},
@@ -57,7 +57,7 @@ FIELDS: Overrides = {
     "TaskArtifact": {"GetterSource": "http://127.0.0.1/file", "GetterMode": "file"},
     "TaskCSIPluginConfig": {"Type": "node", "MountDir": "/plugin", "StagePublishBaseDir": "/staging"},
     "TaskGroup": omit("StopAfterClientDisconnect", "MaxClientDisconnect", "PreventRescheduleOnLost", "MaxRunDuration",
-                      "Gang", "MaxConcurrent"),
+                      "Gang", "MaxConcurrent", "Requeue"),
     "TaskLifecycle": {"Hook": "prestart"},
     "Template": {**SIGNAL, "ChangeMode": "script", "Perms": "0600", "VaultGrace": OMIT},
     "UpdateStrategy": {"HealthCheck": "manual", "HealthyDeadline": MINUTE, "ProgressDeadline": 2 * MINUTE,
@@ -84,12 +84,12 @@ def job_samples() -> list[dict[str, Any]]:
     sidecar = sample("Task", FIELDS, Name="sidecar", Leader=False, Lifecycle=sample("TaskLifecycle", FIELDS),
                      DispatchPayload={"File": "input"}, Resources={"Cores": 2}, Identity={"Env": True, "File": True})
     batch = sample("TaskGroup", FIELDS, Tasks=[sample("Task", FIELDS), sidecar], MaxRunDuration=MINUTE,
-                   MaxConcurrent=2, **omit("Update", "Migrate"))
+                   MaxConcurrent=2, Requeue=False, **omit("Update", "Migrate"))
     member = sample("TaskGroup", FIELDS, Gang="name", Update=OMIT)
     return [sample("Job", FIELDS, ID="service"),
             sample("Job", FIELDS, ID="gang", TaskGroups=[member], Gangs=[sample("GangPolicy", FIELDS)]),
             sample("Job", FIELDS, ID="mesh", TaskGroups=mesh_groups()),
-            sample("Job", FIELDS, ID="first", Type="batch", TaskGroups=[batch]),
+            sample("Job", FIELDS, ID="first", Type="batch", Retention=MINUTE, TaskGroups=[batch]),
             sample("Job", FIELDS, ID="batch", Type="batch", TaskGroups=[batch],
                    Dependencies=[sample("JobDependency", FIELDS, JobID="first", After="any")],
                    Periodic=sample("PeriodicConfig", FIELDS),

@@ -16,6 +16,7 @@
 #include "server-lite/state/job_waits.h"
 #include "server-lite/state/removals.h"
 #include "server-lite/state/restore.h"
+#include "server-lite/state/runs.h"
 #include "tls/expiry.h"
 
 namespace drover::server {
@@ -57,13 +58,19 @@ class ProblemSubject {
     const model::Node* node_ = nullptr;
 };
 
-void add_health_problem(const State& state, const model::Job& job, const ProblemSubject& subject) {
+void add_health_problem(const State& state, const model::Job& job, int64_t now, const ProblemSubject& subject) {
+    // A job with a retention stays for days after its end, and its failure is the submitter's concern.
+    constexpr int64_t kRetainedFailureShownNs = kHour;
+    const auto record = job.has_retention() && job.status() == model::kJobStatusDead
+                            ? latest_run_record(state, job.namespace_(), job.id())
+                            : nullptr;
+    if (record && now - record->finish_time() > kRetainedFailureShownNs) return;
     const auto health = job_health(state, job);
     const auto diagnosis = diagnose_job(state, job, health);
     if (is_impaired(health.last_run_status()))
         subject.add("run-failed", kSeverityCritical, diagnosis);
     else if (health.status() == "failed")
-        subject.add("job-failed", kSeverityCritical, diagnosis);
+        subject.add("job-failed", record ? kSeverityWarning : kSeverityCritical, diagnosis);
     else if (diagnosis.cause == Diagnosis::Cause::Check)
         subject.add("check-failing",
                     is_impaired(health.status()) && health.unhealthy() >= health.running() ? kSeverityCritical
@@ -86,11 +93,11 @@ bool needs_manual_promotion(const State& state, const model::Deployment& deploym
     return manual;
 }
 
-void add_job_problems(const State& state, const JobPtr& current, ProblemVector& out) {
+void add_job_problems(const State& state, const JobPtr& current, int64_t now, ProblemVector& out) {
     const auto& job = *current;
     const ProblemSubject subject(out, job);
     const auto before = out.size();
-    add_health_problem(state, job, subject);
+    add_health_problem(state, job, now, subject);
     const auto deployment = state.latest_deployment(job.namespace_(), job.id());
     if (!deployment || deployment->job_create_index() != job.create_index() ||
         deployment->job_version() != job.version())
@@ -206,7 +213,7 @@ ProblemVector find_job_problems(const State& state, int64_t now) {
         const bool finished_run = !job->parent_id().empty() && job->status() == model::kJobStatusDead &&
                                   state.job(job->namespace_(), job->parent_id());
         if (job->stop() || finished_run) return;
-        add_job_problems(state, job, out);
+        add_job_problems(state, job, now, out);
         for (const auto& wait : job_waits(state, *job, now))
             ProblemSubject(out, *job).add(
                 wait.kind().c_str(), kSeverityWarning,

@@ -165,6 +165,7 @@ void dispatch_job(Replica& replica, TokenResolver& resolver,
     if (respond_if_duplicate()) return;
     auto launch = launch_of(replica, **parent, *request);
     if (!launch) return done(std::move(launch).error());
+    launch->mutable_child()->set_submitter(submitter_of(*before, **caller));
     std::string warnings;
     if (auto allowed = admission::enforce(
             *before, {launch->child(), **caller, "dispatch", request->policy_override()}, warnings);

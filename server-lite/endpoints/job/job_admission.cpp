@@ -12,11 +12,13 @@
 #include "server-lite/endpoints/acl/default_identities.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/nomad_defaults.h"
+#include "server-lite/endpoints/job/run_notes.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/node_pools.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server {
 namespace {
@@ -54,6 +56,13 @@ Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state,
     if (state.config().reject_job_registration() && !(resolver.enabled() && caller->rights.management()))
         return make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled");
     return caller;
+}
+
+std::string submitter_of(const State& state, const Caller& caller) {
+    if (state::feature_level(state) < kRunsLevel) return "";
+    if (caller.token) return caller.token->name().empty() ? caller.token->accessor_id() : caller.token->name();
+    const auto record = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;
+    return record ? record->job->submitter() : "";
 }
 
 Status check_payload(const State& state, const Job& job) {
@@ -155,7 +164,6 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
         model::set_default_gang_recovery(job, state.job(job.namespace_(), job.id()).get());
     note_unmet_requirements(state, job, Redactor(resolver, state, write.auth_token()).can_read_nodes(),
                             notes);
-    warnings = notes.empty() ? "" : model::format_warnings(notes);
     if (job.id().size() > kJobIdBytesMax)
         return make_error(Code::InvalidArgument, "job ID has {} bytes, at most {} are allowed",
                           job.id().size(), kJobIdBytesMax);
@@ -180,6 +188,8 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
             job.node_pool());
     const auto existing = state.job(job.namespace_(), job.id());
     if (existing) keep_nomad_defaults(*replica.options.config, *existing, job);
+    if (existing) std::ranges::move(run_notes(state, *existing, job), std::back_inserter(notes));
+    warnings = notes.empty() ? "" : model::format_warnings(notes);
     return existing ? may_follow(*existing, job) : Status();
 }
 

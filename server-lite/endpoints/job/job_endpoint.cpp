@@ -121,6 +121,7 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     if (auto may = may_mount(resolver, *state, request.write().auth_token(), job); !may)
         return done(may.error());
     job.set_nomad_token_id(accessor_of(**caller));
+    job.set_submitter(submitter_of(*state, **caller));
     if (auto valid = preserve(replica.config, job, state->job(job.namespace_(), job.id()).get(), request);
         !valid)
         return done(std::move(valid).error());
@@ -229,6 +230,7 @@ void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRev
     *upsert.mutable_job() = *wanted;
     upsert.mutable_job()->set_stop(false);
     upsert.mutable_job()->set_nomad_token_id(accessor_of(**caller));
+    upsert.mutable_job()->set_submitter(submitter_of(*state, **caller));
     keep_parent(*state, *upsert.mutable_job());
     std::string warnings;
     if (auto allowed = admission::enforce(

@@ -16,6 +16,7 @@ import { Diff } from '../parts/diff.jsx';
 import { Failures } from '../parts/failures.jsx';
 import { DispatchButton, JobLinks, NextLaunch } from '../parts/job_tools.jsx';
 import { QueuePosition } from '../parts/queue.jsx';
+import { RunCard } from '../parts/run.jsx';
 import { TaskActions } from '../parts/task_actions.jsx';
 import { Timeline } from '../parts/timeline.jsx';
 import { EvalTable } from './evaluations.jsx';
@@ -148,6 +149,7 @@ function Overview({ job, summary, health }) {
         </Card>
       )}
       {deployment && (inProgress(deployment) || deployment.Status === 'failed') && <Deployment of={deployment} />}
+      {job.Type.endsWith('batch') && !hasRuns(job) && <RunCard job={job} />}
       <Card title="Task groups">
         {job.TaskGroups.map((group) => (
           <Group job={job} group={group} allocs={byGroup.get(group.Name) ?? []} queued={queued(group.Name)} />

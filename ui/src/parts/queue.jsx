@@ -13,6 +13,7 @@ const REASONS = {
   services: ['Services', 'warn'],
   quota: ['Quota', 'warn'],
   dependency: ['Dependency', 'quiet'],
+  held: ['Held', 'quiet'],
   'array-limit': ['Array limit', 'quiet'],
   'never-fits': ['Never fits', 'bad'],
 };

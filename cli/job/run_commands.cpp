@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+// The commands `runs`, `job wait`, `job hold`, `job release`, `job retry` and `job cancel`.
+#include <thread>
+
+#include "cli/framework/follow.h"
+#include "cli/framework/support.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/job/run_ref.h"
+#include "cli/output/run_text.h"
+#include "proto/cluster/runs.pb.h"
+
+namespace drover::cli {
+namespace {
+
+// Parses the argument, and reads its run. A job's exact ID goes before an index suffix and before a prefix.
+std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, RunRef& ref, bool brief) {
+    const auto parsed = parse_run_ref(in.args[0]);
+    ref = {in.args[0], {}};
+    auto run = get_run(client, ref.job_id, brief);
+    const auto unknown = [&] { return !run && run.error().code() == Code::NotFound; };
+    if (unknown() && !parsed) return fail_text(in, parsed.error().message()), std::nullopt;
+    if (unknown() && !parsed->indexes.empty()) {
+        ref = *parsed;
+        run = get_run(client, ref.job_id, brief);
+    }
+    if (unknown()) {
+        const auto name = resolve_job(in, client, ref.job_id, "Error querying jobs");
+        if (!name) return std::nullopt;
+        ref.job_id = name->id;
+        run = get_run(client, ref.job_id, brief);
+        if (unknown())
+            return fail(in, "Job {} has no run here: name its namespace, or upgrade the agents to 0.3.0",
+                        quoted(ref.job_id)),
+                   std::nullopt;
+    }
+    if (!run) return fail(in, "Error reading the run: {}", run.error().message()), std::nullopt;
+    return std::move(*run);
+}
+
+int show_run(Invocation& in, api::Client& client) {
+    RunRef ref;
+    const auto whole = find_named_run(in, client, ref, false);
+    if (!whole) return kExitError;
+    const auto run = select_indexes(*whole, ref.indexes);
+    if (!run) return fail_text(in, run.error().message());
+    if (wants_data(in)) return print_data(in, model::json::encode(*run));
+    KeyValues pairs = {{"ID", run->job_id()}, {"Namespace", run->namespace_()}};
+    std::ranges::move(run_facts(*run), std::back_inserter(pairs));
+    pairs.emplace_back("Submitted", format_time(run->submit_time()));
+    if (run->ended()) pairs.emplace_back("Ended", format_time(run->finish_time()));
+    in.io.line(key_values(pairs) + "\n\n" + indexes_table(*run, in.on("verbose")));
+    if (run->archived()) in.io.line("\nThe job and its logs have been collected.");
+    return kExitOk;
+}
+
+int list_runs(Invocation& in) {
+    constexpr int64_t kExportedRunsMax = 100'000;
+    if (in.on("csv") && (wants_data(in) || !in.args.empty()))
+        return usage_error(in, "-csv cannot be combined with -json, -t or a run");
+    if (in.number("n") < 1) return usage_error(in, fmt::format("-n is {}, expected at least 1", in.number("n")));
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    if (!in.args.empty()) return show_run(in, *client);
+    const int64_t limit = in.on("csv") && !in.given("n") ? kExportedRunsMax : in.number("n");
+    const auto reply =
+        client->get("/v1/runs", {{"mine", true_or_false(in.on("mine"))}, {"per_page", std::to_string(limit)}});
+    const auto runs = reply ? read_list<model::Run>(reply->body) : Result<std::vector<model::Run>>(reply.error());
+    if (!runs) return fail(in, "Error listing runs: {}", runs.error().message());
+    if (wants_data(in)) return print_data(in, reply->body);
+    if (in.on("csv"))
+        for (const auto& line : runs_csv(*runs)) in.io.data_line(line);
+    else
+        in.io.line(runs->empty() ? "No runs"
+                                 : runs_table(*runs, client->options().namespace_name == "*", in.io.clock()));
+    if (std::ssize(*runs) == limit) in.io.warn_line(fmt::format("These are the latest {}; -n lists more.", limit));
+    return kExitOk;
+}
+
+int job_wait(Invocation& in) {
+    auto client = make_client(in);
+    RunRef ref;
+    if (!client || !find_named_run(in, *client, ref, true)) return kExitNoResult;
+    BlockPrinter printer(in.io, "");
+    std::string shown;
+    for (uint64_t index = 0;; std::this_thread::sleep_for(std::chrono::milliseconds(200))) {
+        auto run = get_run(*client, ref.job_id, ref.indexes.empty(), &index);
+        if (run) run = select_indexes(std::move(*run), ref.indexes);
+        if (!run) return fail(in, "Error reading the run: {}", run.error().message()), kExitNoResult;
+        if (const auto counts = describe_counts(*run); std::exchange(shown, counts) != counts)
+            printer.print(fmt::format("{}: {}", format_time(in.io.clock()), counts));
+        if (!run->ended()) continue;
+        in.io.line(fmt::format("Run {} {}", quoted(ref.indexes.empty() ? ref.job_id : in.args[0]), describe_run(*run)));
+        return exit_code_of(*run);
+    }
+}
+
+int control_run(Invocation& in) {
+    static const std::map<std::string_view, std::string_view> kDone = {
+        {"hold", "Held"}, {"release", "Released"}, {"retry", "Retrying"}, {"cancel", "Cancelled"}};
+    auto client = make_client(in);
+    RunRef ref;
+    const auto run = client ? find_named_run(in, *client, ref, true) : std::nullopt;
+    if (!run) return kExitError;
+    const auto action = in.command().name.substr(in.command().name.find(' ') + 1);
+    if (action == "cancel" && run->ended()) {
+        in.io.line(fmt::format("Run {} has already ended: it {}", quoted(ref.job_id), describe_run(*run)));
+        return kExitOk;
+    }
+    cluster::RunControlRequest request;
+    request.set_action(std::string(action));
+    request.set_group(in.text("group"));
+    request.mutable_indexes()->Assign(ref.indexes.begin(), ref.indexes.end());
+    request.set_all(action == "retry" && in.on("all"));
+    cluster::RunControlResponse response;
+    if (const auto sent = client->put_message("/v1/run/" + api::escape_segment(ref.job_id), request, response); !sent)
+        return fail(in, "Cannot {} {}: {}", action, quoted(in.args[0]), sent.error().message());
+    in.io.line(fmt::format("{} {}", kDone.at(action), quoted(ref.indexes.empty() ? ref.job_id : in.args[0])));
+    if (action == "hold" && run->counts().contains("running")) in.io.line("Indexes that have started keep running.");
+    return kExitOk;
+}
+
+Command control_command(std::string_view name, std::string_view synopsis, std::string_view description,
+                        std::vector<Flag> flags = {}) {
+    flags.push_back({"group", kText, "The group of the indexes, if the job has several."});
+    return {.name = name,
+            .synopsis = synopsis,
+            .usage = "[options] <job>[[<indexes>]]",
+            .description = description,
+            .flags = std::move(flags),
+            .args = one_argument("<job>"),
+            .run = control_run};
+}
+
+}  // namespace
+
+std::vector<Command> run_commands() {
+    return {
+        {.name = "runs",
+         .synopsis = "Lists waiting, running and finished batch jobs, or shows one",
+         .usage = "[options] [<job>]",
+         .description = "Shows each run's submitter, outcome and exit code, also after its job was collected.",
+         .flags = {{"mine", kBool, "List only the runs that your token submitted."},
+                   {"n", kInt, "How many of the latest runs to list; with -csv, all by default.", "100"},
+                   {"csv", kBool, "Print the list as CSV, which \"drover sim -trace\" can replay."},
+                   kJson,
+                   kTemplate,
+                   kVerbose},
+         .args = {0, 1, "This command takes either no arguments or one: <job>"},
+         .run = list_runs},
+        {.name = "job wait",
+         .synopsis = "Waits for a batch job, or for some of its indexes",
+         .usage = "[options] <job>[[<indexes>]]",
+         .description = "Name indexes as in sweep[3] or sweep[0-9,12].\n\nExits with 0 on success, with the "
+                        "command's exit code if it failed, with 124 at the time limit, and otherwise with 125.",
+         .args = one_argument("<job>"),
+         .run = job_wait,
+         .client_error_exit = kExitNoResult},
+        control_command("job hold", "Keeps a batch job, or some of its indexes, from starting",
+                        "Name indexes as in sweep[3] or sweep[0-9,12]. Indexes that have started keep running."),
+        control_command("job release", "Lets a held batch job, or some of its indexes, start",
+                        "Name indexes as in sweep[3] or sweep[0-9,12]."),
+        control_command("job retry", "Runs a batch job, or some of its indexes, again",
+                        "Without indexes, runs those again that ended without success. Named indexes, as in "
+                        "sweep[3] or sweep[0-9,12], run again even if they succeeded.",
+                        {{"all", kBool, "Also run the indexes that succeeded."}}),
+        control_command("job cancel", "Cancels a batch job, or some of its indexes",
+                        "Name indexes as in sweep[3] or sweep[0-9,12]. Without indexes, stops the job."),
+    };
+}
+
+}  // namespace drover::cli

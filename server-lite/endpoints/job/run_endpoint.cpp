@@ -1,0 +1,246 @@
+// SPDX-License-Identifier: Apache-2.0
+// The Runs service.
+#include "model/runs.h"
+#include "model/status.h"
+#include "proto/agent/config.pb.h"
+#include "proto/cluster/runs.pb.h"
+#include "server-lite/admission/enforce.h"
+#include "server-lite/endpoints/common.h"
+#include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/scheduler/reconcile.h"
+#include "server-lite/state/runs.h"
+
+namespace drover::server {
+namespace {
+
+using cluster::RunControlRequest;
+using cluster::RunControlResponse;
+using cmd::RunControl;
+
+model::Run current_run(const State& state, const model::Job& job, bool details, int64_t now) {
+    const auto summary = state.summary(job.namespace_(), job.id());
+    const auto is_rescheduled = [now](const model::Allocation& alloc, const model::TaskGroup& group) {
+        return reschedule_time(alloc, group, now).has_value();
+    };
+    auto run = run_of(state, job, summary.get(), {details, is_rescheduled});
+    const auto record =
+        summary && !summary->outcome().empty() ? latest_run_record(state, job.namespace_(), job.id()) : nullptr;
+    if (!record) return run;
+    // The record stands, even if the job is being evaluated or has lost allocations to garbage collection.
+    auto recorded = *record;
+    const auto agrees = [&](const auto& count) {
+        const auto live = run.counts().find(count.first);
+        return live != run.counts().end() && live->second == count.second;
+    };
+    if (std::all_of(record->counts().begin(), record->counts().end(), agrees))
+        recorded.mutable_indexes()->Swap(run.mutable_indexes());
+    recorded.set_job_modify_index(job.job_modify_index());
+    return recorded;
+}
+
+Status check_is_run(const model::Job& job) {
+    if (is_run(job)) return {};
+    if (model::runs_to_completion(job.type()))
+        return make_error(Code::InvalidArgument, "job {:?} only launches child jobs: name one of them", job.id());
+    return make_error(Code::InvalidArgument, "job {:?} is a {} job: expected a batch or sysbatch job", job.id(),
+                      job.type());
+}
+
+Result<uint64_t> run_get(const cluster::RunGetRequest& request, const State& state, int64_t now,
+                         cluster::RunGetResponse& response) {
+    const auto ns = namespace_of(request.query());
+    uint64_t index = state.table(TableId::Jobs);
+    if (const auto job = state.job(ns, request.job_id())) {
+        DROVER_CHECK(check_is_run(*job));
+        *response.mutable_run() = current_run(state, *job, !request.brief(), now);
+        const auto summary = state.summary(ns, job->id());
+        index = std::max(job->modify_index(), summary ? summary->modify_index() : 0);
+        state.allocs.each_in(Allocs::ByJob, Jobs::key(*job),
+                             [&](const AllocPtr& record) { index = std::max(index, record->brief.modify_index); });
+    } else if (const auto record = latest_run_record(state, ns, request.job_id())) {
+        *response.mutable_run() = *record;
+        response.mutable_run()->set_archived(true);
+    }
+    if (request.brief() && response.has_run()) response.mutable_run()->clear_indexes();
+    return index;
+}
+
+Status run_list(const cluster::RunListRequest& request, const State& state, const ListFilter& scope, int64_t now,
+                cluster::RunListResponse& response) {
+    constexpr int64_t kRunsListedByDefault = 100, kRunsListedMax = 100'000;
+    const int64_t asked = request.query().per_page();
+    const auto limit = static_cast<size_t>(asked > 0 ? std::min(asked, kRunsListedMax) : kRunsListedByDefault);
+    const auto caller = submitter_of(state, scope.caller());
+    struct Entry {
+        int64_t submit_time;
+        JobPtr job;  // if there is no record yet
+        RowPtr<Runs> record;
+    };
+    std::vector<Entry> entries;
+    const auto is_wanted = [&](const auto& of) {
+        return scope.includes(of.namespace_()) && (!request.mine() || of.submitter() == caller);
+    };
+    const auto prefix = scope.all_namespaces() ? "" : pair_key(scope.requested_namespace(), "");
+    state.jobs.scan_prefix(prefix, [&](std::string_view key, const JobPtr& job) {
+        const auto summary = is_run(*job) && is_wanted(*job) ? state.summaries.get(key) : nullptr;
+        if (summary && summary->outcome().empty()) entries.push_back({job->submit_time(), job, nullptr});
+    });
+    state.runs.scan_prefix(prefix, [&](std::string_view, const RowPtr<Runs>& record) {
+        if (is_wanted(*record)) entries.push_back({record->submit_time(), nullptr, record});
+    });
+    std::ranges::stable_sort(entries, std::greater(), &Entry::submit_time);
+    entries.resize(std::min(limit, entries.size()));
+    for (const auto& [time, job, record] : entries) {
+        auto& run = *response.add_runs() = job ? current_run(state, *job, false, now) : *record;
+        run.mutable_indexes()->DeleteSubrange(0, run.indexes_size());
+        if (job) continue;
+        const auto summary = state.summary(run.namespace_(), run.job_id());
+        run.set_archived(!summary || summary->outcome().empty() ||
+                         latest_run_record(state, run.namespace_(), run.job_id()) != record);
+    }
+    return {};
+}
+
+// Returns the group of the request's indexes.
+Result<const model::TaskGroup*> indexed_group(const model::Job& job, const RunControlRequest& request) {
+    if (request.group().empty() && job.task_groups_size() != 1)
+        return make_error(Code::InvalidArgument, "job {:?} has several groups: name the group of the indexes",
+                          job.id());
+    const auto* group = request.group().empty() ? &job.task_groups(0) : model::find_group(job, request.group());
+    if (!group) return make_error(Code::InvalidArgument, "job {:?} has no group {:?}", job.id(), request.group());
+    if (!group->gang().empty() || model::runs_on_every_node(job.type()))
+        return make_error(Code::InvalidArgument, "the indexes of a {} cannot be controlled one by one: name the run",
+                          group->gang().empty() ? "sysbatch job" : "gang");
+    for (const int64_t index : request.indexes())
+        if (index < 0 || index >= group->count())
+            return make_error(Code::InvalidArgument, "run {:?} has no index {}: expected 0 to {}", job.id(), index,
+                              group->count() - 1);
+    return group;
+}
+
+// Keeps those of the request's indexes to which the action applies. Fails if it applies to nothing.
+Status select_targets(const model::Job& job, const model::Run& run, const RunControlRequest& request,
+                      RunControl& control) {
+    const bool retries = control.action() == RunControl::RETRY, whole = request.indexes().empty();
+    if (!whole) {
+        DROVER_TRY(const auto* group, indexed_group(job, request));
+        control.set_group(group->name());
+    }
+    const std::set<int64_t> named(request.indexes().begin(), request.indexes().end());
+    bool applies = false;
+    for (const auto& range : run.indexes()) {
+        if (model::is_outcome(range.status()) != retries) continue;
+        if (whole) applies = applies || !retries || request.all() || range.status() != model::kRunSucceeded;
+        if (range.group() != control.group()) continue;
+        for (auto at = named.lower_bound(range.first()); at != named.end() && *at <= range.last(); ++at)
+            control.add_indexes(*at);
+    }
+    const bool in_gang = std::ranges::any_of(job.task_groups(), [](const auto& of) { return !of.gang().empty(); });
+    if (retries && !run.ended() && (job.stop() || (whole && in_gang) || model::runs_on_every_node(job.type())))
+        return make_error(Code::InvalidArgument, "run {:?} has not ended: wait for it, or cancel it", job.id());
+    if (!retries && (job.stop() || run.ended()))
+        return make_error(Code::InvalidArgument, "run {0:?} has {1}. To run it again: drover job retry {0}",
+                          job.id(), run.ended() ? "already ended" : "been cancelled");
+    if (applies || !control.indexes().empty() || (whole && run.ended() && run.status() != model::kRunSucceeded))
+        return {};
+    if (!retries) return make_error(Code::InvalidArgument, "nothing to {}: it has already ended", request.action());
+    if (run.ended())
+        return make_error(Code::InvalidArgument, "run {0:?} succeeded. To run it again: drover job retry -all {0}",
+                          job.id());
+    return make_error(Code::InvalidArgument, "nothing to retry: {} of run {:?} has {}",
+                      whole ? "no index" : "none of these indexes", job.id(), whole ? "failed yet" : "ended");
+}
+
+Status authorize_control(const State& state, const Caller& caller, const model::Job& job) {
+    static const auto kSubmit = acl::RequiredCapability::parse("submit-job").value();
+    if (caller.rights.may(kSubmit, job.namespace_())) return {};
+    if (job.dispatched() && !job.submitter().empty() && job.submitter() == submitter_of(state, caller)) return {};
+    return make_error(Code::PermissionDenied,
+                      "Permission denied: without submit-job, a token can control only the jobs that it dispatched");
+}
+
+Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver, const RunControlRequest& request) {
+    static const std::map<std::string_view, RunControl::Action> kActions = {{"hold", RunControl::HOLD},
+                                                                            {"release", RunControl::RELEASE},
+                                                                            {"retry", RunControl::RETRY},
+                                                                            {"cancel", RunControl::CANCEL}};
+    const auto action = kActions.find(request.action());
+    if (action == kActions.end())
+        return make_error(Code::InvalidArgument, "unknown action {:?}: expected hold, release, retry or cancel",
+                          request.action());
+    const auto state = replica.store.snapshot();
+    const auto ns = namespace_of(request.write());
+    const auto job = state->job(ns, request.job_id());
+    if (!job && latest_run_record(*state, ns, request.job_id()))
+        return make_error(Code::NotFound, "run {:?} has ended, and its job was collected: submit it again",
+                          request.job_id());
+    if (!job) return make_error(Code::NotFound, "run {:?} not found in namespace {:?}", request.job_id(), ns);
+    DROVER_CHECK(check_is_run(*job));
+    const bool retries = action->second == RunControl::RETRY;
+    DROVER_TRY(const auto caller, retries ? resolve_submitter(resolver, *state, request.write())
+                                          : resolver.resolve(*state, request.write().auth_token()));
+    DROVER_CHECK(authorize_control(*state, *caller, *job));
+    auto command = command_for(request.write());
+    if (action->second == RunControl::CANCEL && request.indexes().empty()) {
+        auto& stop = *command.mutable_job_deregister();
+        stop.set_namespace_(ns);
+        stop.set_job_id(job->id());
+        *stop.mutable_eval() = new_eval(replica.runtime, *job, model::kTriggerJobDeregister);
+        return command;
+    }
+    if (!retries && model::runs_on_every_node(job->type()))
+        return make_error(Code::InvalidArgument, "a sysbatch job can only be cancelled or retried as a whole");
+    auto& control = *command.mutable_run_control();
+    control.set_action(action->second);
+    control.set_all(request.all());
+    control.set_job_modify_index(job->job_modify_index());
+    control.set_versions_kept(static_cast<uint32_t>(replica.config.job_tracked_versions()));
+    DROVER_CHECK(select_targets(*job, current_run(*state, *job, true, replica.runtime.unix_now()), request, control));
+    if (retries) {
+        auto again = *job;
+        again.set_stop(false);
+        std::string warnings;
+        DROVER_CHECK(admission::enforce(*state, {again, *caller, "register"}, warnings));
+    }
+    *control.mutable_eval() = new_eval(replica.runtime, *job, model::kTriggerJobRegister);
+    return command;
+}
+
+RunControlResponse controlled_at(const RunControlRequest& request, const State& state, uint64_t index) {
+    RunControlResponse response;
+    response.mutable_meta()->set_index(index);
+    response.set_eval_id(eval_created_at(index, state, namespace_of(request.write()), request.job_id()));
+    return response;
+}
+
+void control_run(Replica& replica, TokenResolver& resolver, const RunControlRequest& request,
+                 Reply<RunControlResponse> done) {
+    auto command = control_command(replica, resolver, request);
+    if (!command) return done(std::move(command).error());
+    propose_and_reply(replica, std::move(*command), std::move(done), std::bind_front(controlled_at, request));
+}
+
+}  // namespace
+
+void register_run_endpoints(Endpoints& e) {
+    auto& replica = e.replica();
+    e.read<cluster::RunGetRequest, cluster::RunGetResponse>(
+        "Runs.Get",
+        [](const auto& request) {
+            const auto key = job_key(namespace_of(request.query()), request.job_id());
+            return Endpoints::Keys{watch::row<Jobs>(key), watch::row<Summaries>(key),
+                                   watch::group<Allocs>(Allocs::ByJob, key)};
+        },
+        [&replica](const auto& request, const State& state, auto& out) {
+            return run_get(request, state, replica.runtime.unix_now(), out);
+        });
+    e.list<cluster::RunListRequest, cluster::RunListResponse>(
+        "Runs.List", {TableId::Jobs, TableId::Summaries, TableId::Runs},
+        [&replica](const auto& request, const State& state, const ListFilter& scope, auto& out) {
+            return run_list(request, state, scope, replica.runtime.unix_now(), out);
+        });
+    e.write<RunControlRequest, RunControlResponse>("Runs.Control", bind_handler(control_run, replica, e.resolver()),
+                                                   controlled_at);
+}
+
+}  // namespace drover::server

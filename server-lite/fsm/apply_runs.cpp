@@ -1,0 +1,277 @@
+// SPDX-License-Identifier: Apache-2.0
+// Stores the outcomes and records of runs, applies holds, cancellations and retries, and carries an array's
+// progress over to a new version of its job.
+#include "model/job_compare.h"
+#include "model/runs.h"
+#include "model/status.h"
+#include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/attempts.h"
+#include "server-lite/state/feature_level.h"
+#include "server-lite/state/runs.h"
+
+namespace drover::server {
+namespace {
+
+constexpr uint64_t kRunRecordsMax = 10'000;  // per namespace
+constexpr int kRecordedRangesMax = 256;
+
+using IndexList = google::protobuf::RepeatedField<int64_t>;
+
+bool stores_runs(const State& state) {
+    return state::feature_level(state) >= kRunsLevel;
+}
+
+// Adds `indexes` to a sorted list, or removes them from it.
+void edit_index_list(IndexList& list, const IndexList& indexes, bool add) {
+    std::set<int64_t> all(list.begin(), list.end());
+    for (const int64_t index : indexes)
+        if (add)
+            all.insert(index);
+        else
+            all.erase(index);
+    list.Assign(all.begin(), all.end());
+}
+
+// Assigns an allocation to another version of its job, without notifying its client.
+void move_to_version(StateWriter& w, const AllocRecord& record, const JobPtr& job) {
+    using model::Allocation;
+    Allocation patch;
+    patch.set_modify_index(w.index());
+    AllocFields replaced = alloc_fields({Allocation::kModifyIndexFieldNumber});
+    if (record.brief.client_terminal && record.brief.server_terminal) {
+        // Stopping a job also marks its finished allocations as stopped.
+        const auto outcome = attempt_outcome(record.alloc.without(kAllocMetrics | kAllocResources));
+        if (outcome == model::kRunSucceeded || outcome == model::kRunTimedOut) {
+            patch.set_desired_status(std::string(model::kAllocDesiredRun));
+            replaced |=
+                alloc_fields({Allocation::kDesiredStatusFieldNumber, Allocation::kDesiredDescriptionFieldNumber});
+        } else if (outcome == model::kRunCancelled) {
+            return;  // the scheduler would take it for finished work
+        }
+    }
+    w.put_alloc(patch, job, record.handed_over, record.alloc.bytes_without(replaced));
+}
+
+bool only_concurrency_differs(const model::Job& before, const model::Job& after) {
+    const auto limit = &model::TaskGroup::max_concurrent;
+    if (std::ranges::equal(before.task_groups(), after.task_groups(), {}, limit, limit)) return false;
+    const auto unlimited = [](model::Job of) {
+        for (auto& group : *of.mutable_task_groups()) group.clear_max_concurrent();
+        return of;
+    };
+    return !model::spec_changed(unlimited(before), unlimited(after));
+}
+
+// Returns the indexes that a retry runs again, by group.
+std::map<std::string, std::set<int64_t>> retried_indexes(const model::Job& job, const model::Run& run,
+                                                         const cmd::RunControl& command) {
+    const std::set<int64_t> named(command.indexes().begin(), command.indexes().end());
+    std::map<std::string, std::set<int64_t>> retried;
+    std::set<std::string_view> gangs;
+    for (const auto& range : run.indexes()) {
+        if (!model::is_outcome(range.status())) continue;
+        for (int64_t index = range.first(); index <= range.last(); ++index)
+            if (named.empty() ? command.all() || range.status() != model::kRunSucceeded
+                              : range.group() == command.group() && named.contains(index))
+                retried[range.group()].insert(index);
+    }
+    for (const auto& group : job.task_groups())
+        if (!group.gang().empty() && retried.contains(group.name())) gangs.insert(group.gang());
+    for (const auto& group : job.task_groups())
+        for (int64_t index = 0; gangs.contains(group.gang()) && index < group.count(); ++index)
+            retried[group.name()].insert(index);
+    return retried;
+}
+
+// Starts a new version of the job, and moves to it the allocations of all indexes that do not run again.
+Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& command) {
+    const JobId id = {before->namespace_(), before->id()};
+    const auto run = run_of(w.state(), *before, w.summary(id));
+    auto controls = w.summary(id)->controls();
+    auto retried = retried_indexes(*before, run, command);
+    for (const auto& range : run.indexes()) {
+        IndexList again, others;
+        for (int64_t index = range.first(); index <= range.last(); ++index)
+            (retried[range.group()].contains(index) ? again : others).Add(index);
+        // The other indexes of a stopped job must not start either.
+        const bool closes = before->stop() && range.status() != model::kRunSucceeded && !others.empty();
+        if (!closes && (again.empty() || !controls.groups().contains(range.group()))) continue;
+        auto& cancelled = *(*controls.mutable_groups())[range.group()].mutable_cancelled();
+        if (closes) cancelled.MergeFrom(others);
+        edit_index_list(cancelled, again, false);
+    }
+    if (before->stop()) controls.clear_held();
+
+    cmd::JobUpsert upsert;
+    *upsert.mutable_job() = *before;
+    upsert.mutable_job()->set_stop(false);
+    *upsert.mutable_eval() = command.eval();
+    upsert.set_versions_kept(command.versions_kept());
+    const uint64_t submitted = before->version() - (before->stop() && before->version() > 0 ? 1 : 0);
+    if (const auto source = w.state().submission(id.first, id.second, submitted))
+        *upsert.mutable_submission() = *source;
+    DROVER_CHECK(job_upsert(w, std::move(upsert), true));
+
+    bool continues = false;
+    const auto job = w.state().job(id.first, id.second);
+    for (const auto& record : w.state().job_allocs(id.first, id.second)) {
+        if (model::runs_on_every_node(job->type()) || !is_of_run(*before, *record) ||
+            retried[std::string(record->alloc.task_group())].contains(model::alloc_index(record->brief.name)))
+            continue;
+        move_to_version(w, *record, job);
+        continues = true;
+    }
+    w.reopen_run(id, continues);
+    w.put_run_controls(id, std::move(controls));
+    return {};
+}
+
+}  // namespace
+
+void StateWriter::put_run_controls(const JobId& id, model::RunControls controls) {
+    auto& groups = *controls.mutable_groups();
+    for (auto at = groups.begin(); at != groups.end();)
+        at = at->second.held().empty() && at->second.cancelled().empty() ? groups.erase(at) : std::next(at);
+    if (controls.held() || !groups.empty())
+        *edit_summary(id).mutable_controls() = std::move(controls);
+    else if (summary(id)->has_controls())
+        edit_summary(id).clear_controls();
+    stale_.insert(id);
+}
+
+void StateWriter::put_run_record(model::Run run) {
+    auto& ranges = *run.mutable_indexes();
+    if (ranges.size() > kRecordedRangesMax) {  // the counts stay complete
+        const auto succeeded = [](const auto& range) { return range.status() == model::kRunSucceeded; };
+        ranges.erase(std::remove_if(ranges.begin(), ranges.end(), succeeded), ranges.end());
+        ranges.erase(ranges.begin() + std::min(ranges.size(), kRecordedRangesMax), ranges.end());
+    }
+    if (run.finish_time() == 0) run.set_finish_time(time_);
+    const auto ns = run.namespace_();
+    uint64_t sequence = 1;
+    s_.runs.scan_back(ordered_key(ns, UINT64_MAX), [&](std::string_view, const RowPtr<Runs>& newest) {
+        if (newest->namespace_() == ns) sequence = newest->sequence() + 1;
+        return false;
+    });
+    run.set_sequence(sequence);
+    put<Runs>(std::make_shared<const model::Run>(run));  // a copy has no spare capacity
+    if (sequence > kRunRecordsMax) remove<Runs>(ordered_key(ns, sequence - kRunRecordsMax));
+}
+
+void StateWriter::reopen_run(const JobId& id, bool continues) {
+    if (const auto* known = summary(id); !known || known->outcome().empty()) return;
+    edit_summary(id).clear_outcome();
+    if (const auto record = continues ? latest_run_record(s_, id.first, id.second) : nullptr)
+        remove<Runs>(Runs::key(*record));
+}
+
+void StateWriter::refresh_outcome(const JobId& id) {
+    const auto job = stores_runs(s_) ? s_.job(id.first, id.second) : nullptr;
+    const auto* known = job && is_run(*job) ? summary(id) : nullptr;
+    if (!known) return;
+    if (!known->outcome().empty()) {
+        // Stopping a job that has ended changes nothing, and neither does an evaluation that places nothing.
+        const bool queues = std::any_of(known->summary().begin(), known->summary().end(),
+                                        [](const auto& group) { return group.second.queued() > 0; });
+        if (!job->stop() && (job->status() == model::kJobStatusRunning ||
+                             (job->status() == model::kJobStatusPending && queues)))
+            reopen_run(id, true);
+        return;
+    }
+    if (!has_ended(s_, *job)) return;
+    auto run = run_of(s_, *job, known);
+    edit_summary(id).set_outcome(run.status());
+    put_run_record(std::move(run));
+}
+
+void keep_run_progress(StateWriter& w, const model::Job& before) {
+    const JobId id = {before.namespace_(), before.id()};
+    const auto job = w.state().job(id.first, id.second);
+    const bool move_all = only_concurrency_differs(before, *job);
+    std::set<std::string_view> continued;
+    if (stores_runs(w.state()) && model::runs_to_completion(job->type()) && !job->stop()) {
+        const auto* summary = w.summary(id);
+        // A job that was stopped after it had ended starts from the beginning.
+        const bool resumable =
+            !before.stop() || summary->outcome().empty() || summary->outcome() == model::kRunCancelled;
+        model::RunControls controls;
+        controls.set_held(summary->controls().held() && !before.stop() && summary->outcome().empty());
+        for (const auto& group : job->task_groups()) {
+            if (!resumable || !keeps_progress(before, *job, group.name())) continue;
+            continued.insert(group.name());
+            if (const auto& groups = summary->controls().groups(); groups.contains(group.name()))
+                (*controls.mutable_groups())[group.name()] = groups.at(group.name());
+        }
+        w.put_run_controls(id, std::move(controls));
+        w.reopen_run(id, !continued.empty());
+    }
+    if (!move_all && continued.empty()) return;
+    for (const auto& record : w.state().job_allocs(id.first, id.second)) {
+        if (move_all && record->job->job_modify_index() == before.job_modify_index()) {
+            model::Allocation patch;
+            patch.set_modify_index(w.index());
+            w.put_alloc(patch, job, record->handed_over,
+                        record->alloc.bytes_without(alloc_fields({model::Allocation::kModifyIndexFieldNumber})));
+        } else if (const auto group = record->alloc.task_group();
+                   continued.contains(group) && is_of_run(before, *record) &&
+                   (record->brief.client_terminal || (record->brief.server_terminal && !before.stop())) &&
+                   model::alloc_index(record->brief.name) < model::find_group(*job, group)->count()) {
+            move_to_version(w, *record, job);  // the scheduler updates the running ones
+        }
+    }
+}
+
+JobPtr version_to_finish_in(const State& state, const AllocRecord& record) {
+    if (record.job->type() != model::kJobTypeBatch || record.brief.terminal() || !stores_runs(state))
+        return record.job;
+    const auto job = state.job(record.brief.ns, record.brief.job_id);
+    const bool continues = job && job->create_index() == record.job->create_index() &&
+                           job->version() != record.job->version() && !job->stop() &&
+                           keeps_progress(*record.job, *job, record.alloc.task_group());
+    return continues ? job : record.job;
+}
+
+void record_purged_run(StateWriter& w, const model::Job& job) {
+    const auto* summary = w.summary({job.namespace_(), job.id()});
+    if (stores_runs(w.state()) && is_run(job) && summary && summary->outcome().empty())
+        w.put_run_record(run_of(w.state(), job, summary, {.purged = !has_ended(w.state(), job)}));
+}
+
+Status run_control(StateWriter& w, const cmd::RunControl& command) {
+    const JobId id = {command.eval().namespace_(), command.eval().job_id()};
+    const auto job = w.state().job(id.first, id.second);
+    if (!job || !w.summary(id) || job->job_modify_index() != command.job_modify_index())
+        return make_error(Code::Aborted, "job {:?} has just been changed or removed: try again", id.second);
+    if (command.action() == cmd::RunControl::RETRY) return retry_run(w, job, command);
+    auto controls = w.summary(id)->controls();
+    const bool holds = command.action() == cmd::RunControl::HOLD;
+    if (command.indexes().empty()) {
+        controls.set_held(holds);
+        for (auto& [name, indexes] : *controls.mutable_groups()) indexes.clear_held();
+    } else {
+        if (controls.held() && command.action() == cmd::RunControl::RELEASE) {  // all others stay held
+            controls.clear_held();
+            const auto run = run_of(w.state(), *job, w.summary(id));
+            for (const auto& range : run.indexes())
+                for (int64_t index = range.first(); index <= range.last(); ++index)
+                    if (range.status() == model::kRunHeld)
+                        (*controls.mutable_groups())[range.group()].add_held(index);
+        }
+        auto& indexes = (*controls.mutable_groups())[command.group()];
+        edit_index_list(*indexes.mutable_held(), command.indexes(), holds);
+        if (command.action() == cmd::RunControl::CANCEL)
+            edit_index_list(*indexes.mutable_cancelled(), command.indexes(), true);
+    }
+    w.put_run_controls(id, std::move(controls));
+    w.put_eval(command.eval());
+    return {};
+}
+
+void remove_run_records(StateWriter& w, const std::string& ns) {
+    std::vector<std::string> keys;
+    w.state().runs.scan_prefix(pair_key(ns, ""),
+                               [&](std::string_view key, const RowPtr<Runs>&) { keys.emplace_back(key); });
+    for (const auto& key : keys) w.remove<Runs>(key);
+}
+
+}  // namespace drover::server

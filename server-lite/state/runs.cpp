@@ -1,0 +1,327 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/state/runs.h"
+
+#include "base/strings.h"
+#include "model/dependencies.h"
+#include "model/gangs.h"
+#include "model/job_compare.h"
+#include "model/runs.h"
+#include "model/status.h"
+#include "server-lite/state/attempts.h"
+#include "server-lite/state/job_diagnosis.h"
+#include "server-lite/state/request_mix.h"
+#include "server-lite/state/stop_reasons.h"
+
+namespace drover::server {
+namespace {
+
+// One index of a batch group, or one node of a sysbatch group.
+struct RunSlot {
+    AllocPtr latest;
+    int64_t attempts = 0;
+    std::string_view status;
+    std::optional<int64_t> exit_code;
+    std::string node_name;
+    int64_t finish_time = 0;
+};
+using RunSlots = std::vector<RunSlot>;
+
+double requested_gpus(const model::TaskGroup& group) {
+    double gpus = 0;
+    for (const auto& task : group.tasks())
+        for (const auto& device : task.resources().devices()) {
+            const auto name = split(device.name(), '/');  // type, vendor/type or vendor/type/model
+            if (!name.empty() && name[name.size() > 1 ? 1 : 0] == kGpuDeviceType)
+                gpus += static_cast<double>(device.has_count() ? device.count() : 1);
+        }
+    return gpus;
+}
+
+class RunBuilder {
+ public:
+    RunBuilder(const State& state, const model::Job& job, const model::JobSummary* summary,
+               const RunOptions& options)
+        : state_(state),
+          job_(job),
+          summary_(summary ? *summary : model::JobSummary::default_instance()),
+          options_(options),
+          ended_(options.purged || has_ended(state, job)),
+          stopped_(options.purged || job.stop()) {}
+
+    model::Run build() {
+        find_attempts();
+        for (const auto& group : job_.task_groups()) {
+            int64_t index = 0;
+            for (auto& slot : slots_[group.name()]) judge(group, index++, slot);
+        }
+        if (ended_) judge_gangs();
+        describe_job();
+        for (const auto& group : job_.task_groups()) add_indexes(group);
+        if (finished_ > 0) run_.set_mean_run_time(static_cast<int64_t>(run_time_ / static_cast<double>(finished_)));
+        decide_status();
+        return std::move(run_);
+    }
+
+ private:
+    void find_attempts() {
+        const bool per_node = model::runs_on_every_node(job_.type());
+        for (const auto& group : job_.task_groups())
+            slots_[group.name()].resize(per_node ? 0 : static_cast<size_t>(group.count()));
+        std::map<std::pair<std::string_view, std::string_view>, int64_t> by_node;
+        state_.allocs.each_in(Allocs::ByJob, Jobs::key(job_), [&](const AllocPtr& record) {
+            const auto& brief = record->brief;
+            const auto group = slots_.find(record->alloc.task_group());
+            if (group == slots_.end() || record->job->create_index() != job_.create_index()) return;
+            auto& slots = group->second;
+            const bool current = is_of_run(job_, *record) || !brief.client_terminal;
+            if (per_node && !current) return;
+            const int64_t index =
+                per_node ? by_node.try_emplace({group->first, brief.node_id}, std::ssize(slots)).first->second
+                         : model::alloc_index(brief.name);
+            if (per_node && index == std::ssize(slots)) slots.emplace_back();
+            if (index < 0 || index >= std::ssize(slots)) return;
+            auto& slot = slots[static_cast<size_t>(index)];
+            ++slot.attempts;
+            const bool duplicate =
+                brief.server_terminal && record->alloc->desired_description() == why::kReconnected;
+            if (current && !duplicate && (!slot.latest || slot.latest->brief.create_index < brief.create_index))
+                slot.latest = record;
+        });
+    }
+
+    bool is_listed(const model::TaskGroup& group, int64_t index, bool cancelled) const {
+        const auto found = summary_.controls().groups().find(group.name());
+        return found != summary_.controls().groups().end() &&
+               std::ranges::binary_search(cancelled ? found->second.cancelled() : found->second.held(), index);
+    }
+
+    // Returns the status of an index that neither runs nor has finished.
+    std::string_view idle_status(const model::TaskGroup& group, int64_t index) const {
+        if (model::dependencies_status(&summary_) == model::kDependencyUnsatisfiable) return model::kRunSkipped;
+        if (stopped_ || is_listed(group, index, true)) return model::kRunCancelled;
+        if (ended_) return model::kRunFailed;
+        return summary_.controls().held() || is_listed(group, index, false) ? model::kRunHeld : model::kRunWaiting;
+    }
+
+    void judge(const model::TaskGroup& group, int64_t index, RunSlot& slot) const {
+        slot.status = idle_status(group, index);
+        if (!slot.latest) return;
+        const auto& brief = slot.latest->brief;
+        if (brief.client_terminal) slot.finish_time = brief.modify_time;
+        if (!options_.details && brief.client_status == model::kAllocClientComplete && !brief.server_terminal &&
+            !timed_out(*slot.latest)) {  // the usual case needs no parsing
+            slot.status = model::kRunSucceeded;
+            slot.exit_code = 0;
+            return;
+        }
+        const auto alloc = slot.latest->alloc.without(kAllocMetrics | kAllocResources);
+        slot.node_name = alloc.node_name();
+        if (!brief.client_terminal) {
+            if (!options_.purged) slot.status = model::kRunRunning;
+            return;
+        }
+        const auto outcome = attempt_outcome(alloc);
+        slot.exit_code = outcome == model::kRunSucceeded ? 0 : attempt_exit_code(alloc, group);
+        if (brief.server_terminal) slot.finish_time = task_finish_time(alloc);
+        const bool displaced = outcome == model::kRunPreempted || outcome == model::kRunInterrupted;
+        const bool runs_again =
+            displaced ? (!group.has_requeue() || group.requeue()) && (stopped_ || !ended_)
+                      : outcome == model::kRunFailed && !ended_ && slot.status != model::kRunCancelled &&
+                            options_.is_rescheduled && options_.is_rescheduled(alloc, group);
+        if (!runs_again) slot.status = outcome;
+    }
+
+    // Stopping a job also modifies the allocations that finished long before.
+    static int64_t task_finish_time(const model::Allocation& alloc) {
+        int64_t last = 0;
+        for (const auto& [name, task] : alloc.task_states()) last = std::max(last, task.finished_at());
+        return last >= alloc.create_time() ? std::min(last, alloc.modify_time()) : alloc.modify_time();
+    }
+
+    // Members fail when their peers end, so what ended the gang counts for all of them.
+    void judge_gangs() {
+        std::map<std::string_view, std::vector<RunSlot*>> gangs;  // by rank
+        for (const auto& group : job_.task_groups())
+            if (!group.gang().empty())
+                for (auto& slot : slots_[group.name()]) gangs[group.gang()].push_back(&slot);
+        for (const auto& [name, members] : gangs) {
+            const auto cause = gang_cause(model::gang_policy(job_, name), members);
+            for (auto* member : members) {
+                if (cause.empty() || member->status == model::kRunSucceeded) continue;
+                if (cause == model::kRunSucceeded) member->exit_code.reset();
+                member->status = cause;
+            }
+        }
+    }
+
+    static std::string_view gang_cause(const model::GangPolicy& policy, const std::vector<RunSlot*>& members) {
+        if (policy.completion() == "leader" && members.front()->status == model::kRunSucceeded)
+            return model::kRunSucceeded;
+        for (const auto cause : {model::kRunTimedOut, model::kRunPreempted, model::kRunInterrupted})
+            if (std::ranges::count(members, cause, &RunSlot::status) > 0) return cause;
+        return {};
+    }
+
+    void describe_job() {
+        run_.set_namespace_(job_.namespace_());
+        run_.set_job_id(job_.id());
+        run_.set_submitter(job_.submitter());
+        run_.set_priority(job_.priority());
+        run_.set_job_modify_index(job_.job_modify_index());
+        run_.set_job_create_index(job_.create_index());
+        // Stopping a job creates a version with a new submit time.
+        const auto before = job_.stop() && job_.version() > 0
+                                ? state_.job_version(job_.namespace_(), job_.id(), job_.version() - 1)
+                                : nullptr;
+        run_.set_submit_time(before ? before->submit_time() : job_.submit_time());
+        bool limited = true, all_in_gangs = true;
+        for (const auto& group : job_.task_groups()) {
+            limited = limited && group.max_run_duration() > 0;
+            all_in_gangs = all_in_gangs && !group.gang().empty();
+            run_.set_time_limit(limited ? std::max(run_.time_limit(), group.max_run_duration()) : 0);
+            run_.set_gpus(run_.gpus() + requested_gpus(group) * static_cast<double>(slots_[group.name()].size()));
+        }
+        run_.set_gang(all_in_gangs);
+    }
+
+    void add_indexes(const model::TaskGroup& group) {
+        model::RunIndex* range = nullptr;
+        int64_t index = 0;
+        for (const auto& slot : slots_[group.name()]) {
+            ++(*run_.mutable_counts())[std::string(slot.status)];
+            add_times(slot);
+            const bool alone = options_.details && slot.latest;
+            if (alone || !range || range->status() != slot.status || range->attempts() != slot.attempts ||
+                (range->has_exit_code() ? std::optional(range->exit_code()) : std::nullopt) != slot.exit_code) {
+                range = run_.add_indexes();
+                range->set_group(group.name());
+                range->set_first(index);
+                range->set_status(std::string(slot.status));
+                range->set_attempts(slot.attempts);
+                if (slot.exit_code) range->set_exit_code(*slot.exit_code);
+            }
+            range->set_last(index++);
+            if (!alone) continue;
+            range->set_alloc_id(std::string(slot.latest->brief.id));
+            range->set_node_name(slot.node_name);
+            range->set_start_time(slot.latest->brief.create_time);
+            range->set_finish_time(slot.finish_time);
+            range = nullptr;
+        }
+    }
+
+    void add_times(const RunSlot& slot) {
+        if (!slot.latest) return;
+        const int64_t start = slot.latest->brief.create_time;
+        if (run_.start_time() == 0 || start < run_.start_time()) run_.set_start_time(start);
+        // An update or a retry has a later submit time than the indexes that it keeps.
+        run_.set_submit_time(std::min(run_.submit_time(), start));
+        if (slot.finish_time == 0) return;
+        if (ended_) run_.set_finish_time(std::max(run_.finish_time(), slot.finish_time));
+        run_time_ += static_cast<double>(std::max<int64_t>(0, slot.finish_time - start));
+        ++finished_;
+    }
+
+    bool has(std::string_view status) const { return run_.counts().contains(std::string(status)); }
+
+    std::string_view outcome() const {
+        if (model::dependencies_status(&summary_) == model::kDependencyUnsatisfiable) return model::kRunSkipped;
+        if (stopped_ && (has(model::kRunCancelled) || run_.counts().empty())) return model::kRunCancelled;
+        for (const auto one : model::kRunOutcomes)
+            if (has(one)) return one;
+        const bool has_work = std::ranges::any_of(job_.task_groups(), &model::TaskGroup::count);
+        return has_work ? model::kRunFailed : model::kRunSucceeded;  // a sysbatch job that suits no node
+    }
+
+    void decide_status() {
+        run_.set_ended(ended_);
+        if (!ended_) {
+            const bool idle = !has(model::kRunRunning);
+            const bool waits = has(model::kRunWaiting) || run_.counts().empty();
+            run_.set_status(std::string(idle && waits                  ? model::kRunWaiting
+                                        : idle && has(model::kRunHeld) ? model::kRunHeld
+                                                                       : model::kRunRunning));
+            return;
+        }
+        const auto status = outcome();
+        run_.set_status(std::string(status));
+        if (status == model::kRunSkipped) {
+            const auto text = model::describe_dependencies(summary_);
+            run_.set_description(summary_line(text.substr(text.find(' ') + 1)));  // without "skipped:"
+        }
+        for (const auto& group : job_.task_groups())
+            for (const auto& slot : slots_[group.name()]) {
+                if (slot.status != status) continue;
+                if (slot.exit_code) run_.set_exit_code(*slot.exit_code);
+                if (status == model::kRunFailed || status == model::kRunInterrupted) explain(slot);
+                return;
+            }
+    }
+
+    void explain(const RunSlot& slot) {
+        if (!slot.latest)
+            run_.set_description("it ended before all of its allocations ran");
+        else if (slot.latest->brief.client_status == model::kAllocClientFailed)
+            run_.set_description(diagnose_alloc(*slot.latest).description);
+        else
+            run_.set_description(summary_line(slot.latest->alloc->desired_description()));
+    }
+
+    const State& state_;
+    const model::Job& job_;
+    const model::JobSummary& summary_;
+    const RunOptions& options_;
+    const bool ended_, stopped_;
+    std::map<std::string_view, RunSlots> slots_;  // by group
+    double run_time_ = 0;
+    int64_t finished_ = 0;
+    model::Run run_;
+};
+
+}  // namespace
+
+bool is_run(const model::Job& job) {
+    return model::runs_to_completion(job.type()) && !model::is_periodic(job) && !model::is_parameterized(job);
+}
+
+bool has_ended(const State& state, const model::Job& job) {
+    bool ended = job.status() == model::kJobStatusDead;
+    if (ended)
+        state.allocs.each_in(Allocs::ByJob, Jobs::key(job),
+                             [&](const AllocPtr& record) { return ended = record->brief.client_terminal; });
+    return ended;
+}
+
+bool is_of_run(const model::Job& job, const AllocRecord& record) {
+    return record.job->create_index() == job.create_index() &&
+           record.job->version() + (job.stop() ? 1 : 0) == job.version();
+}
+
+bool keeps_progress(const model::Job& before, const model::Job& after, std::string_view group) {
+    const auto *old = model::find_group(before, group), *now = model::find_group(after, group);
+    return old && now && (old->has_max_concurrent() || now->has_max_concurrent()) && is_run(after) &&
+           model::group_update(before, after, group) == model::GroupUpdate::InPlace;
+}
+
+bool has_held_work(const model::JobSummary* summary) {
+    if (!summary || !summary->has_controls()) return false;
+    const auto& controls = summary->controls();
+    return std::any_of(summary->summary().begin(), summary->summary().end(), [&](const auto& group) {
+        const auto indexes = controls.groups().find(group.first);
+        return group.second.queued() > 0 &&
+               (controls.held() || (indexes != controls.groups().end() && !indexes->second.held().empty()));
+    });
+}
+
+model::Run run_of(const State& state, const model::Job& job, const model::JobSummary* summary,
+                  const RunOptions& options) {
+    return RunBuilder(state, job, summary, options).build();
+}
+
+RowPtr<Runs> latest_run_record(const State& state, std::string_view ns, std::string_view job_id) {
+    RowPtr<Runs> latest;
+    state.runs.each_in(Runs::ByJob, job_key(ns, job_id), [&](const RowPtr<Runs>& record) { latest = record; });
+    return latest;
+}
+
+}  // namespace drover::server

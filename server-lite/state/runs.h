@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs: the progress and the outcome of batch and sysbatch jobs. They are computed from the allocations. When a
+// run ends, fsm/apply_runs.cpp stores its outcome in the job's summary, and a record in the table Runs. Pure.
+#pragma once
+#include <functional>
+
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+inline constexpr uint32_t kRunsLevel = 3;  // the feature level from which outcomes and controls are stored
+
+// Returns true for a batch or sysbatch job that runs itself, instead of launching children.
+bool is_run(const model::Job& job);
+// Returns true if the job is dead and none of its tasks is still stopping.
+bool has_ended(const State& state, const model::Job& job);
+// Returns true if the allocation belongs to the job's current run. That of a stopped job is the one that was
+// stopped.
+bool is_of_run(const model::Job& job, const AllocRecord& record);
+// Returns true if the finished indexes of an array stay finished when `before` is updated to `after`.
+bool keeps_progress(const model::Job& before, const model::Job& after, std::string_view group);
+// Returns true if the summary has a hold, and something waits. `summary` may be null.
+bool has_held_work(const model::JobSummary* summary);
+
+struct RunOptions {
+    // Lists each placed index by itself, with its allocation. Otherwise equal neighbours form ranges.
+    bool details = false;
+    // Whether a failed allocation will be replaced. Not needed for a run that has ended.
+    std::function<bool(const model::Allocation&, const model::TaskGroup&)> is_rescheduled = nullptr;
+    // Reports the run as cancelled at this moment, without waiting for its tasks to stop.
+    bool purged = false;
+};
+// `summary` may be null.
+model::Run run_of(const State& state, const model::Job& job, const model::JobSummary* summary,
+                  const RunOptions& options = {});
+
+// Returns the newest record of the job, or null.
+RowPtr<Runs> latest_run_record(const State& state, std::string_view ns, std::string_view job_id);
+
+}  // namespace drover::server

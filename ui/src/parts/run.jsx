@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+// A batch job's outcome, and the status of each of its indexes.
+import { put, v1 } from '../data/api.js';
+import { ofJob, useQuery } from '../data/live.js';
+import { duration, entries, moment } from '../data/model.js';
+import { Action } from './action.jsx';
+import { AllocLink, Card, Facts, Status } from './basics.jsx';
+import { Table } from './table.jsx';
+
+const runTime = ({ StartTime, FinishTime }) => (FinishTime ? moment(FinishTime) - moment(StartTime) : -1);
+
+const COLUMNS = [
+  {
+    name: 'Index',
+    by: (row) => row.First,
+    cell: ({ First, Last }) => (First === Last ? First : `${First}–${Last}`),
+    width: '110px',
+  },
+  { name: 'Group', by: (row) => row.Group },
+  { name: 'Status', by: (row) => row.Status, cell: (row) => <Status of={row.Status} /> },
+  { name: 'Exit code', by: (row) => row.ExitCode ?? -1, cell: (row) => row.ExitCode ?? '–' },
+  { name: 'Attempts', by: (row) => row.Attempts },
+  { name: 'Run time', by: runTime, cell: (row) => (row.FinishTime ? duration(runTime(row)) : '–') },
+  { name: 'Allocation', cell: (row) => row.AllocID && <AllocLink id={row.AllocID} /> },
+];
+
+export function RunCard({ job }) {
+  const path = v1`run/${job.ID}?namespace=${job.Namespace}`;
+  const run = useQuery(path, ofJob(job.ID, job.Namespace, 'Job', 'Allocation', 'Evaluation')).data;
+  if (!run) return null;
+  const control = (name, done) => (
+    <Action key={name} need="submit-job" namespace={job.Namespace} run={() => put(path, { Action: name.toLowerCase() })} done={done}>
+      {name}
+    </Action>
+  );
+  const tools = [
+    run.Counts.waiting > 0 && job.Type === 'batch' && control('Hold', 'Held.'),
+    run.Counts.held > 0 && control('Release', 'Released.'),
+    run.Ended && run.Status !== 'succeeded' && control('Retry', 'Retrying.'),
+  ];
+  const indexes = run.Indexes ?? [];
+  return (
+    <Card title="Run" tools={tools}>
+      <Facts
+        of={{
+          [run.Ended ? 'Outcome' : 'Progress']: <Status of={run.Status} />,
+          'Exit code': run.ExitCode?.toString(),
+          Submitter: run.Submitter,
+          Indexes: entries(run.Counts)
+            .map(([status, count]) => `${count} ${status}`)
+            .join(', '),
+          Reason: run.Description,
+        }}
+      />
+      {(indexes.length > 1 || indexes[0]?.Last > 0) && <Table label="Indexes" columns={COLUMNS} rows={indexes} order="Index" />}
+    </Card>
+  );
+}
