@@ -28,7 +28,7 @@ from results import SKIP_EXIT_CODE, Result
 EXIT_GRACE_SECONDS = 10
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 # Tests can import the modules in these folders of tests/, and those in their own folder.
-SHARED_FOLDERS = ("support", "cluster", "compat", "csi", "host", "launcher")
+SHARED_FOLDERS = ("support", "cluster", "compat", "csi", "host", "isolation", "launcher")
 
 
 def report(problem: str, items: Iterable[str]) -> None:
