@@ -178,6 +178,7 @@ Result<std::vector<sdk::DeviceGroupStats>> AmdDevice::stats() {
         auto& out = groups[card.group].instances[id];
         const auto add = [&out, &dir = card.dir](const char* name, const std::string& file, int64_t per,
                                                  const char* unit) {
+            if (out.stats.values.contains(name)) return;
             if (const auto value = sysfs::number(dir + file))
                 out.stats.values[name] = {*value / per, {}, unit, ""};
         };
@@ -186,8 +187,11 @@ Result<std::vector<sdk::DeviceGroupStats>> AmdDevice::stats() {
             add("GPU utilization", "gpu_busy_percent", 1, "%");
         }
         for (const auto& sensor : sysfs::names(card.dir + "hwmon")) {
-            add("Temperature", fmt::format("hwmon/{}/temp1_input", sensor), 1000, "C");
-            add("Power usage", fmt::format("hwmon/{}/power1_average", sensor), 1'000'000, "W");
+            // Some cards, such as the MI300, have only the junction temperature and the current power.
+            for (const char* file : {"temp1_input", "temp2_input"})
+                add("Temperature", fmt::format("hwmon/{}/{}", sensor, file), 1000, "C");
+            for (const char* file : {"power1_average", "power1_input"})
+                add("Power usage", fmt::format("hwmon/{}/{}", sensor, file), 1'000'000, "W");
         }
         if (const auto memory = out.stats.values.find("Memory state"); memory != out.stats.values.end()) {
             memory->second.denominator = static_cast<double>(card.memory_mb);

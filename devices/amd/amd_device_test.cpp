@@ -47,6 +47,24 @@ TEST_F(Amd, ReportsGpusAndSkipsOtherTopologyNodes) {
     EXPECT_EQ(device_.reserve({"GPU-0000000000000001"}).error().code(), Code::FailedPrecondition);
 }
 
+TEST_F(Amd, FallsBackToJunctionTemperatureAndCurrentPower) {
+    add_card(1, 1);
+    const auto value = [this](const char* name) {
+        const auto groups = device_.stats().value();
+        return std::get<int64_t>(
+            groups.at(0).instances.at("GPU-0000000000000001").stats.values.at(name).value);
+    };
+    const std::string sensors = "/sys/class/drm/renderD128/device/hwmon/hwmon3/";
+    put(sensors + "temp2_input", "52000\n");
+    put(sensors + "power1_input", "140000000\n");
+    EXPECT_EQ(value("Temperature"), 52);
+    EXPECT_EQ(value("Power usage"), 140);
+    put(sensors + "temp1_input", "41000\n");
+    put(sensors + "power1_average", "120000000\n");
+    EXPECT_EQ(value("Temperature"), 41);
+    EXPECT_EQ(value("Power usage"), 120);
+}
+
 TEST_F(Amd, EachPartitionIsADevice) {
     add_card(1, 0x1b);
     ASSERT_EQ(device_.fingerprint()->front().devices.size(), 1u);

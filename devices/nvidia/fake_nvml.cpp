@@ -230,6 +230,11 @@ int nvmlDeviceGetGpuFabricInfo(void* d, nvml::FabricInfo* out) {
     number(d, "clique", &out->clique);
     return number(d, "fabric_state", &out->state);
 }
+int nvmlDeviceGetGpuFabricInfoV(void* d, nvml::FabricInfoV2* out) {
+    if (out->version != 0x02000024) return kInvalid;
+    if (int rc = number(d, "fabric_health", &out->health_mask)) return rc;
+    return nvmlDeviceGetGpuFabricInfo(d, &out->info);
+}
 int nvmlDeviceGetRemappedRows(void* d, unsigned*, unsigned*, unsigned*, unsigned* failed) {
     return number(d, "remap_failed", failed);
 }

@@ -58,6 +58,8 @@ GpuHealth current_health(const Gpu& gpu) {
     if (gpu.recovery == Gpu::Recovery::Reboot)
         return {Severity::Drain, "the driver requests a reboot of the machine"};
     if (awaits_reset(gpu)) return {Severity::Drain, "the driver requests a reset of the GPU"};
+    if (gpu.recovery == Gpu::Recovery::Imex)
+        return {Severity::Drain, "the driver requests a recovery of the IMEX domain; check nvidia-imex"};
     if (!gpu.fabric_error.empty())
         return {Severity::Drain, fmt::format("the NVLink fabric is not ready ({}); check the fabric manager",
                                              gpu.fabric_error)};

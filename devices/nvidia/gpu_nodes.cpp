@@ -51,6 +51,16 @@ std::optional<uint64_t> uvm_major(const std::string& root) {
     return std::nullopt;
 }
 
+constexpr char kCdiKind[] = "nvidia.com/gpu";
+
+Result<std::string> find_cdi_name(const cdi::Registry& registry, const Gpu& gpu, const std::vector<Gpu>& all,
+                                  const std::string& root) {
+    const auto own = own_paths({gpu}, root);
+    auto foreign = own_paths(all, root);
+    std::erase_if(foreign, [&](const std::string& path) { return std::ranges::count(own, path) > 0; });
+    return registry.find(kCdiKind, gpu.uuid, own, foreign);
+}
+
 }  // namespace
 
 std::vector<sdk::DeviceNode> gpu_nodes(const std::vector<Gpu>& gpus, const std::string& root) {
@@ -71,15 +81,11 @@ std::vector<sdk::DeviceNode> gpu_nodes(const std::vector<Gpu>& gpus, const std::
 
 std::vector<std::string> gpu_cdi_names(const std::vector<Gpu>& gpus, const std::vector<Gpu>& all,
                                        const std::string& root) {
-    const std::string kind = "nvidia.com/gpu";
     const auto registry = cdi::Registry::load(root);
-    if (!registry.has_kind(kind) && registry.errors().empty()) return {};
+    if (!registry.has_kind(kCdiKind) && registry.errors().empty()) return {};
     std::vector<std::string> names;
     for (const Gpu& gpu : gpus) {
-        const auto own = own_paths({gpu}, root);
-        auto foreign = own_paths(all, root);
-        std::erase_if(foreign, [&](const std::string& path) { return std::ranges::count(own, path) > 0; });
-        auto name = registry.find(kind, gpu.uuid, own, foreign);
+        auto name = find_cdi_name(registry, gpu, all, root);
         if (!name) {
             log::warn("nvidia-gpu", "starting a task without CDI; run `nvidia-ctk cdi generate`",
                       {{"error", name.error().message()}});
@@ -88,6 +94,27 @@ std::vector<std::string> gpu_cdi_names(const std::vector<Gpu>& gpus, const std::
         names.push_back(std::move(*name));
     }
     return names;
+}
+
+std::map<std::string, std::string> gpu_cdi_errors(const std::vector<Gpu>& all, const std::string& root) {
+    std::map<std::string, std::string> errors;
+    const auto registry = cdi::Registry::load(root);
+    if (!registry.has_kind(kCdiKind)) return errors;
+    for (const Gpu& gpu : all)
+        if (const auto name = find_cdi_name(registry, gpu, all, root))
+            if (auto error = registry.missing_mount(*name); !error.empty())
+                errors[gpu.uuid] = std::move(error);
+    return errors;
+}
+
+Status check_memory_limit_hook(const std::vector<std::string>& cdi_names, const std::string& root) {
+    DROVER_TRY(const auto edits, cdi::Registry::load(root).resolve(cdi_names));
+    for (const auto& hook : edits.hooks)
+        if (std::ranges::count(hook.args, "apply-cuda-memory-limits") > 0) return {};
+    return Error(
+        Code::FailedPrecondition,
+        "cgroup_memory_limits is set, but the GPU has no CDI specification with the hook "
+        "apply-cuda-memory-limits; run `nvidia-ctk cdi generate` with NVIDIA's toolkit 1.20.2 or later");
 }
 
 Status create_uvm_nodes(const std::string& root) {

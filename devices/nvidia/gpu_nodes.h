@@ -18,6 +18,10 @@ std::vector<sdk::DeviceNode> gpu_nodes(const std::vector<Gpu>& gpus, const std::
 // every GPU of the node.
 std::vector<std::string> gpu_cdi_names(const std::vector<Gpu>& gpus, const std::vector<Gpu>& all,
                                        const std::string& root);
+// Returns, by UUID, why a GPU's CDI specification would fail its tasks.
+std::map<std::string, std::string> gpu_cdi_errors(const std::vector<Gpu>& all, const std::string& root);
+// Checks that these CDI devices run NVIDIA's hook that limits a cgroup's GPU memory.
+Status check_memory_limit_hook(const std::vector<std::string>& cdi_names, const std::string& root);
 
 // Creates /dev/nvidia-uvm and /dev/nvidia-uvm-tools if they are missing. CUDA does that on first use, but
 // cannot from inside a container. Fails if the kernel module is not loaded.

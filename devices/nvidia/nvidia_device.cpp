@@ -25,6 +25,7 @@ const sdk::Schema<NvidiaConfig>& schema() {
                                 .optional("mps_pipe_directory", &C::mps_pipe_directory)
                                 .optional("mps_shm_directory", &C::mps_shm_directory)
                                 .optional("cdi", &C::cdi)
+                                .optional("cgroup_memory_limits", &C::cgroup_memory_limits)
                                 .optional("ignored_xids", &C::ignored_xids)
                                 .optional("drain_xids", &C::drain_xids)
                                 .optional("fatal_xids", &C::fatal_xids);
@@ -102,6 +103,12 @@ std::string nvlink_domain(const GpuScan& scan) {
     return domains.size() == 1 ? *domains.begin() : "";
 }
 
+std::vector<Gpu> all_gpus(const GpuScan& scan) {
+    auto all = scan.ignored;
+    for (const auto& entry : scan.gpus) all.push_back(entry.gpu);
+    return all;
+}
+
 Result<GpuScan::Entry> find_gpu(const GpuScan& scan, const std::string& id) {
     for (const auto& entry : scan.gpus)
         if (entry.gpu.uuid == id) return entry;
@@ -151,6 +158,9 @@ Status NvidiaDevice::set_config(std::string_view msgpack) {
     if (!config.mps_shm_directory.starts_with('/'))
         return make_error(Code::InvalidArgument, "mps_shm_directory: expected an absolute path, found {:?}",
                           config.mps_shm_directory);
+    if (config.cgroup_memory_limits && !config.cdi)
+        return make_error(Code::InvalidArgument,
+                          "cgroup_memory_limits: expected cdi = true with it, found false");
     DROVER_CHECK(watch_->configure({config.ignored_xids, config.drain_xids, config.fatal_xids}));
     std::lock_guard lock(mutex_);
     config_ = std::move(config);
@@ -184,6 +194,8 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
     const auto now = config();
     std::vector<sdk::DeviceGroup> groups;
     std::map<std::string, int64_t> smallest_mib;
+    std::map<std::string, std::string> cdi_errors;
+    if (now.cdi) cdi_errors = gpu_cdi_errors(all_gpus(seen), root_);
     for (const auto& entry : seen.gpus) {
         const Gpu& gpu = entry.gpu;
         sdk::DeviceGroup& group = group_of(groups, group_name(gpu, seen, now));
@@ -195,7 +207,8 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
             group.attributes = attributes(gpu, seen.driver_version);
             group.sharing = sharing_of(gpu, now);
         }
-        const auto health = entry.health();
+        auto health = entry.health();
+        if (cdi_errors.contains(gpu.uuid)) health.escalate({Severity::Drain, cdi_errors.at(gpu.uuid)});
         group.devices.push_back({.id = gpu.uuid,
                                  .healthy = health.healthy(),
                                  .health_description = health.reason,
@@ -223,9 +236,7 @@ Result<sdk::DeviceReservation> NvidiaDevice::reserve(const std::vector<std::stri
     // container.
     out.env["NVIDIA_VISIBLE_DEVICES"] = out.env["CUDA_VISIBLE_DEVICES"] = join(device_ids, ",");
     out.devices = gpu_nodes(wanted, root_);
-    auto all = seen.ignored;
-    for (const auto& entry : seen.gpus) all.push_back(entry.gpu);
-    if (config().cdi) out.cdi_devices = gpu_cdi_names(wanted, all, root_);
+    if (config().cdi) out.cdi_devices = gpu_cdi_names(wanted, all_gpus(seen), root_);
     return out;
 }
 
@@ -235,7 +246,14 @@ Result<sdk::DeviceReservation> NvidiaDevice::reserve_share(const std::vector<std
     // For programs that keep to a limit by themselves.
     out.env["DROVER_GPU_SHARE"] = fmt::format("{:.4f}", share.part);
     if (share.memory_mb > 0) out.env["DROVER_GPU_MEMORY_MB"] = std::to_string(share.memory_mb);
-    if (const auto now = config(); !now.mps_pipe_directory.empty())
+    const auto now = config();
+    if (now.cgroup_memory_limits && share.memory_mb > 0) {
+        DROVER_CHECK(check_memory_limit_hook(out.cdi_devices, root_));
+        for (const char* name :
+             {"NVIDIA_GPU_MEMORY_REQUEST", "NVIDIA_GPU_MEMORY_LIMIT"})  // the hook needs both
+            out.env[name] = std::to_string(share.memory_mb);
+    }
+    if (!now.mps_pipe_directory.empty())
         DROVER_CHECK(
             add_mps_client({now.mps_pipe_directory, now.mps_shm_directory}, device_ids.size(), share, out));
     return out;

@@ -24,6 +24,7 @@ struct NvidiaConfig {
     std::string mps_pipe_directory;  // of the MPS daemon that holds tasks to their shares; empty: none does
     std::string mps_shm_directory = "/dev/shm";
     bool cdi = true;
+    bool cgroup_memory_limits = false;  // has NVIDIA's CDI hook limit a task to its memory share
     std::vector<int64_t> ignored_xids, drain_xids, fatal_xids;
 };
 

@@ -296,6 +296,40 @@ TEST_F(Nvidia, CdiNamesFollowDeviceNodesAndSkipStaleEntries) {
     EXPECT_THAT(device_.reserve({"g0"})->cdi_devices, ElementsAre());
 }
 
+TEST_F(Nvidia, AnUnhealthyRouteOrAnImexRecoveryDrainsTheGpu) {
+    // 154: only the route is unhealthy. 169: only the bandwidth is degraded.
+    EXPECT_EQ(
+        states_with({"fabric_state=3 fabric_health=154", "fabric_state=3 fabric_health=169", "recovery=5"}),
+        "dhd");
+    EXPECT_THAT(first_group().devices[0].health_description, HasSubstr("a route is unhealthy"));
+    EXPECT_THAT(first_group().devices[2].health_description, HasSubstr("IMEX"));
+}
+
+TEST_F(Nvidia, AMissingCdiMountDrainsTheGpuUntilItReturns) {
+    put("/etc/cdi/nvidia.yaml",
+        "cdiVersion: 0.5.0\nkind: nvidia.com/gpu\ndevices: [{name: g0}]\n"
+        "containerEdits: {mounts: [{containerPath: /s, hostPath: " +
+            root_ + "/socket}]}\n");
+    EXPECT_EQ(states_with({"", ""}), "dh");
+    EXPECT_THAT(first_group().devices[0].health_description, HasSubstr("/socket does not exist"));
+    EXPECT_EQ(states_after_restart({{"cdi", false}}), "hh");
+    put("/socket", "");
+    EXPECT_EQ(states(device_), "hh");
+}
+
+TEST_F(Nvidia, CgroupMemoryLimitsNeedTheCdiHook) {
+    const auto reserve = [this] { return device_.reserve_share({"GPU-a"}, {0.125, 10240}); };
+    EXPECT_FALSE(reserve()->env.contains("NVIDIA_GPU_MEMORY_LIMIT"));
+    ASSERT_TRUE(device_.set_config(msgpack({{"cgroup_memory_limits", true}})));
+    EXPECT_THAT(reserve().error().message(), HasSubstr("apply-cuda-memory-limits"));
+    put("/etc/cdi/nvidia.yaml",
+        "cdiVersion: 0.5.0\nkind: nvidia.com/gpu\ndevices: [{name: GPU-a, containerEdits: {hooks: "
+        "[{hookName: createRuntime, path: /h, args: [h, apply-cuda-memory-limits]}]}}]\n");
+    auto env = reserve().value().env;
+    EXPECT_EQ(env["NVIDIA_GPU_MEMORY_REQUEST"], "10240");
+    EXPECT_EQ(env["NVIDIA_GPU_MEMORY_LIMIT"], "10240");
+}
+
 TEST_F(Nvidia, ADriverThatLiesOrHangsGivesNoGpuAway) {
     say("gpu uuid=a name=X bus=1 mib=99999999999\ngpu uuid=a name=X bus=2\ngpu uuid= name=X bus=3\n");
     const auto groups = device_.fingerprint();

@@ -98,6 +98,7 @@ struct Nvml::Library {
     int (*link_end)(Device, unsigned link, PciInfo*) = nullptr;
     int (*processes)(Device, unsigned* count, nvml::Process*) = nullptr;
     int (*fabric)(Device, nvml::FabricInfo*) = nullptr;
+    int (*fabric_v2)(Device, nvml::FabricInfoV2*) = nullptr;
     int (*remapped_rows)(Device, unsigned* corrected, unsigned* uncorrected, unsigned* pending,
                          unsigned* failed) = nullptr;
     int (*fields)(Device, int count, nvml::FieldValue*) = nullptr;
@@ -198,6 +199,7 @@ bool Nvml::Library::load_all() {
     load("nvmlDeviceGetNvLinkRemotePciInfo_v2", link_end);
     load("nvmlDeviceGetComputeRunningProcesses_v3", processes);
     load("nvmlDeviceGetGpuFabricInfo", fabric);
+    load("nvmlDeviceGetGpuFabricInfoV", fabric_v2);
     load("nvmlDeviceGetRemappedRows", remapped_rows);
     load("nvmlDeviceGetFieldValues", fields);
     load("nvmlEventSetCreate", events_create);
@@ -247,8 +249,15 @@ Result<unsigned> Nvml::count() const {
 }
 
 void Nvml::Library::read_fabric(Device device, Gpu& gpu) const {
-    nvml::FabricInfo info{};
-    if (!fabric || fabric(device, &info) != kSuccess || info.state == 0) return;
+    nvml::FabricInfoV2 report;
+    nvml::FabricInfo& info = report.info;
+    if (!fabric_v2 || fabric_v2(device, &report) != kSuccess) {
+        report = nvml::FabricInfoV2();  // older drivers report no health
+        if (!fabric || fabric(device, &info) != kSuccess) return;
+    }
+    if (info.state == 0) return;
+    if ((report.health_mask & nvml::kRouteHealthBits) == nvml::kRouteUnhealthy)
+        gpu.fabric_error = "a route is unhealthy";
     if (info.state != nvml::kFabricCompleted) {
         gpu.fabric_error = "registration has not completed";
     } else if (info.status != kSuccess) {

@@ -17,7 +17,7 @@ namespace drover::devices {
 // A GPU, or one MIG instance of it. What the driver does not tell about this model is absent.
 struct Gpu {
     // The recovery action that the driver requests, with NVML's numbers.
-    enum class Recovery { None = 0, Reset = 1, Reboot = 2, DrainPeers = 3, DrainAndReset = 4 };
+    enum class Recovery { None = 0, Reset = 1, Reboot = 2, DrainPeers = 3, DrainAndReset = 4, Imex = 5 };
     struct Instance {
         int64_t gpu = 0, compute = 0;
         friend bool operator==(const Instance&, const Instance&) = default;
@@ -36,7 +36,7 @@ struct Gpu {
     // The number of active NVLinks to each GPU or switch, by its PCI address.
     std::map<std::string, uint32_t> nvlinks = {};
     std::string nvlink_domain = {};  // "<cluster UUID>.<clique ID>" in a multi-node fabric
-    std::string fabric_error = {};   // why the GPU has not joined its fabric
+    std::string fabric_error = {};   // why the GPU cannot use its fabric
     bool remap_failed = false;       // of faulty memory rows
     std::optional<Recovery> recovery = {};
     int64_t uncorrected_errors = 0;  // of its memory, since the driver was loaded or the GPU reset

@@ -31,6 +31,13 @@ struct FabricInfo {
     unsigned clique;
     unsigned char state;  // 0: the GPU is not part of a fabric
 };
+struct FabricInfoV2 {
+    unsigned version = 2u << 24 | sizeof(FabricInfoV2);
+    FabricInfo info = {};
+    unsigned health_mask = 0;
+};
+static_assert(sizeof(FabricInfoV2) == 36);
+constexpr unsigned kRouteHealthBits = 0x30, kRouteUnhealthy = 0x10;  // in the health mask
 struct FieldValue {
     unsigned field, scope;
     long long timestamp, latency_us;

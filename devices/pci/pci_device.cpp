@@ -66,7 +66,19 @@ Result<std::vector<sdk::DeviceGroup>> PciDevice::fingerprint() {
             sdk::DeviceGroup{name[0], name[1], name[2], {}, {}, {.replicas = rule.replicas}});
         for (const auto& [key, value] : rule.attributes) group.attributes[key] = {value, ""};
     }
-    for (const auto& [key, match] : found_) groups[key.first].devices.push_back(match.device);
+    std::optional<cdi::Registry> registry;
+    for (const auto& [key, match] : found_) {
+        auto& device = groups[key.first].devices.emplace_back(match.device);
+        const auto& kind = config_.rules[key.first].cdi_kind;
+        if (kind.empty() || !device.healthy) continue;
+        if (!registry) registry = cdi::Registry::load(root_);
+        const auto name = registry->find(kind, device.id, match.nodes, foreign_nodes(match));
+        const auto error = name ? registry->missing_mount(*name) : name.error().message();
+        if (error.empty()) continue;
+        device.healthy = false;
+        device.draining = true;
+        device.health_description = error;
+    }
     std::erase_if(groups, [](const sdk::DeviceGroup& group) { return group.devices.empty(); });
     return groups;
 }

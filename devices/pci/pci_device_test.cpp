@@ -81,6 +81,21 @@ TEST_F(Pci, RdmaAdaptersShareTheConnectionManager) {
     EXPECT_EQ(nodes("0000:02:00.0"), "/dev/infiniband/uverbs2 /dev/infiniband/rdma_cm ");
 }
 
+TEST_F(Pci, ADeviceWithoutAUsableCdiSpecificationDrains) {
+    add_card("0000:01:00.0", "0x15b3", "mlx5_core", 1);
+    put("/sys/bus/pci/devices/0000:01:00.0/card/uevent", "DEVNAME=card0\n");
+    ASSERT_TRUE(rules({Rule{{"name", "a/b/c"}, {"vendor_id", "15b3"}, {"cdi_kind", "x.com/y"}}}));
+    const auto device = [this] { return device_.fingerprint().value().at(0).devices.at(0); };
+    EXPECT_TRUE(device().health_description.starts_with("no CDI specification")) << devices();
+    put("/etc/cdi/a.yaml",
+        "cdiVersion: 0.5.0\nkind: x.com/y\ndevices: [{name: '0000:01:00.0'}]\n"
+        "containerEdits: {mounts: [{containerPath: /a, hostPath: " +
+            root_ + "/lib}]}\n");
+    EXPECT_TRUE(!device().healthy && device().draining);
+    put("/lib", "");
+    EXPECT_TRUE(device().healthy) << devices();
+}
+
 TEST_F(Pci, InvalidRulesAreReported) {
     const auto error = [this](Rule rule) { return rules({std::move(rule)}).error().message(); };
     EXPECT_EQ(error({{"name", "fpga"}}), "rule[0]: name: expected \"vendor/type/model\", found \"fpga\"");

@@ -38,6 +38,24 @@ TEST(CdiSpec, JsonAndYamlAgree) {
     }
 }
 
+TEST(CdiSpec, AcceptsAVersionPrefixAndEmptyFieldsOfLaterVersions) {
+    for (const auto& text :
+         {spec_with("", "a", "v0.5.0"), spec_with("", "a", "0.3.0") + "annotations: {}",
+          spec_with("additionalGids: [], netDevices: []", "a", "0.3.0"),
+          spec_with("mounts: [{hostPath: /a, containerPath: /a, type: ''}]", "a", "0.3.0")})
+        EXPECT_EQ(error_of(parse_spec(text)), "no error") << text;
+}
+
+TEST(CdiSpec, MergeKeysSupplyDefaults) {
+    const auto spec =
+        parse_spec(spec_with("deviceNodes: [&a {path: /dev/a, uid: 1}, &b {path: /dev/b, uid: 2, "
+                             "gid: 2}, {<<: *a, path: /dev/c}, {<<: [*a, *b]}]"));
+    ASSERT_TRUE(spec) << error_of(spec);
+    const auto& nodes = spec->devices.at("a").nodes;
+    EXPECT_EQ(nodes.at(2), (DeviceNode{"/dev/c", "/dev/c", "", "rwm", {}, {}, {}, 1, {}}));
+    EXPECT_EQ(nodes.at(3), (DeviceNode{"/dev/a", "/dev/a", "", "rwm", {}, {}, {}, 1, 2}));
+}
+
 TEST(CdiSpec, ErrorsNameTheLineAndTheValue) {
     std::string aliases = "env: [&a A=" + std::string(1 << 20, 'x');
     for (int i = 0; i < 40; ++i) aliases += ", *a";
@@ -48,6 +66,8 @@ TEST(CdiSpec, ErrorsNameTheLineAndTheValue) {
         {spec_with("env: [A]"), "line 5: env: expected NAME=value, found \"A\""},
         {spec_with("env: [], env: []"), "each key only once"},
         {spec_with("env: &a [*a]"), "expected a string, found a list"},
+        {spec_with("mounts: [&a {<<: [*a, *a]}]"), "at most 32 levels of merge keys"},
+        {spec_with("<<: {mount: []}"), "found \"mount\""},
         {spec_with("hooks: [{hookName: poststop, path: sh}]"), "path: expected an absolute path"},
         {spec_with("additionalGids: [-1]"), "expected an integer"},
         {spec_with("additionalGids: [1]", "a", "0.6.0"), "requires cdiVersion 0.7.0"},

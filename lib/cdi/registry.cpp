@@ -30,7 +30,7 @@ Status merge_edits(const Edits& from, Edits& to) {
     for (const auto& mount : from.mounts) {
         if (mount.type.empty() && !path_exists(mount.host_path))
             return make_error(Code::NotFound,
-                              "{} does not exist; regenerate the file if the device's driver was upgraded",
+                              "{} does not exist; start the service that creates it, or regenerate the file",
                               mount.host_path);
         std::erase_if(to.mounts,
                       [&](const Mount& old) { return old.container_path == mount.container_path; });
@@ -132,6 +132,11 @@ Result<Edits> Registry::resolve(const std::vector<std::string>& names) const {
                     merge_edits(*edits, out).context(fmt::format("CDI device {} in {}", name, device.file)));
     }
     return out;
+}
+
+std::string Registry::missing_mount(const std::string& name) const {
+    const auto edits = resolve({name});
+    return !edits && edits.error().code() == Code::NotFound ? edits.error().message() : "";
 }
 
 Result<Edits> load_edits(const std::vector<std::string>& names) {

@@ -22,6 +22,8 @@ class Registry {
 
     // Merges the edits of the named devices, and checks that the sources of their bind mounts exist.
     Result<Edits> resolve(const std::vector<std::string>& names) const;
+    // Returns resolve()'s error if one of the device's bind mounts has no source, or else "".
+    std::string missing_mount(const std::string& name) const;
 
     bool has_kind(const std::string& kind) const;
     // Why files or devices were skipped.

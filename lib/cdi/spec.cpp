@@ -80,8 +80,7 @@ class SpecReader {
     Result<Spec> read() {
         const auto top = object(at(1, "specification"),
                                 {"cdiVersion", "kind", "annotations", "devices", "containerEdits"});
-        version_ = one_of(top.at("cdiVersion"),
-                          {"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "1.0.0", "1.1.0"});
+        read_version(top.at("cdiVersion"));
         since("0.6.0", top.at("annotations"));
         Spec spec;
         spec.kind = text(top.at("kind"));
@@ -143,24 +142,54 @@ class SpecReader {
         if (field.node && field.node->type != type) expected(field, what);
         return field.node && !error_;
     }
+    void read_version(const Field& field) {
+        const std::vector<std::string> known{"0.3.0", "0.4.0", "0.5.0", "0.6.0",
+                                             "0.7.0", "0.8.0", "1.0.0", "1.1.0"};
+        version_ = text(field);
+        if (version_.starts_with('v')) version_.erase(0, 1);
+        if (std::ranges::count(known, version_) == 0) expected(field, "one of " + join(known, ", "));
+    }
+    static bool is_empty(const yaml_node_t& node) {
+        if (node.type == YAML_MAPPING_NODE)
+            return node.data.mapping.pairs.start == node.data.mapping.pairs.top;
+        if (node.type == YAML_SEQUENCE_NODE)
+            return node.data.sequence.items.start == node.data.sequence.items.top;
+        return scalar(node).empty();
+    }
     Field since(const std::string& version, const Field& field) {
-        if (field.node && version_ < version)
+        if (field.node && !is_empty(*field.node) && version_ < version)
             fail(field, fmt::format("requires cdiVersion {} or later, found {}", version, version_));
         return field;
     }
 
+    // Returns the keys that are present, including those of YAML merge keys (`<<`). A mapping's own keys take
+    // precedence, then those of earlier merged mappings.
+    std::map<std::string, Field> members(const Field& field, const std::vector<std::string>& keys,
+                                         int depth) {
+        std::map<std::string, Field> out;
+        if (depth > kDepthMax)
+            fail(field, fmt::format("expected at most {} levels of merge keys", kDepthMax));
+        if (!has(field, YAML_MAPPING_NODE, "an object")) return out;
+        std::vector<Field> merged;
+        const auto& pairs = field.node->data.mapping.pairs;
+        for (const auto& pair : std::span(pairs.start, pairs.top)) {
+            const auto key = at(pair.key, field.name);
+            if (key.node && scalar(*key.node) == "<<") {
+                const auto value = at(pair.value, field.name);
+                const bool is_list = value.node && value.node->type == YAML_SEQUENCE_NODE;
+                for (const auto& item : is_list ? list(value) : std::vector<Field>{value})
+                    merged.push_back(item);
+            } else if (const auto name = one_of(key, keys); !out.emplace(name, at(pair.value, name)).second) {
+                expected(key, "each key only once");
+            }
+            if (error_) return out;
+        }
+        for (const auto& item : merged) out.merge(members(item, keys, depth + 1));
+        return out;
+    }
     // Returns an entry for each of `keys`, and rejects other keys.
     std::map<std::string, Field> object(const Field& field, const std::vector<std::string>& keys) {
-        std::map<std::string, Field> out;
-        if (has(field, YAML_MAPPING_NODE, "an object")) {
-            const auto& pairs = field.node->data.mapping.pairs;
-            for (const auto& pair : std::span(pairs.start, pairs.top)) {
-                const auto key = at(pair.key, field.name);
-                const auto name = one_of(key, keys);
-                if (!out.emplace(name, at(pair.value, name)).second) expected(key, "each key only once");
-                if (error_) break;
-            }
-        }
+        auto out = members(field, keys, 0);
         for (const auto& key : keys) out.emplace(key, Field{nullptr, key, field.line});
         return out;
     }
