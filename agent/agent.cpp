@@ -222,16 +222,14 @@ Status ClientAgent::Impl::start() {
                       .device_fault = [this](const auto& given) { return devices_->trouble(given); },
                       .client = client_,
                       .region = options_.config->region(),
-                      .boot_id = boot_id_});
-    registry_ = std::make_unique<AllocRegistry>(
-        *runner_deps_,
-        CollectRules{static_cast<int32_t>(client_.gc_max_allocs()), client_.gc_disk_usage_threshold(),
-                     client_.gc_inode_usage_threshold()},
-        [this](std::unique_ptr<model::Allocation> update) {
-            metrics_->reported(*update);
-            protector_->update_soon();
-            link_->update(std::move(update));
-        });
+                      .boot_id = boot_id_,
+                      .logd_binary = options_.libexec_dir + "/drover-logd"});
+    registry_ = std::make_unique<AllocRegistry>(*runner_deps_, collect_rules(client_),
+                                                [this](std::unique_ptr<model::Allocation> update) {
+                                                    metrics_->reported(*update);
+                                                    protector_->update_soon();
+                                                    link_->update(std::move(update));
+                                                });
     metrics_ =
         std::make_unique<NodeMetrics>(NodeMetrics::Sources{*registry_, *host_, *devices_, logd_.get()},
                                       options_.config->telemetry(), *this->node(), client_.alloc_dir());

@@ -72,6 +72,21 @@ uint64_t recent_disk_bytes(const std::shared_ptr<AllocRunner>& runner) {
     return runner->disk_bytes();
 }
 
+Error no_log_entry(const ports::LogRequest& request) {
+    return make_error(Code::NotFound, "log entry for task {:?} and log type {:?} not found", request.task,
+                      request.type);
+}
+
+Result<std::unique_ptr<ports::FrameStream>> stream_retained_logs(const AllocDir& dir,
+                                                                 const ports::LogRequest& request) {
+    const auto name = fmt::format("{}.{}", request.task, request.type);
+    DROVER_TRY(const auto logs, dir.open_logs());
+    DROVER_TRY(const auto files, logs.list());
+    if (std::ranges::none_of(files, [&](const auto& file) { return file.starts_with(name + "."); }))
+        return no_log_entry(request);
+    return follow_logs(dir, name, request.origin, request.offset, nullptr);
+}
+
 }  // namespace
 
 NodeService::NodeService(Sources sources)
@@ -83,12 +98,12 @@ std::string NodeService::node_id() const {
 }
 
 bool NodeService::has_alloc(const std::string& alloc_id) const {
-    return sources_.registry->find(alloc_id) != nullptr;
+    return sources_.registry->find(alloc_id) != nullptr || sources_.registry->was_collected(alloc_id);
 }
 
 Result<std::shared_ptr<AllocRunner>> NodeService::runner(const std::string& alloc_id) const {
     auto found = sources_.registry->find(alloc_id);
-    if (!found) return make_error(Code::NotFound, "unknown allocation ID {:?}", alloc_id);
+    if (!found) return sources_.registry->not_found(alloc_id);
     return found;
 }
 
@@ -135,7 +150,12 @@ Result<std::unique_ptr<ports::FrameStream>> NodeService::stream_logs(const ports
     if (request.type != "stdout" && request.type != "stderr") {
         return make_error(Code::InvalidArgument, "log type must be stdout or stderr, not {:?}", request.type);
     }
-    DROVER_TRY(const auto found, runner(request.alloc_id));
+    // Looked up in this order, an allocation that is being collected has at least one of the two.
+    const auto running = runner(request.alloc_id);
+    if (const auto retained = sources_.registry->retained_logs(request.alloc_id))
+        return stream_retained_logs(*retained, request);
+    if (!running) return running.error();
+    const auto& found = *running;
     enum class Known { Unknown, NotStarted, Started };
     DROVER_TRY(const Known known,
                ask_runner<Known>(found, [task = request.task](AllocRunner& alloc, auto answer) {
@@ -156,9 +176,7 @@ Result<std::unique_ptr<ports::FrameStream>> NodeService::stream_logs(const ports
             if (one == nullptr) return answer(false);
             one->ask_logs_disabled(answer);
         });
-        if (disabled && *disabled)
-            return make_error(Code::NotFound, "log entry for task {:?} and log type {:?} not found", request.task,
-                              request.type);
+        if (disabled && *disabled) return no_log_entry(request);
     }
     std::function<bool()> over;
     if (request.follow) over = [found] { return found->over(); };

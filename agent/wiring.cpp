@@ -3,6 +3,7 @@
 
 #include "agent/common/plugin_calls.h"
 #include "agent/task/hooks/adoption_hook.h"
+#include "agent/task/hooks/log_output_hook.h"
 #include "agent/task/shared_cores.h"
 #include "agent/task/start_limiter.h"
 #include "proto/agent/config.pb.h"
@@ -57,6 +58,9 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
          .make = inject(make_templates_hook, sources, agent.boot_id),
          .awaits = "the task's templates"},
         {.name = "logs", .run = inject(logs_hook, std::ref(agent.logs)), .awaits = "the log collector"},
+        {.name = "log_output",
+         .make = inject(make_log_output_hook, std::ref(agent.pool), agent.logd_binary),
+         .awaits = "the volume of logs.output"},
         {.name = "device_health", .make = inject(make_device_health_hook, agent.device_fault)},
         {.name = "services", .make = inject(make_services_hook, std::ref(agent.services), agent.tokens)},
     };

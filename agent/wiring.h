@@ -31,6 +31,7 @@ struct AgentComponents {
     DeviceFault device_fault;
     const agentconfig::Client& client;
     std::string region, boot_id;
+    std::string logd_binary = {};  // needed only for tasks with `logs.output`
 };
 
 // Builds the dependencies of the allocation runners. The result must be destroyed before `agent.io`.

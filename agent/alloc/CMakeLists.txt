@@ -32,6 +32,7 @@ drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS
   SRCS
     alloc_disk.cpp
     alloc_registry.cpp
+    alloc_registry_gc.cpp
     alloc_registry_restore.cpp
     alloc_registry_stop.cpp
     alloc_requests.cpp

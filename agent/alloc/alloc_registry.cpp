@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/alloc/alloc_registry.h"
 
+#include <boost/asio/thread_pool.hpp>
+
 #include "agent/alloc/alloc_spec.h"
 #include "agent/alloc/diff.h"
 #include "agent/alloc/docker_routing.h"
 #include "agent/allocdir/user_pool.h"
 #include "agent/common/client_config.h"
-#include "agent/common/disk_usage.h"
 #include "agent/common/strand.h"
 #include "agent/logs/logd_client.h"
 #include "agent/services/node_services.h"
@@ -29,12 +30,13 @@ std::string gang_key(const model::Allocation& alloc) {
                        model::find_group(alloc.job(), alloc.task_group())->gang());
 }
 
-constexpr int64_t kKeepDiskNsMax = 24 * kHour;  // for a replacement that never starts
-
 }  // namespace
 
 AllocRegistry::AllocRegistry(const AllocRunner::Deps& deps, CollectRules rules, Report report)
-    : deps_(deps), rules_(rules), report_(std::move(report)) {}
+    : deps_(deps),
+      rules_(rules),
+      report_(std::move(report)),
+      retained_(std::make_shared<RetainedLogs>(deps.client.alloc_dir(), rules.batch_logs)) {}
 
 AllocRegistry::~AllocRegistry() {
     detach_all();
@@ -57,6 +59,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
     // trusted path: the state directory
     on_hold_ = path_exists(join_path(deps_.client.state_dir(), model::kMigrationHoldFile));
     load_kept();
+    ignored_ = retained_->load();
     // An instance that no record knows was started by an agent whose state was lost; if the servers still want its
     // allocation it is asked for by that id, not started twice. The allocation itself may be known again.
     orphans_ = find_instances(task_state_dir(deps_.client));
@@ -80,6 +83,8 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         entry.mounts_for_others = model::runs_csi_node_plugin(alloc->job(), alloc->task_group());
         entry.gang = gang_key(*alloc);
         entry.sticky = has_sticky_disk(*alloc);
+        entry.batch = model::runs_to_completion(alloc->job().type());
+        entry.namespace_name = alloc->namespace_();
         entry.runner = make(std::move(alloc));
         AllocRunner::Orphans orphans;
         if (auto found = orphans_.extract(id)) orphans = std::move(found.mapped());
@@ -213,6 +218,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
         return;
     }
     ignored_.erase(id);
+    retained_->drop(id);  // restored servers run it again
     Entry entry;
     entry.index = index;
     entry.stopping = model::server_terminal(alloc);
@@ -224,6 +230,8 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     entry.mounts_for_others = model::runs_csi_node_plugin(alloc.job(), alloc.task_group());
     entry.gang = gang;
     entry.sticky = has_sticky_disk(alloc);
+    entry.batch = model::runs_to_completion(alloc.job().type());
+    entry.namespace_name = alloc.namespace_();
     route_docker_tasks(deps_.client, alloc);
     entry.runner = make(std::make_shared<const model::Allocation>(std::move(alloc)));
     if (follows) {
@@ -327,10 +335,12 @@ void AllocRegistry::destroyed(const std::string& id) {
             ignored_[id] = std::max(listed->second, found->second.index);
         ended_.erase({found->second.terminal_at_ns, id});
         if (found->second.destroying) --destroying_;
+        if (!retains_logs(found->second)) retained_->drop(id);
+        sweep_soon();
         entries_.erase(found);
     }
     release(id);
-    if (relieving_.exchange(false)) collect_by_rules();
+    if (relieving_.exchange(false)) run_on(deps_.removal_pool, [this] { collect_by_rules(); });
 }
 
 void AllocRegistry::release(const std::string& id) {
@@ -369,74 +379,6 @@ void AllocRegistry::hurry_predecessors() {
             changed = true;
             run_on(awaited->second.runner->strand(), [runner = awaited->second.runner] { runner->hurry(); });
         }
-}
-
-// ---- collecting
-
-void AllocRegistry::destroy(Entry& entry) {
-    if (entry.destroying) return;
-    entry.destroying = true;
-    ++destroying_;
-    ended_.erase({entry.terminal_at_ns, entry.runner->id()});
-    // One that still waits for its turn has nothing but its runner; it begins, and ends at once.
-    if (!entry.waits_for.empty()) {
-        entry.waits_for.clear();
-        begin(entry.runner, {});
-    }
-    run_on(entry.runner->strand(), [runner = entry.runner] { runner->destroy(); });
-}
-
-void AllocRegistry::destroy_unlisted() {
-    for (auto& [id, entry] : entries_)
-        if (!list_.contains(id) && !kept_.contains(id)) destroy(entry);
-}
-
-Status AllocRegistry::collect(const std::string& id) {
-    Lock lock(mutex_);
-    const auto found = entries_.find(id);
-    if (found == entries_.end()) return make_error(Code::NotFound, "unknown allocation ID {:?}", id);
-    if (on_hold_)
-        return Error(Code::FailedPrecondition, "no allocation is collected until `drover migrate release`");
-    if (!found->second.terminal)
-        return make_error(Code::FailedPrecondition, "allocation {:?} has not ended", id);
-    auto& entry = found->second;
-    if (ended_.contains({entry.terminal_at_ns, id}))
-        destroy(entry);
-    else
-        entry.collect = true;
-    return {};
-}
-
-void AllocRegistry::collect_all() {
-    collect_above(0);
-}
-
-void AllocRegistry::collect_above(size_t keep) {
-    Lock lock(mutex_);
-    if (closing_ || on_hold_) return;
-    for (auto next = ended_.begin(); next != ended_.end() && entries_.size() - destroying_ > keep;) {
-        auto& entry = entries_.at((next++)->second);
-        if (entry.sticky && kept_.contains(entry.runner->id())) continue;
-        if (!entry.runner->keeps_disk() || mono_now() - entry.terminal_mono_ns > kKeepDiskNsMax)
-            destroy(entry);
-    }
-}
-
-void AllocRegistry::collect_by_rules() {
-    collect_above(static_cast<size_t>(std::max(rules_.allocs_max, 0)));
-    model::HostDiskStats disk;
-    if (!read_disk_usage(deps_.client.alloc_dir(), disk)) return;
-    if (disk.used_percent() <= rules_.disk_percent_max &&
-        disk.inodes_used_percent() <= rules_.inodes_percent_max)
-        return;
-    // One at a time: the next look at the disk tells whether it helped.
-    size_t running = 0;
-    {
-        Lock lock(mutex_);
-        running = entries_.size() - destroying_;
-        relieving_ = !ended_.empty();
-    }
-    if (running > 0) collect_above(running - 1);
 }
 
 // ---- reading

@@ -16,6 +16,7 @@
 
 #include "agent/alloc/alloc_runner.h"
 #include "agent/alloc/instances.h"
+#include "agent/logs/retained_logs.h"
 
 namespace drover::model {
 class NodeInventory;
@@ -30,7 +31,9 @@ struct CollectRules {
     int32_t allocs_max = 50;  // above: the oldest terminal ones go
     double disk_percent_max = 80;
     double inodes_percent_max = 70;
+    RetentionLimits batch_logs = {};
 };
+CollectRules collect_rules(const agentconfig::Client& client);
 
 class AllocRegistry {
  public:
@@ -62,7 +65,10 @@ class AllocRegistry {
     // ---- for the API
     std::shared_ptr<AllocRunner> find(const std::string& id) const;  // null when unknown
     std::vector<std::shared_ptr<AllocRunner>> all() const;
-    // Collects one that has ended; FailedPrecondition while it runs, NotFound when unknown.
+    bool was_collected(const std::string& id) const;
+    std::optional<AllocDir> retained_logs(const std::string& id) const;  // of a collected batch allocation
+    Error not_found(const std::string& id) const;                        // explains why find() has no runner
+    // Collects one that has ended, with its logs; FailedPrecondition while it runs, NotFound when unknown.
     Status collect(const std::string& id);
     void collect_all();
 
@@ -92,7 +98,9 @@ class AllocRegistry {
         bool destroying = false;
         bool sticky = false;             // it has a sticky disk
         bool mounts_for_others = false;  // it runs a storage plugin
-        std::string gang;                // identifies its gang, if that recovers together
+        bool batch = false;              // or sysbatch
+        std::string namespace_name;
+        std::string gang;  // identifies its gang, if that recovers together
 
         Role role() const { return mounts_for_others ? Role::StoragePlugin : Role::Workload; }
     };
@@ -110,7 +118,12 @@ class AllocRegistry {
     void release_stopped_waiters();       // with the mutex held
     void hurry_predecessors();            // with the mutex held
     void collect_above(size_t keep);      // spares disks that a replacement needs
-    // These three need the mutex.
+    bool is_above_disk_thresholds() const;
+    void trim_retained();  // blocking
+    void sweep_soon();
+    // These need the mutex.
+    bool retains_logs(const Entry& entry) const;
+    Error not_found_locked(const std::string& id) const;
     void load_kept();
     void save_kept() const;
     void stop_kept();
@@ -121,6 +134,7 @@ class AllocRegistry {
     const AllocRunner::Deps& deps_;
     const CollectRules rules_;
     Report report_;
+    const std::shared_ptr<RetainedLogs> retained_;
     mutable std::mutex mutex_;
     std::map<std::string, Entry> entries_;
     // Kept beside the entries, since each end of each allocation asks.

@@ -71,6 +71,9 @@ void AllocRegistry::keep_all() {
     ignored_.clear();
     for (const auto& [id, entry] : entries_) kept_.try_emplace(id, 0);
     save_kept();
+    if (const auto held = retained_->hold(); !held)
+        log::warn("client", "cannot record which logs to keep after a restore",
+                  {{"error", held.error().message()}});
 }
 
 uint64_t AllocRegistry::highest_index() const {

@@ -4,11 +4,13 @@
 //   ends once a
 //                                       process that it leaves behind answers, or nothing is left
 //   drover-logd worker DIR KEEPER-PID   started by the keeper
+//   drover-logd output STATE-FILE       started by the agent for a task with `logs.output`; detaches likewise
 //   drover-logd version
 #include <poll.h>
 #include <sys/stat.h>
 
 #include "agent/logd/common.h"
+#include "agent/logd/output.h"
 #include "base/sys/standard_fds.h"
 
 namespace {
@@ -32,12 +34,15 @@ int main(int argc, char** argv) {
         return ::write(1, text.c_str(), text.size()) < 0;
     }
     const bool keeper = argc >= 3 && std::strcmp(argv[1], "keeper") == 0;
-    if (argc < 3 || (!keeper && std::strcmp(argv[1], "worker") != 0))
-        return say("usage: drover-logd keeper DIR [CGROUP-FILE...] | worker DIR KEEPER-PID | version\n");
+    const bool output = argc == 3 && std::strcmp(argv[1], "output") == 0;
+    if (argc < 3 || (!keeper && !output && std::strcmp(argv[1], "worker") != 0))
+        return say(
+            "usage: drover-logd keeper DIR [CGROUP-FILE...] | worker DIR KEEPER-PID | output FILE | "
+            "version\n");
     logd::Home home;
     home.path = argv[2];
     ::closefrom(3);
-    if (keeper) {
+    if (keeper || output) {
         int started[2];
         if (::pipe2(started, O_CLOEXEC) != 0) return say("drover-logd: cannot make a pipe\n");
         home.starter = started[1];
@@ -50,6 +55,7 @@ int main(int argc, char** argv) {
         ::close(started[0]);
         ::setsid();
     }
+    if (output) return logd::calm_process(), logd::run_output(argv[2], home.starter);
     ::umask(077);
     home.fd = ::open(home.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (home.fd < 0) return say("drover-logd: cannot open its directory\n");

@@ -4,6 +4,8 @@ drover_room(NAME agent_logs ROOM agent PCH STD DEPS base cgroup LIBS drover_cgro
   SRCS
     log_stream.cpp
     logd_client.cpp
+    output_copier.cpp
+    retained_logs.cpp
     stream_table.cpp
 )
 add_dependencies(drover_agent_logs drover-logd)
@@ -11,6 +13,8 @@ drover_test(NAME agent_logs DEPS agent_logs cgroup base
   SRCS
     logd_client_test.cpp
     logd_restart_test.cpp
+    output_copier_test.cpp
+    retained_logs_test.cpp
 )
 drover_test(NAME log_survival LABEL restart TIMEOUT 400 SRCS log_survival_test.cpp
   DEPS agent_logs sdk_process cgroup base)

@@ -32,6 +32,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     hooks/env_hook.cpp
     hooks/identity_hook.cpp
     hooks/isolation_hook.cpp
+    hooks/log_output_hook.cpp
     hooks/logs_hook.cpp
     hooks/network_hook.cpp
     hooks/notify.cpp

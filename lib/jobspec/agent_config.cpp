@@ -311,6 +311,8 @@ void set_client_defaults(agentconfig::Client& client) {
     client.set_gc_disk_usage_threshold(80);
     client.set_gc_inode_usage_threshold(70);
     client.set_gc_max_allocs(50);
+    client.set_gc_batch_logs_max_age(720 * kHour);
+    client.set_gc_batch_logs_max_mb(4096);
     client.set_gc_parallel_destroys(2);
     client.set_gc_volumes_on_node_gc(false);
     client.set_cgroup_parent("drover");

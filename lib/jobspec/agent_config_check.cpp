@@ -71,6 +71,8 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
     duration("client: max_kill_timeout", c.client().max_kill_timeout(), 0);
     duration("client: urgent_stop_timeout", c.client().urgent_stop_timeout(), 0);
     number("client: gc_max_allocs", c.client().gc_max_allocs(), 0, INT32_MAX);
+    duration("client: gc_batch_logs_max_age", c.client().gc_batch_logs_max_age(), 0);
+    number("client: gc_batch_logs_max_mb", c.client().gc_batch_logs_max_mb(), 0, INT32_MAX);
     const auto& artifact = c.client().artifact();
     for (const auto& [name, size] : {std::pair{"http_max_size", artifact.http_max_size()},
                                      {"decompression_size_limit", artifact.decompression_size_limit()}})

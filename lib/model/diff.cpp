@@ -78,7 +78,10 @@ Texts flatten(const Message& message, const std::set<std::string_view>& without)
                     it.GetValueRef().GetStringValue();
         } else if (!field->is_repeated() && field->cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) {
             std::string text = scalar_text(message, field);
-            bool null = field->options().GetExtension(as_json).nullable() && text.empty();
+            // Nomad's diff has no logs.output, so it is shown only where it is set.
+            const bool optional = field->options().GetExtension(as_json).nullable() ||
+                                  (type == LogConfig::descriptor() && field->name() == "output");
+            const bool null = optional && text.empty();
             if (!null) out[field->json_name()] = std::move(text);
         }
     }

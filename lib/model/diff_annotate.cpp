@@ -39,7 +39,8 @@ bool is_destructive(const TaskDiff& task) {
         bool partly = object.name() == "LogConfig" || object.name() == "RestartPolicy";
         if (!partly) return true;
         for (const auto& field : object.fields())
-            if (field.type() != "None" && (field.name() == "Disabled" || field.name() == "RenderTemplates"))
+            if (field.type() != "None" &&
+                (field.name() == "Disabled" || field.name() == "Output" || field.name() == "RenderTemplates"))
                 return true;
     }
     return false;

@@ -133,6 +133,7 @@ bool same_task(const Task& a, const Task& b) {
            same_list(a.volume_mounts(), b.volume_mounts()) && same_message(a.identity(), b.identity()) &&
            same_list(a.identities(), b.identities()) && same_resources(a.resources(), b.resources()) &&
            a.log_config().disabled() == b.log_config().disabled() &&
+           a.log_config().output() == b.log_config().output() &&
            a.restart_policy().render_templates() == b.restart_policy().render_templates();
 }
 

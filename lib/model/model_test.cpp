@@ -242,6 +242,7 @@ TEST(JobCompare, FindsWhatIsDestructive) {
     EXPECT_FALSE(changed([&](Job& job) { task(job)->add_services()->set_name("s"); }));
     EXPECT_FALSE(changed([&](Job& job) { task(job)->mutable_restart_policy()->set_attempts(9); }));
     EXPECT_TRUE(changed([&](Job& job) { task(job)->set_driver("exec"); }));
+    EXPECT_TRUE(changed([&](Job& job) { task(job)->mutable_log_config()->set_output("/data/out"); }));
     EXPECT_TRUE(changed([&](Job& job) { (*task(job)->mutable_env())["A"] = "1"; }));
     EXPECT_TRUE(changed([](Job& job) { (*job.mutable_meta())["A"] = "1"; }));
     EXPECT_TRUE(changed([&](Job& job) { task(job)->mutable_resources()->set_memory_mb(11); }));

@@ -11,6 +11,7 @@
 #include "model/csi.h"
 #include "model/devices.h"
 #include "model/image_tasks.h"
+#include "model/log_output.h"
 #include "model/run_schedule.h"
 #include "model/status.h"
 #include "model/validate_parts.h"
@@ -224,8 +225,32 @@ void check_files(const TaskGroup& group, const Task& task, Findings& findings) {
     }
 }
 
+// A path with variables is checked on the client, after interpolation.
+void check_log_output(const TaskGroup& group, const Task& task, Findings& findings) {
+    constexpr size_t kOutputBytesMax = 4000;
+    const auto& output = task.log_config().output();
+    if (output.size() > kOutputBytesMax)
+        return findings.add("logs: output has {} bytes: at most {} are allowed", output.size(),
+                            kOutputBytesMax);
+    if (task.log_config().disabled())
+        return findings.add("logs: output and disabled are both set: remove one");
+    std::vector<OutputMount> mounts;
+    bool has_variables = output.find("${") != std::string::npos;
+    for (const auto& mount : task.volume_mounts()) {
+        const auto volume = group.volumes().find(mount.volume());
+        const bool read_only =
+            mount.read_only() || (volume != group.volumes().end() && volume->second.read_only());
+        mounts.push_back({mount.destination(), !read_only});
+        has_variables |= mount.destination().find("${") != std::string::npos;
+    }
+    if (has_variables && std::ranges::any_of(mounts, &OutputMount::writable)) return;
+    if (const auto place = place_log_output(output, mounts); !place)
+        findings.add("logs: output is {:?}: {}", output, place.error().message());
+}
+
 void check_logs(const TaskGroup& group, const Task& task, Findings& findings) {
     const auto& logs = task.log_config();
+    if (!logs.output().empty()) check_log_output(group, task, findings);
     if (logs.max_files() < 1) findings.add("logs: max_files is {}: 1 or more are needed", logs.max_files());
     if (logs.max_file_size_mb() < 1)
         findings.add("logs: max_file_size is {} MB: 1 or more are needed", logs.max_file_size_mb());

@@ -2,6 +2,7 @@
 # Whole products: agent, CLI and API as a user meets them.
 drover_python_test(NAME alloc_exec LABEL e2e SCRIPT exec_test.py TIMEOUT 600)
 drover_python_test(NAME alloc_network LABEL e2e SCRIPT network_test.py TIMEOUT 900)
+drover_python_test(NAME batch_logs LABEL e2e SCRIPT batch_logs_test.py TIMEOUT 600)
 drover_python_test(NAME bridge LABEL e2e SCRIPT bridge_test.py TIMEOUT 600)
 drover_python_test(NAME handover LABEL e2e SCRIPT handover_test.py TIMEOUT 600)
 drover_python_test(NAME shared_host LABEL e2e SCRIPT shared_host_test.py TIMEOUT 600)
