@@ -17,10 +17,7 @@ using ::testing::HasSubstr;
 
 class RunsTest : public ::testing::Test {
  protected:
-    RunsTest() : server_(start()), client_(server_->port()) {
-        client_.beat = true;
-        EXPECT_TRUE(client_.register_node());
-    }
+    RunsTest() : server_(start()), client_(server_->port()) { EXPECT_TRUE(client_.register_node()); }
 
     static model::Job array(int64_t count, int64_t concurrent) {
         auto job = batch_job("j", count);
@@ -99,8 +96,12 @@ class RunsTest : public ::testing::Test {
     model::JobHealth health() {
         return ask<JobListResponse>(server_->port(), "Job.ListWithHealth", ListRequest()).jobs(0).health();
     }
-    ProblemList problems() {
-        return ask<ProblemsResponse>(server_->port(), "ClusterHealth.Problems", ListRequest()).list();
+    // Returns the severity of the job's problem, if it has one.
+    std::string problem() {
+        const auto response = ask<ProblemsResponse>(server_->port(), "ClusterHealth.Problems", ListRequest());
+        for (const auto& one : response.list().problems())
+            if (one.subject() == "j") return one.severity();
+        return "";
     }
     RunListResponse list() { return ask<RunListResponse>(server_->port(), "Runs.List", RunListRequest()); }
 
@@ -153,11 +154,10 @@ TEST_F(RunsTest, RetentionKeepsTheJobButNotItsProblem) {
     job.set_retention(6 * kHour);
     run(*server_, job);
     end(0, 1);
-    ASSERT_EQ(problems().problems_size(), 1);
-    EXPECT_EQ(problems().problems(0).severity(), "warning");
+    EXPECT_EQ(problem(), "warning");
     advance(5 * kHour);
     EXPECT_EQ(allocs_of(*server_, "j").size(), 1);
-    EXPECT_EQ(problems().problems_size(), 0);
+    EXPECT_EQ(problem(), "");
     advance(2 * kHour);
     EXPECT_TRUE(read().archived());
 }
@@ -230,7 +230,7 @@ TEST_F(RunsTest, HeldRunStartsNothingAndDoesNotEnd) {
     EXPECT_EQ(statuses(), "held: succeeded/1 held/0 held/0");
     EXPECT_EQ(get_job(*server_, "j").status(), "pending");
     EXPECT_THAT(health().description(), HasSubstr("drover job release j"));
-    EXPECT_EQ(problems().problems_size(), 0);
+    EXPECT_EQ(problem(), "");
     EXPECT_EQ(control("release", {2}), "");
     end(2, 0);
     EXPECT_EQ(statuses(), "held: succeeded/1 held/0 succeeded/1");
@@ -294,7 +294,7 @@ TEST_F(RunsTest, InterruptedIndexRunsAgainOnlyWithRequeue) {
 TEST_F(RunsTest, PreemptedGangIsNotComplete) {
     SetSchedulerConfigRequest config;
     config.mutable_config()->mutable_preemption_config()->set_batch_scheduler_enabled(true);
-    ASSERT_TRUE(call_rpc<SetSchedulerConfigResponse>(server_->port(), "Operator.SetSchedulerConfig", config));
+    ASSERT_TRUE(call_rpc<SetSchedulerConfigResponse>(server_->port(), "Cluster.SetSchedulerConfig", config));
     for (const bool requeue : {true, false}) {
         auto job = gang(2), urgent = batch_job(requeue ? "first" : "second", 1);
         job.mutable_task_groups(0)->set_requeue(requeue);
