@@ -26,7 +26,7 @@ job "machine" {
         }
       }
 
-      kill_timeout = "60s"
+      kill_timeout = "30s"
 
       resources {
         cpu    = 500

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The versions this agent answers as, its own version, and where it can be reached.
+#include "base/clock.h"
 #include "base/version.h"
 #include "fingerprint/detector.h"
 #include "model/feature_level.h"
@@ -12,6 +13,7 @@ Status detect_nomad(const Input& input, model::Node& node) {
     if (!build_revision.empty()) set_attribute(node, "drover.revision", std::string(build_revision));
     set_attribute(node, "drover.feature_level", std::to_string(model::kFeatureLevel));
     const auto& client = input.config.client();
+    set_attribute(node, "drover.max_kill_timeout", format_duration(client.max_kill_timeout()));
     const bool discovery = !client.has_nomad_service_discovery() || client.nomad_service_discovery();
     set_attribute(node, "nomad.service_discovery", discovery ? "true" : "false");
     set_attribute(node, "plugins.host_volume.mkdir.version", "0.0.1");

@@ -15,10 +15,12 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     field_path.cpp
     field_sizes.cpp
     filter.cpp
+    gang_lifecycle.cpp
     gangs.cpp
     image_tasks.cpp
     implied.cpp
     integration_env.cpp
+    interruption.cpp
     isolation.cpp
     job_compare.cpp
     json/decode.cpp

@@ -3,6 +3,7 @@
 #include <map>
 
 #include "base/clock.h"
+#include "model/gang_lifecycle.h"
 #include "model/gangs.h"
 #include "model/status.h"
 #include "model/validate_parts.h"
@@ -25,9 +26,14 @@ void check_topology(const std::string& gang, std::string_view key, std::string_v
                      key, value);
 }
 
-void check_gang_policy(const GangPolicy& policy, const std::vector<const TaskGroup*>& groups,
+void check_gang_policy(const Job& job, const GangPolicy& policy, const std::vector<const TaskGroup*>& groups,
                        Findings& findings) {
     const auto& name = policy.name();
+    if (!one_of(policy.completion(), {"", kCompletionAll, kCompletionLeader}))
+        findings.add("gang {:?}: completion is {:?}, expected \"all\" or \"leader\"", name,
+                     policy.completion());
+    if (!policy.completion().empty() && job.type() != kJobTypeBatch)
+        findings.add("gang {:?}: completion is for batch jobs, this is a {} job", name, job.type());
     if (!one_of(policy.recovery(), {"", kRecoveryTogether, kRecoveryIndividual}))
         findings.add("gang {:?}: recovery is {:?}, expected \"together\" or \"individual\"", name,
                      policy.recovery());
@@ -79,7 +85,7 @@ Findings check_gangs(const Job& job) {
         else if (!gangs.contains(policy.name()))
             findings.add("gang {0:?} has no members: set gang = {0:?} in a group", policy.name());
         else
-            check_gang_policy(policy, gangs.at(policy.name()), findings);
+            check_gang_policy(job, policy, gangs.at(policy.name()), findings);
     }
     return findings;
 }

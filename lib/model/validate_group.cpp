@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/csi.h"
+#include "model/gang_lifecycle.h"
 #include "model/status.h"
 #include "model/validate_parts.h"
 #include "proto/model/model.pb.h"
@@ -191,6 +192,27 @@ Findings check_disconnect(const Job& job, const DisconnectStrategy& disconnect) 
     return findings;
 }
 
+Findings check_stop_warning(const Job& job, const TaskGroup& group) {
+    Findings findings;
+    const auto& warning = group.warning();
+    if (!runs_to_completion(job.type()))
+        findings.add("warning is for batch and sysbatch jobs, this is a {} job", job.type());
+    if (!one_of(warning.signal(), {"SIGALRM", "SIGCONT", "SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGURG",
+                                   "SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGXCPU"}))
+        findings.add(
+            "warning: signal is {:?}, expected SIGUSR1, SIGUSR2, SIGTERM, SIGINT, SIGHUP, SIGQUIT, "
+            "SIGALRM, SIGCONT, SIGURG, SIGWINCH or SIGXCPU",
+            warning.signal());
+    const int64_t limit =
+        group.gang().empty() ? group.max_run_duration() : gang_time_limit(job, group.gang());
+    if (warning.before() < kSecond)
+        findings.add("warning: before is {}, expected at least 1s", format_duration(warning.before()));
+    else if (limit > 0 && warning.before() >= limit)
+        findings.add("warning: before is {}, expected less than the time limit of {}",
+                     format_duration(warning.before()), format_duration(limit));
+    return findings;
+}
+
 void check_policies(const Job& job, const TaskGroup& group, Findings& findings) {
     findings.append(check_restart(group.restart_policy()));
     bool system = runs_on_every_node(job.type());
@@ -232,6 +254,7 @@ void check_policies(const Job& job, const TaskGroup& group, Findings& findings) 
         if (!runs_to_completion(job.type())) findings.add("max_run_duration is for batch and sysbatch jobs");
         if (group.max_run_duration() <= 0) findings.add("max_run_duration must be more than 0");
     }
+    if (group.has_warning()) findings.append(check_stop_warning(job, group));
 }
 
 void check_scaling(const Job& job, const TaskGroup& group, Findings& findings) {

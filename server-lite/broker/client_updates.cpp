@@ -2,6 +2,7 @@
 #include "server-lite/broker/client_updates.h"
 
 #include "model/clock_skew.h"
+#include "model/gang_lifecycle.h"
 #include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/replica/new_evals.h"
@@ -10,6 +11,16 @@
 
 namespace drover::server {
 namespace {
+
+// Returns true if this member's final report may mean that its whole gang is over.
+bool may_end_gang(const model::Job& job, const AllocRecord& record, const model::Allocation& update) {
+    const auto* group = model::find_group(job, record.alloc.task_group());
+    if (!group || group->gang().empty()) return false;
+    return update.client_description() == model::kTimeLimitExceeded ||
+           (update.client_status() == model::kAllocClientComplete &&
+            model::alloc_index(record.brief.name) == 0 &&
+            model::gang_policy(job, group->gang()).completion() == model::kCompletionLeader);
+}
 
 // Why the report calls for an evaluation of the allocation's job; empty: there is nothing to repair.
 std::string_view trigger_of(const State& state, const AllocRecord& record, const model::Allocation& update,
@@ -27,6 +38,7 @@ std::string_view trigger_of(const State& state, const AllocRecord& record, const
     const auto job = is_back || fails || ends || was_stopped ? state.job(known.ns, known.job_id) : nullptr;
     if (!job) return {};
     if (is_back) return model::kTriggerReconnect;
+    if (ends && !job->stop() && may_end_gang(*job, record, update)) return model::kTriggerGangRecovery;
     if (job->stop() || known.server_terminal) return {};
     if (was_stopped) return model::kTriggerAllocStop;
     const auto name = record.alloc.task_group();

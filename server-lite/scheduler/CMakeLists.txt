@@ -12,6 +12,7 @@ drover_server_module(LIBS re2
     fit.cpp
     fragmentation.cpp
     forecast.cpp
+    gang_end.cpp
     gang_ranks.cpp
     gang_recovery.cpp
     gang_topology.cpp

@@ -63,6 +63,7 @@ void assign_gang_ranks(Work& work, const std::string& gang) {
         const auto& alloc = *record->alloc;
         const auto node = work.state.node(alloc.node_id());
         all.set_rank(rank_of(alloc));
+        all.set_deadline(alloc.gang().deadline());
         // Do not update a member of an older job version, because the in-place update would also change its
         // version. Also skip members on nodes that are not ready, where the update would be rejected.
         if (dealt_with.contains(alloc.id()) || record->job->version() != work.job->version() || !node ||

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/gang_recovery.h"
 
+#include "model/gang_lifecycle.h"
 #include "model/gangs.h"
+#include "model/interruption.h"
 #include "model/status.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fallback.h"
+#include "server-lite/scheduler/gang_end.h"
 
 namespace drover::server::detail {
 namespace {
@@ -60,12 +63,21 @@ class GangRecovery {
 
     // `allocs`: the gang's allocations that have no replacement.
     std::optional<IncompleteGang> run(const std::vector<AllocPtr>& allocs) {
+        const auto end = gang_end(work_, wanted_, policy_, allocs);
+        if (end == GangEnd::None && policy_.recovery() != model::kRecoveryTogether) return std::nullopt;
         find_members(allocs);
         if (members_.empty()) return std::nullopt;
         for (auto& member : members_) member.phase = phase_of(member);
+        excuse_failures_after_fault();
         std::optional<IncompleteGang> out;
-        if (const auto* culprit = out_of_attempts())
-            fail(*culprit);
+        if (end != GangEnd::None)
+            finish(end);
+        else if (leader_is_finishing())
+            work_.notes.push_back(fmt::format("Gang {:?} waits for rank 0 to end.", policy_.name()));
+        else if (const auto* interrupted = not_requeued())
+            fail(*interrupted, "was interrupted and has requeue = false");
+        else if (const auto* culprit = out_of_attempts())
+            fail(*culprit, "has no reschedule attempts left");
         else if (std::ranges::any_of(members_, &GangMember::missing))
             out = recover();
         else if (std::ranges::any_of(members_, [](const auto& member) { return member.wish.has_value(); }))
@@ -139,10 +151,49 @@ class GangRecovery {
                                                                     : GangMember::Unplaced;
     }
 
+    bool is_any_forced() const {
+        return std::ranges::any_of(members_, [&](const auto& member) { return is_forced(member); });
+    }
+
+    bool is_requeued_after_fault(const GangMember& member) const {
+        return member.phase == GangMember::Failed &&
+               model::is_requeued_after_fault(*member.record->alloc, *member.group);
+    }
+
+    // Members that failed along with one whose device failed use no attempt either.
+    void excuse_failures_after_fault() {
+        const auto faulty = [&](const GangMember& member) { return is_requeued_after_fault(member); };
+        if (std::ranges::none_of(members_, faulty)) return;
+        for (auto& member : members_)
+            if (member.phase == GangMember::Failed && !faulty(member)) member.phase = GangMember::Displaced;
+    }
+
+    // Workers may fail as soon as the leader's program has ended, while its other tasks still run.
+    bool leader_is_finishing() const {
+        return policy_.completion() == model::kCompletionLeader && !leader_moves() &&
+               model::main_tasks_succeeded(*members_[0].record->alloc, *members_[0].group);
+    }
+
+    // Returns a member that was interrupted and must not run again, if any.
+    const GangMember* not_requeued() const {
+        if (is_any_forced()) return nullptr;
+        for (const auto& member : members_) {
+            if (model::allows_requeue(*member.group) || !member.record ||
+                member.phase == GangMember::Running || member.phase == GangMember::Complete ||
+                member.record->job->job_modify_index() != work_.job->job_modify_index())
+                continue;
+            const auto& alloc = *member.record->alloc;
+            if (alloc.desired_status() == model::kAllocDesiredEvict || alloc.desired_transition().migrate() ||
+                alloc.client_status() == model::kAllocClientLost || is_unreachable(*member.record) ||
+                model::ended_by_interruption(alloc))
+                return &member;
+        }
+        return nullptr;
+    }
+
     // Returns the member because of which the gang cannot become whole again, if any.
     const GangMember* out_of_attempts() const {
-        if (std::ranges::any_of(members_, [&](const auto& member) { return is_forced(member); }))
-            return nullptr;
+        if (is_any_forced()) return nullptr;
         const GangMember* abandoned = nullptr;
         for (const auto& member : members_) {
             if (member.phase == GangMember::Abandoned)
@@ -159,12 +210,24 @@ class GangRecovery {
         return {record, description, std::string(is_unreachable(*record) ? model::kAllocClientLost : "")};
     }
 
-    void fail(const GangMember& culprit) {
+    // The descriptions of the stopped members record why the gang ended, for later evaluations.
+    void finish(GangEnd end) {
+        const bool timed_out = end == GangEnd::TimedOut;
+        for (const auto& member : members_) {
+            if (member.phase == GangMember::Unplaced) continue;
+            const bool reported = member.record->alloc->client_description() == model::kTimeLimitExceeded;
+            if (timed_out ? !reported : member.phase != GangMember::Complete)
+                stops_.add(stop_of(member.record, timed_out ? model::kGangTimedOut : model::kGangCompleted));
+        }
+        work_.notes.push_back(fmt::format("Gang {:?} ended because {}.", policy_.name(),
+                                          timed_out ? "it reached its time limit" : "rank 0 succeeded"));
+    }
+
+    void fail(const GangMember& culprit, std::string_view reason) {
         for (const auto& member : members_)
             if (holds(member)) stops_.add(stop_of(member.record, why::kGangFailed));
-        work_.notes.push_back(fmt::format(
-            "Gang {:?} failed: rank {} has no reschedule attempts left, so all members were stopped.",
-            policy_.name(), rank_of(culprit)));
+        work_.notes.push_back(fmt::format("Gang {:?} failed: rank {} {}, so all members were stopped.",
+                                          policy_.name(), rank_of(culprit), reason));
     }
 
     int64_t missing_since(const GangMember& member) const {
@@ -212,8 +275,11 @@ class GangRecovery {
         const int64_t deadline =
             since + (policy_.has_recovery_timeout() ? policy_.recovery_timeout() : kGangRecoveryTimeout);
         if (is_due(deadline)) release();
-        if (std::ranges::any_of(members_, [&](const auto& member) { return holds(member); }))
+        for (const auto& member : members_) {
+            if (!holds(member)) continue;
             out.release_at = deadline;
+            out.deadline = member.record->alloc->gang().deadline();
+        }
         out.restarts = leader_moves();
         if (const int64_t at = replacement_time(); is_due(at))
             place();
@@ -314,15 +380,16 @@ std::vector<IncompleteGang> recover_gangs(Work& work, Reconciled& wanted) {
     const auto& job = *work.job;
     std::map<std::string_view, std::string_view> gang_of;  // by group
     for (const auto& group : job.task_groups())
-        if (model::gang_policy(job, group.gang()).recovery() == model::kRecoveryTogether)
+        if (!group.gang().empty() &&
+            (job.type() == model::kJobTypeBatch || model::recovers_together(job, group.name())))
             gang_of[group.name()] = group.gang();
     std::map<std::string_view, std::vector<AllocPtr>> gangs;
     std::set<AllocPtr> orphans;  // held for a gang that the job no longer has
     work.state.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
         const auto gang = gang_of.empty() ? gang_of.end() : gang_of.find(record->alloc.task_group());
-        if (gang != gang_of.end() && record->alloc->next_allocation().empty())
-            gangs[gang->second].push_back(record);
-        else if (held_for_replacement(*record))
+        const bool member = gang != gang_of.end() && record->alloc->next_allocation().empty();
+        if (member) gangs[gang->second].push_back(record);
+        if (held_for_replacement(*record) && !(member && model::recovers_together(job, gang->first)))
             orphans.insert(record);
     });
     if (gangs.empty() && orphans.empty()) return {};
@@ -332,9 +399,12 @@ std::vector<IncompleteGang> recover_gangs(Work& work, Reconciled& wanted) {
     for (auto& wish : wanted.place)
         if (wish.stop && orphans.contains(wish.stop->alloc)) wish.stop.reset();
     std::vector<IncompleteGang> out;
-    for (const auto& [name, allocs] : gangs)
-        if (auto gang = GangRecovery(work, wanted, stops, model::gang_policy(job, name)).run(allocs))
+    for (const auto& [name, allocs] : gangs) {
+        auto policy = model::gang_policy(job, name);
+        policy.set_name(std::string(name));  // the `gang` block is optional
+        if (auto gang = GangRecovery(work, wanted, stops, policy).run(allocs))
             out.push_back(std::move(*gang));
+    }
     return out;
 }
 
@@ -355,7 +425,9 @@ void follow_up_gang(Work& work, const IncompleteGang& gang) {
                                          : "holds its resources until " + time(gang.release_at),
                     blocked ? "waits for capacity" : "is rescheduled at " + time(gang.replace_at)));
     const auto [first, second] = std::minmax(gang.replace_at, gang.release_at);
-    if (second != 0) evaluate_gang_at(work, first != 0 ? first : second);
+    if (second == 0) return;
+    const int64_t next = first != 0 ? first : second;
+    evaluate_gang_at(work, gang.deadline > work.now ? std::min(next, gang.deadline) : next);
 }
 
 }  // namespace drover::server::detail

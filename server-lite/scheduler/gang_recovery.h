@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Recovery of gangs with `recovery = "together"`. The reconciler decides about each allocation separately;
-// this step revises its result for the gang as a whole. Everything is derived from the allocations, so a new
-// leader continues where the last one stopped. Pure.
+// this step revises its result for the gang as a whole. It also stops any batch gang that is over. Everything
+// is derived from the allocations, so a new leader continues where the last one stopped. Pure.
 #pragma once
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/scheduler.h"
@@ -14,6 +14,7 @@ struct IncompleteGang {
     std::string cause;       // such as "rank 2 failed"
     int64_t replace_at = 0;  // Unix ns; 0 if the replacements are due
     int64_t release_at = 0;  // Unix ns; 0 if the gang holds nothing
+    int64_t deadline = 0;    // of the time limit; 0 without one, or if the gang holds nothing
     bool restarts = false;   // all members are replaced
 };
 

@@ -3,6 +3,7 @@
 #include "model/gangs.h"
 #include "model/status.h"
 #include "server-lite/scheduler/array.h"
+#include "server-lite/scheduler/gang_end.h"
 #include "server-lite/scheduler/gang_ranks.h"
 #include "server-lite/scheduler/gang_recovery.h"
 #include "server-lite/scheduler/gang_topology.h"
@@ -235,6 +236,7 @@ void schedule_generic(Work& work, const Steer& steer) {
     for (const auto& record : wanted.reconnected) work.out.plan.add_reconnected(record->alloc->id());
     add_follow_ups(work, std::move(wanted.later));
     Placements(work, steer).run(std::move(wanted.place));
+    if (work.placer) set_gang_deadlines(work);
     report_restore_wait(work, restore_wait);
     for (const auto& gang : incomplete) follow_up_gang(work, gang);
 }

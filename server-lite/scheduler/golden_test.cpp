@@ -246,6 +246,7 @@ class Story {
     std::string client(const std::string& name, Args args) {
         cmd::Command command;
         const auto node = args.extract("on");
+        const auto ending = args.extract("how");
         const bool canary = !args.extract("canary").empty(), old = !args.extract("old").empty();
         for (const auto& record : named(name)) {
             if (record->alloc->deployment_status().canary() ? old : canary) continue;
@@ -265,6 +266,7 @@ class Story {
             task.set_started_at(before == record->alloc->task_states().end() ? now_
                                                                              : before->second.started_at());
             task.set_finished_at(status == "running" ? 0 : now_);
+            if (ending) fill_ending(update, ending.mapped());
         }
         if (command.alloc_client_update().allocs().empty()) return "no such allocation\n";
         apply(std::move(command));

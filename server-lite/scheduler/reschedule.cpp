@@ -3,6 +3,7 @@
 // attempts.
 #include "base/clock.h"
 #include "model/clock_skew.h"
+#include "model/interruption.h"
 #include "model/status.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/state/restore.h"
@@ -77,6 +78,8 @@ std::optional<int64_t> reschedule_time(const model::Allocation& alloc, const mod
     if (alloc.client_status() != model::kAllocClientFailed &&
         alloc.client_status() != model::kAllocClientLost)
         return std::nullopt;
+    if (model::is_requeued_after_fault(alloc, group)) return now;
+    if (!model::allows_requeue(group) && model::ended_by_interruption(alloc)) return std::nullopt;
     const int64_t failed = failed_at(alloc);
     return replace_time(alloc, group, failed == 0 || model::is_in_future(failed, now) ? now : failed);
 }
@@ -99,7 +102,12 @@ model::RescheduleTracker next_tracker(const model::Allocation& previous, const m
                                       int64_t now) {
     const auto& policy = group.reschedule_policy();
     const int64_t failed = failed_at(previous);
-    model::RescheduleTracker tracker;
+    auto tracker = previous.reschedule_tracker();
+    if (model::is_requeued_after_fault(previous, group)) {
+        model::count_requeue_after_fault(tracker);
+        return tracker;
+    }
+    tracker.clear_events();
     const auto& events = previous.reschedule_tracker().events();
     for (int i = 0; i < events.size(); ++i) {
         const bool keep = policy.unlimited() ? events.size() - i <= kEventsKept

@@ -55,6 +55,8 @@ ExpectedEnd expected_end(const AllocRecord& record, int64_t now) {
     const auto& job = *record.job;
     const auto* group = job.task_groups_size() == 1 ? &job.task_groups(0)
                                                     : model::find_group(job, record.alloc->task_group());
+    if (group && !group->gang().empty() && record.alloc->gang().deadline() != 0)
+        return {std::max(now, record.alloc->gang().deadline())};
     if (const int64_t limit = group ? group_time_limit(*group) : 0) return {std::max(now, placed + limit)};
     return {now + std::clamp<int64_t>(now - placed, 0, kTimeLimitMaxNs), true};
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/unmet.h"
 
+#include "base/clock.h"
 #include "base/strings.h"
 #include "model/devices.h"
 #include "model/status.h"
@@ -152,6 +153,32 @@ void note_resources(const State& state, const Job& job, std::vector<std::string>
         }
 }
 
+// Warns about kill timeouts that the job's nodes would shorten. Older clients do not report their maximum.
+void note_kill_timeouts(const State& state, const Job& job, std::vector<std::string>& notes) {
+    constexpr int64_t kDefaultKillTimeout = 5 * kSecond;
+    std::optional<int64_t> lowest;
+    const auto look_up_lowest = [&] {
+        lowest = INT64_MAX;
+        state.nodes.each([&](std::string_view, const NodePtr& node) {
+            const auto found = node->attributes().find("drover.max_kill_timeout");
+            if (found != node->attributes().end() && in_datacenters(job, *node) &&
+                (job.node_pool() == model::kNodePoolAll || job.node_pool() == node->node_pool()))
+                lowest = std::min(*lowest, parse_duration(found->second).value_or(INT64_MAX));
+        });
+    };
+    for (const auto& group : job.task_groups())
+        for (const auto& task : group.tasks()) {
+            if (task.kill_timeout() <= kDefaultKillTimeout) continue;
+            if (!lowest) look_up_lowest();
+            if (task.kill_timeout() <= *lowest) continue;
+            notes.push_back(fmt::format(
+                "group {:?}: task {:?}: kill_timeout is {}, but nodes with max_kill_timeout = {:?} kill the "
+                "task after that time; raise it in their client block{}",
+                group.name(), task.name(), format_duration(task.kill_timeout()), format_duration(*lowest),
+                model::runs_to_completion(job.type()) ? ", or give the group a warning block" : ""));
+        }
+}
+
 }  // namespace
 
 void note_unmet_requirements(const State& state, const Job& job, bool reads_nodes,
@@ -162,6 +189,7 @@ void note_unmet_requirements(const State& state, const Job& job, bool reads_node
     note_resources(state, job, notes);
     if (state.nodes.size() == 0) return;  // no node has registered yet
     note_csi_volumes(state, job, notes);
+    note_kill_timeouts(state, job, notes);
     if (!reads_nodes) return;
     note_datacenters(state, job, notes);
     note_drivers(state, job, notes);

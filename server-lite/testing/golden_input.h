@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/devices.h"
+#include "model/gang_lifecycle.h"
 #include "model/volumes.h"
 #include "proto/model/host_volume.pb.h"
 #include "proto/model/quota.pb.h"
@@ -189,12 +190,15 @@ inline void fill_policies(model::TaskGroup& g, Args& args) {
     if (args.contains("reconcile")) g.mutable_disconnect()->set_reconcile(args["reconcile"]);
     if (args.contains("sticky_disk")) g.mutable_ephemeral_disk()->set_sticky(true);
     if (args.contains("gang")) g.set_gang(args["gang"]);
+    if (args.contains("time_limit")) g.set_max_run_duration(*parse_duration(args["time_limit"]));
+    if (args.contains("no_requeue")) g.set_requeue(false);
     if (args.contains("max_concurrent")) g.set_max_concurrent(number(args, "max_concurrent", 1));
 }
 
 inline void fill_gang(model::GangPolicy& policy, Args& args) {
     policy.set_name(args["gang"]);
     policy.set_recovery(args["recovery"]);
+    policy.set_completion(args["completion"]);
     policy.set_required_topology(args["require"]);
     if (args.contains("prefer"))
         for (const auto& level : split(args["prefer"], ',')) policy.add_preferred_topology(level);
@@ -241,6 +245,16 @@ inline model::Job job_of(const std::string& name, Args& args) {
         request.set_per_alloc(args.contains("per_alloc"));
     }
     return j;
+}
+
+// Adds how the task ended: "timed_out", "interrupted", or "exited" with code 0 by itself.
+inline void fill_ending(model::Allocation& update, const std::string& how) {
+    if (how == "timed_out") return update.set_client_description(std::string(model::kTimeLimitExceeded));
+    auto& task = (*update.mutable_task_states())["t"];
+    task.set_state("dead");
+    task.set_failed(how == "interrupted");
+    task.add_events()->set_type("Terminated");
+    if (task.failed()) (*task.mutable_events(0)->mutable_details())["interrupted"] = "true";
 }
 
 inline model::QuotaSpec quota_of(const std::string& name, Args& args) {

@@ -42,6 +42,11 @@ inline std::string shortages_text(const model::AllocationMetric& metric) {
     return out;
 }
 
+inline std::string deadline_text(const model::Allocation& alloc, int64_t now) {
+    const int64_t deadline = alloc.gang().deadline();
+    return deadline == 0 ? "" : ", deadline in " + format_duration(deadline - now);
+}
+
 inline std::string describe(const State& state, const Decision& decision, int64_t now) {
     const auto where = [&](const std::string& id) {
         return fmt::format("{} on {}", state.alloc(id)->alloc->name(), state.alloc(id)->alloc->node_id());
@@ -78,6 +83,7 @@ inline std::string describe(const State& state, const Decision& decision, int64_
             for (const auto& device : given.devices())
                 for (const auto& id : device.device_ids()) line += " " + id;
         if (a.has_gang()) line += fmt::format(" rank {} of {}", a.gang().rank(), a.gang().size());
+        line += deadline_text(a, now);
         for (const auto& [block, volume] : a.volumes()) line += " with " + volume.id();
         for (const auto& id : a.preempted_allocations())
             line += ", preempts " + state.alloc(id)->alloc->name();
@@ -95,7 +101,8 @@ inline std::string describe(const State& state, const Decision& decision, int64_
             lines.push_back(fmt::format("stop {} {}({})", state.alloc(s.alloc_id())->alloc->name(),
                                         s.client_status().empty() ? "" : s.client_status() + " ",
                                         s.description()));
-    for (const auto& a : decision.plan.updates()) lines.push_back(fmt::format("in place {}", a.name()));
+    for (const auto& a : decision.plan.updates())
+        lines.push_back(fmt::format("in place {}{}", a.name(), deadline_text(a, now)));
     std::sort(lines.begin(), lines.end());
     for (const auto& e : decision.plan.evals())
         lines.push_back(e.wait_until() == 0 ? fmt::format("next: {} of {}", e.triggered_by(), e.job_id())

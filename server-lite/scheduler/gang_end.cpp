@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/scheduler/gang_end.h"
+
+#include "model/gang_lifecycle.h"
+#include "model/gangs.h"
+#include "model/job_compare.h"
+#include "model/status.h"
+#include "server-lite/state/feature_level.h"
+
+namespace drover::server::detail {
+namespace {
+
+constexpr uint32_t kGangDeadlineLevel = 3;
+
+bool is_in_gang(const model::Job& job, std::string_view group, std::string_view gang) {
+    const auto* found = model::find_group(job, group);
+    return found && found->gang() == gang;
+}
+
+bool is_of_current_job(const Work& work, const AllocRecord& record) {
+    return record.job->job_modify_index() == work.job->job_modify_index();
+}
+
+bool gang_leader_succeeded(const Work& work, const std::string& gang, const std::vector<AllocPtr>& allocs) {
+    const auto& groups = work.job->task_groups();
+    const auto first = std::ranges::find_if(
+        groups, [&](const auto& group) { return group.gang() == gang && group.count() > 0; });
+    if (first == groups.end()) return false;
+    const auto name = fmt::format("{}.{}[0]", work.job->id(), first->name());
+    return std::ranges::any_of(allocs, [&](const AllocPtr& record) {
+        return record->brief.name == name && record->brief.client_terminal &&
+               is_of_current_job(work, *record) && model::succeeded_as_leader(record->alloc.whole(), *first);
+    });
+}
+
+bool awaits_gang_member(const Work& work, const Reconciled& wanted, const std::string& gang) {
+    const auto places = [&](const PlaceWish& wish) { return wish.group->gang() == gang; };
+    const auto waits = [&](const LaterWish& later) {
+        return later.alloc && is_in_gang(*work.job, later.alloc->alloc.task_group(), gang);
+    };
+    return std::ranges::any_of(wanted.place, places) || std::ranges::any_of(wanted.later, waits);
+}
+
+// Returns when the gang's time limit began: now, unless an earlier member carries on the same run.
+int64_t gang_start_time(const Work& work, const std::string& gang) {
+    std::set<std::string_view> replaced;
+    for (const auto& alloc : work.out.plan.placements()) replaced.insert(alloc.previous_allocation());
+    int64_t start = work.now;
+    for (const auto& record : work.state.job_allocs(work.job->namespace_(), work.job->id())) {
+        const auto group = record->alloc.task_group();
+        if (record->brief.server_terminal || record->job->create_index() != work.job->create_index() ||
+            !is_in_gang(*work.job, group, gang) || !record->alloc->next_allocation().empty())
+            continue;
+        const int64_t deadline = record->alloc->gang().deadline();
+        const int64_t limit = model::gang_time_limit(*record->job, gang);
+        const int64_t began = deadline == 0 || limit == 0 ? record->brief.create_time : deadline - limit;
+        if (began >= start) continue;
+        const bool current = is_of_current_job(work, *record);
+        const bool same_run = holds_resources(*record)
+                                  ? current || model::group_update(*record->job, *work.job, group) !=
+                                                   model::GroupUpdate::Destructive
+                                  : current && !replaced.contains(record->brief.id);
+        if (same_run) start = began;
+    }
+    return start;
+}
+
+}  // namespace
+
+GangEnd gang_end(const Work& work, const Reconciled& wanted, const model::GangPolicy& policy,
+                 const std::vector<AllocPtr>& allocs) {
+    if (work.job->type() != model::kJobTypeBatch) return GangEnd::None;
+    if (policy.completion() == model::kCompletionLeader && gang_leader_succeeded(work, policy.name(), allocs))
+        return GangEnd::Succeeded;
+    // A gang that recovers together and holds nothing is requeued. Other gangs keep their deadline.
+    const bool incomplete =
+        policy.recovery() != model::kRecoveryTogether && awaits_gang_member(work, wanted, policy.name());
+    for (const auto& record : allocs) {
+        const auto& alloc = *record->alloc;
+        const int64_t deadline = alloc.gang().deadline();
+        if (deadline == 0 || !is_of_current_job(work, *record)) continue;
+        const bool unfinished = !record->brief.server_terminal && (incomplete || holds_resources(*record));
+        if (alloc.client_description() == model::kTimeLimitExceeded ||
+            alloc.desired_description() == model::kGangTimedOut ||
+            (unfinished && deadline - work.now <= kRescheduleWindow))
+            return GangEnd::TimedOut;
+    }
+    return GangEnd::None;
+}
+
+void set_gang_deadlines(Work& work) {
+    if (work.job->type() != model::kJobTypeBatch || state::feature_level(work.state) < kGangDeadlineLevel)
+        return;
+    std::map<std::string, int64_t> deadlines;  // by gang
+    for (auto* allocs : {work.out.plan.mutable_placements(), work.out.plan.mutable_updates()})
+        for (auto& alloc : *allocs) {
+            if (!alloc.has_gang()) continue;
+            const auto& gang = model::find_group(*work.job, alloc.task_group())->gang();
+            const auto [deadline, is_new] = deadlines.try_emplace(gang, 0);
+            if (is_new && !gang.empty())
+                if (const int64_t limit = model::gang_time_limit(*work.job, gang))
+                    deadline->second = gang_start_time(work, gang) + limit;
+            alloc.mutable_gang()->set_deadline(deadline->second);
+        }
+}
+
+}  // namespace drover::server::detail

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides when a batch gang is over, and gives its members their shared deadline. The clients enforce the
+// deadline; the first report of it stops the remaining members. Pure.
+#pragma once
+#include "server-lite/scheduler/reconcile.h"
+#include "server-lite/scheduler/scheduler.h"
+
+namespace drover::server::detail {
+
+enum class GangEnd { None, Succeeded, TimedOut };
+
+// `allocs`: the gang's allocations that have no replacement.
+GangEnd gang_end(const Work& work, const Reconciled& wanted, const model::GangPolicy& policy,
+                 const std::vector<AllocPtr>& allocs);
+
+// Sets the deadline of the members that the plan places or updates; call it after placing. The time limit
+// counts from the gang's placement. It starts again only if the gang has released all its resources, or a job
+// update replaces all members.
+void set_gang_deadlines(Work& work);
+
+}  // namespace drover::server::detail
