@@ -15,6 +15,7 @@ drover_test(NAME agent_coordinator DEPS agent_coordinator
 drover_room(NAME agent_alloc_machine ROOM agent PCH FULL DEPS base model SUBS agent_coordinator agent_task_machine
   SRCS
     alloc_machine.cpp
+    alloc_machine_deadline.cpp
     alloc_machine_pause.cpp
     alloc_machine_restart.cpp
     alloc_machine_shutdown.cpp

@@ -7,6 +7,7 @@
 #include "base/backoff.h"
 #include "base/clock.h"
 #include "model/clock_skew.h"
+#include "model/gang_lifecycle.h"
 
 namespace drover::agent {
 namespace {
@@ -58,7 +59,7 @@ Wanted AllocMachine::wanted() const {
 
 ClientStatus AllocMachine::status(const std::vector<TaskView>& tasks) const {
     if (tasks.empty()) return {"failed", fmt::format("failed to setup alloc: {}", spec_.error)};
-    if (end_ == End::TimedOut && all_dead(tasks)) return {"complete", "allocation exceeded max_run_duration"};
+    if (end_ == End::TimedOut && all_dead(tasks)) return {"complete", std::string(model::kTimeLimitExceeded)};
     auto status = client_status(tasks);
     // Servers apply a group's `disconnect` block only to allocations that were running when the node left.
     const bool started = std::ranges::any_of(tasks, &TaskView::started_at_ns);
@@ -80,6 +81,7 @@ void AllocMachine::on(const alloc_event::Begin& begin) {
     if (phase_ != Phase::Waiting) return;
     watched_since_ns_ = now_ns_;
     record_.set_boot_id(begin.boot_id);
+    start_gang_clock(begin.received_at_ns);
     phase_ = Phase::Storing;
     persist();
 }
@@ -87,6 +89,9 @@ void AllocMachine::on(const alloc_event::Begin& begin) {
 void AllocMachine::on(const alloc_event::Restarted&) {
     watched_since_ns_ = now_ns_;
     contacted_ = contacted_ || spec_.starts_offline;
+    // The time limit made the stop urgent, so the status must show it even if the tasks have ended since.
+    if (const int64_t at = deadline(now_ns_); at != 0 && record_.urgent_since_ns() >= at)
+        end_ = End::TimedOut;
     if (all_dead(tasks_) && record_.restart().tasks().empty()) return end();
     const bool intact = std::all_of(tasks_.begin(), tasks_.end(), [](const TaskView& task) {
         return task.dead || (task.steady && !task.rebooted);
@@ -211,7 +216,7 @@ void AllocMachine::apply_stop_deadlines() {
 // Stops the tasks once a requested stop has waited for the group's shutdown_delay.
 void AllocMachine::apply_shutdown_delay() {
     if (spec_.stop && end_ == End::None && !has_run()) end_ = End::NeverRan;
-    if (spec_.stop && end_ == End::None) {
+    if (spec_.stop && end_ == End::None && !awaits_preemption_warning()) {
         notify_hooks(Stage::BeforeKill);
         const int64_t delay = all_dead(tasks_) ? 0 : spec_.shutdown_delay_ns;
         const bool skip = spec_.no_shutdown_delay;
@@ -231,29 +236,19 @@ void AllocMachine::apply_shutdown_delay() {
     }
 }
 
-void AllocMachine::apply_time_limit() {
-    if (spec_.max_run_duration_ns == 0 || end_ >= End::TimedOut || all_dead(tasks_)) return;
-    if (record_.first_started_at_ns() == 0) {
-        int64_t first = 0;
-        for (const auto& task : tasks_)
-            if (task.started_at_ns != 0 && (first == 0 || task.started_at_ns < first))
-                first = task.started_at_ns;
-        if (first == 0) return;
-        record_.set_first_started_at_ns(first);
+int64_t AllocMachine::urgent_since() {
+    if (record_.urgent_since_ns() == 0) {
+        record_.set_urgent_since_ns(now_ns_);
         persist();
     }
-    if (due(record_.first_started_at_ns() + spec_.max_run_duration_ns)) end_ = End::TimedOut;
+    return record_.urgent_since_ns();
 }
 
 // After the timeout, all tasks are stopped at once, so that their kill timeouts do not add up either.
 void AllocMachine::bound_urgent_stop() {
     const bool urgent = (spec_.stop && (spec_.urgent_stop || hurried_)) || end_ >= End::TimedOut;
     if (!urgent || stop_cut_short_ || all_dead(tasks_) || !has_run()) return;
-    if (record_.urgent_since_ns() == 0) {
-        record_.set_urgent_since_ns(now_ns_);
-        persist();
-    }
-    if (!due(record_.urgent_since_ns() + spec_.urgent_stop_timeout_ns)) return;
+    if (!due(urgent_since() + spec_.urgent_stop_timeout_ns)) return;
     stop_cut_short_ = true;
     end_ = std::max(end_, End::Stopped);
     notify_hooks(Stage::BeforeKill);

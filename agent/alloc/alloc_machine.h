@@ -46,6 +46,12 @@ struct AllocSpec {
     int64_t urgent_stop_timeout_ns = kUrgentStopTimeoutDefaultNs;
     int64_t shutdown_delay_ns = 0;    // the group's shutdown_delay
     int64_t max_run_duration_ns = 0;  // 0 means no limit
+    // When a gang member was placed, by the servers' clock. Its time limit counts from then. 0 outside gangs.
+    int64_t placed_at_ns = 0;
+    bool timed_out = false;  // the servers have stopped the allocation at its gang's deadline
+    bool preempted = false;
+    std::string warning_signal;  // empty without a `warning` block
+    int64_t warning_before_ns = 0;
     // If true, tasks start again after a reboot without waiting for contact with the servers. Set for system
     // jobs, which may provide the network route to the servers.
     bool starts_offline = false;
@@ -62,6 +68,7 @@ struct AllocSpec {
 namespace alloc_event {
 struct Begin {  // starts a new allocation
     std::string boot_id;
+    int64_t received_at_ns = 0;  // when it arrived from the servers
 };
 struct Restarted {};  // first event after loading a stored record
 struct Stored {};
@@ -137,6 +144,12 @@ struct SendToTask {  // sends `input` to a task; a TasksChanged event follows
     std::string task;
     TaskInput input;
 };
+struct WarnTask {  // signals all processes of a task; TaskView::warned then becomes `key`
+    std::string task;
+    std::string signal;
+    std::string reason;
+    std::string key;
+};
 struct Report {};   // sends the status to the servers
 struct Settled {};  // the servers have acknowledged the terminal status
 // Sets the timer, replacing any earlier setting. Its expiry produces a TimerFired event.
@@ -150,8 +163,9 @@ struct Release {};  // tells the agent that it can destroy this allocation's run
 using AllocAction =
     std::variant<alloc_action::Persist, alloc_action::BuildDirs, alloc_action::PrepareHooks,
                  alloc_action::CancelHooks, alloc_action::NotifyHooks, alloc_action::StopHooks,
-                 alloc_action::ResumeStarts, alloc_action::SendToTask, alloc_action::Report,
-                 alloc_action::Settled, alloc_action::ArmTimer, alloc_action::Remove, alloc_action::Release>;
+                 alloc_action::ResumeStarts, alloc_action::SendToTask, alloc_action::WarnTask,
+                 alloc_action::Report, alloc_action::Settled, alloc_action::ArmTimer, alloc_action::Remove,
+                 alloc_action::Release>;
 using AllocActions = std::vector<AllocAction>;
 
 class AllocMachine {
@@ -172,6 +186,8 @@ class AllocMachine {
     // Returns the desired state of the tasks.
     Wanted wanted() const;
     ClientStatus status(const std::vector<TaskView>& tasks) const;
+    // Returns when the time limit ends, assuming that it begins now if it has not yet. 0 without a limit.
+    int64_t deadline(int64_t now_ns) const;
     bool has_run() const;  // whether any task has ever begun to start
     // Returns whether a main task is running or will run, and is not being stopped.
     bool serving(const std::vector<TaskView>& tasks) const;
@@ -218,10 +234,15 @@ class AllocMachine {
     void evaluate_tasks();
     void apply_stop_deadlines();
     void apply_shutdown_delay();
-    void apply_time_limit();
     void bound_urgent_stop();
     void coordinate_tasks();
     void check_health();
+    int64_t urgent_since();
+    // Defined in alloc_machine_deadline.cpp.
+    void start_gang_clock(int64_t received_at_ns);
+    void apply_time_limit();
+    bool awaits_preemption_warning();
+    void warn_tasks(const std::string& key, int64_t warn_at_ns, const char* cause, int64_t stop_at_ns);
     // Defined in alloc_machine_restart.cpp.
     void restart(const alloc_event::Restart& request);
     void advance_restart();

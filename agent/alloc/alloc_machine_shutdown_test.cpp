@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs an allocation's machine with its tasks' machines through a node's shutdown and the next boot.
+// Runs an allocation's machine with its tasks' machines through shutdowns, reboots and time limits.
 #include <gtest/gtest.h>
 
 #include <deque>
@@ -29,14 +29,14 @@ class ShutdownNode {
     model::Task& job(const std::string& name) { return tasks_.at(name).job; }
     TaskSpec& task_spec(const std::string& name) { return tasks_.at(name).spec; }
 
-    std::string start() {
+    std::string start(int64_t received_ago_ns = 0) {
         for (auto& [name, task] : tasks_) {
             task.spec.boot_id = "first";
             task.machine = std::make_unique<TaskMachine>(TaskMachine::fresh(task.spec, {now_, 1}));
         }
         machine_ = AllocMachine(spec);
         send(alloc_event::ServerContact{});
-        return send(alloc_event::Begin{"first"});
+        return send(alloc_event::Begin{"first", now_ - received_ago_ns});
     }
     // Starts another agent from the stored records, which is told to shut down at once if `stopping`.
     std::string next_agent(const std::string& boot_id, bool stopping = false) {
@@ -69,6 +69,13 @@ class ShutdownNode {
 
     bool stopped() const { return machine_.stopped_for_shutdown(views()); }
     std::string status() const { return machine_.status(views()).status; }
+    std::string description() const { return machine_.status(views()).description; }
+    bool interrupted(const std::string& name) const {
+        return std::ranges::any_of(tasks_.at(name).stored.state().events(), [](const auto& event) {
+            return event.details().count("interrupted") > 0;
+        });
+    }
+    int64_t now() const { return now_; }
     std::string last_event(const std::string& name) const {
         return tasks_.at(name).stored.state().events().rbegin()->type();
     }
@@ -106,6 +113,10 @@ class ShutdownNode {
             if (std::holds_alternative<alloc_action::PrepareHooks>(action)) later(alloc_event::HooksReady{});
             if (std::holds_alternative<alloc_action::StopHooks>(action)) later(alloc_event::HooksStopped{});
             if (const auto* to = std::get_if<alloc_action::SendToTask>(&action)) step(to->task, to->input);
+            if (const auto* warning = std::get_if<alloc_action::WarnTask>(&action)) {
+                log_.push_back(fmt::format("warn {}: {}", warning->task, warning->reason));
+                step(warning->task, task_event::Remember{kWarningStateKey, warning->key});
+            }
             if (const auto* hooks = std::get_if<alloc_action::NotifyHooks>(&action);
                 hooks != nullptr && hooks->stage == alloc_action::NotifyHooks::Stage::BeforeKill)
                 log_.emplace_back("deregister");
@@ -257,6 +268,107 @@ TEST(NodeShutdown, AnAllocationThatIsBeingStoppedEndsForGood) {
     node.exit("tidy");
     EXPECT_EQ(node.status(), "complete");
     EXPECT_TRUE(node.stopped());
+}
+
+TEST(NodeShutdown, FailsAnInterruptedTaskThatMustNotBeRequeued) {
+    ShutdownNode node;
+    node.add("work").add("tidy", "poststop");
+    node.task_spec("work").requeue = false;
+    node.start();
+    node.send(alloc_event::NodeShutdown{});
+    EXPECT_EQ(node.exit("work"), "start tidy");
+    node.exit("tidy");
+    EXPECT_TRUE(node.stopped());
+    EXPECT_TRUE(node.interrupted("work"));
+    EXPECT_EQ(node.next_agent("second") + node.send(alloc_event::ServerContact{}), "");
+    EXPECT_EQ(node.status(), "failed");
+}
+
+TEST(NodeShutdown, APowerLossFailsATaskThatMustNotBeRequeuedDespiteItsRestartPolicy) {
+    for (const int exit_code : {0, 137}) {
+        ShutdownNode node;
+        node.add("work");
+        node.task_spec("work").requeue = false;
+        node.task_spec("work").restart.attempts = 3;
+        node.start();
+        node.next_agent("second");
+        node.send(alloc_event::ServerContact{});
+        node.send("work", task_event::Recovered{});
+        node.exit("work", exit_code);
+        EXPECT_EQ(node.status(), exit_code == 0 ? "complete" : "failed");
+        EXPECT_EQ(node.interrupted("work"), exit_code != 0);
+    }
+}
+
+TEST(TimeLimit, CountsFromAGangsPlacementUnlessTheClocksDiffer) {
+    // The allocation arrived 20 seconds before it began.
+    for (const auto& [skew, left] :
+         {std::pair(4 * kSecond, 36 * kSecond), std::pair(30 * kMinute, 40 * kSecond),
+          std::pair(-kHour, 40 * kSecond)}) {
+        ShutdownNode node;
+        node.add("work");
+        node.spec.max_run_duration_ns = kMinute;
+        node.spec.placed_at_ns = node.now() - 20 * kSecond - skew;
+        node.start(20 * kSecond);
+        EXPECT_EQ(node.wait(left - 1), "");
+        EXPECT_EQ(node.wait(1), "deregister, signal work");
+        node.exit("work", 1);
+        node.next_agent("first");
+        EXPECT_EQ(node.description(), "allocation exceeded max_run_duration");
+    }
+}
+
+TEST(TimeLimit, EndsWhenTheServersStopTheGangAtItsDeadline) {
+    ShutdownNode node;
+    node.add("work");
+    node.spec.max_run_duration_ns = kMinute;
+    node.start();
+    node.spec.stop = node.spec.timed_out = true;
+    node.send(alloc_event::Updated{node.spec});
+    node.exit("work");
+    EXPECT_EQ(node.description(), "allocation exceeded max_run_duration");
+}
+
+ShutdownNode& with_warning(ShutdownNode& node) {
+    node.spec.max_run_duration_ns = kHour;
+    node.spec.warning_signal = "SIGUSR1";
+    node.spec.warning_before_ns = 5 * kMinute;
+    return node.add("work");
+}
+
+TEST(StopWarning, IsSentOncePerLimitAcrossAgentRestarts) {
+    ShutdownNode node;
+    with_warning(node).start();
+    EXPECT_EQ(node.wait(54 * kMinute), "");
+    node.next_agent("first");
+    EXPECT_EQ(node.wait(2 * kMinute), "") << "the driver has not recovered the task yet";
+    EXPECT_EQ(node.send("work", task_event::Recovered{}), "warn work: its time limit ends in 4m0s");
+    node.next_agent("first");
+    EXPECT_EQ(node.send("work", task_event::Recovered{}), "");
+    node.spec.max_run_duration_ns += kHour;
+    EXPECT_EQ(node.send(alloc_event::Updated{node.spec}), "");
+    EXPECT_EQ(node.wait(59 * kMinute), "warn work: its time limit ends in 5m0s");
+}
+
+TEST(StopWarning, DelaysAPreemptionOnlyUntilTheUrgentStopTimeout) {
+    ShutdownNode node;
+    with_warning(node).start();
+    node.spec.stop = node.spec.urgent_stop = node.spec.preempted = true;
+    EXPECT_EQ(node.send(alloc_event::Updated{node.spec}), "warn work: it is preempted in 30s");
+    EXPECT_EQ(node.wait(20 * kSecond), "");
+    node.next_agent("first");
+    EXPECT_EQ(node.send("work", task_event::Recovered{}), "");
+    EXPECT_EQ(node.wait(10 * kSecond), "signal work");
+}
+
+TEST(StopWarning, APreemptedTaskThatExitsIsNotRestarted) {
+    ShutdownNode node;
+    with_warning(node).task_spec("work").restart.attempts = 3;
+    node.start();
+    node.spec.stop = node.spec.urgent_stop = node.spec.preempted = true;
+    node.send(alloc_event::Updated{node.spec});
+    node.exit("work", 1);
+    EXPECT_EQ(node.status(), "complete");
 }
 
 }  // namespace

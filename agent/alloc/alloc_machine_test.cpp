@@ -44,6 +44,7 @@ std::string text_of(const AllocAction& action) {
         std::string operator()(const alloc_action::SendToTask& a) {
             return fmt::format("{}: {}", a.task, text_of(a.input));
         }
+        std::string operator()(const alloc_action::WarnTask& a) { return a.task + ": " + a.signal; }
         std::string operator()(const alloc_action::Report&) { return "report"; }
         std::string operator()(const alloc_action::Settled&) { return "settled"; }
         std::string operator()(const alloc_action::ArmTimer& a) {

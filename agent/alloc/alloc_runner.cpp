@@ -46,7 +46,7 @@ AllocRunner::~AllocRunner() = default;
 
 void AllocRunner::begin_new(const Orphans& orphans) {
     make_tasks({}, orphans, deps_.boot_id);
-    input(alloc_event::Begin{deps_.boot_id});
+    input(alloc_event::Begin{deps_.boot_id, received_at_ns_});
 }
 
 void AllocRunner::begin_loaded(const Store::StoredAlloc& stored, const Orphans& orphans) {
@@ -71,6 +71,7 @@ void AllocRunner::make_tasks(const StoredTasks& stored, const Orphans& orphans, 
         runner = std::make_shared<TaskRunner>(
             deps_.tasks, strand_, alloc_, name, [this] { evaluate_soon(); },
             [this](Done done) { check_hooks(std::move(done)); });
+        runner->set_deadline_source([this] { return machine_.deadline(unix_now()); });
         const auto record = stored.find(name);
         const auto orphan = orphans.find(name);
         const auto known = alloc_->task_states().find(name);  // by the servers: our state file was lost
@@ -144,6 +145,10 @@ void AllocRunner::perform(const alloc_action::BuildDirs&) {
 void AllocRunner::perform(const alloc_action::SendToTask& action) {
     tasks_.at(action.task)->input(action.input);
     evaluate_soon();
+}
+
+void AllocRunner::perform(const alloc_action::WarnTask& action) {
+    tasks_.at(action.task)->warn(action.signal, action.reason, action.key);
 }
 
 void AllocRunner::perform(const alloc_action::ArmTimer& action) {

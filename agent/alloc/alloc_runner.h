@@ -131,6 +131,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void perform(const alloc_action::StopHooks& action);
     void perform(const alloc_action::ResumeStarts& action);
     void perform(const alloc_action::SendToTask& action);
+    void perform(const alloc_action::WarnTask& action);
     void perform(const alloc_action::Report& action);
     void perform(const alloc_action::Settled& action);
     void perform(const alloc_action::ArmTimer& action);
@@ -162,6 +163,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     Strand strand_;
     std::shared_ptr<const model::Allocation> alloc_;
     const std::string id_;
+    const int64_t received_at_ns_ = unix_now();
     Callbacks callbacks_;
     AllocDir dir_;
     AllocMachine machine_;

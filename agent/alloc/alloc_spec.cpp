@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "model/gang_lifecycle.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -71,7 +72,12 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc, int64_t urgent_stop_ti
         return spec;
     }
     spec.shutdown_delay_ns = group->shutdown_delay();
-    spec.max_run_duration_ns = group->max_run_duration();
+    spec.max_run_duration_ns = model::alloc_time_limit(alloc, *group);
+    if (alloc.has_gang()) spec.placed_at_ns = alloc.create_time();
+    spec.timed_out = alloc.desired_description() == model::kGangTimedOut;
+    spec.preempted = alloc.desired_status() == model::kAllocDesiredEvict;
+    spec.warning_signal = group->warning().signal();
+    spec.warning_before_ns = group->warning().before();
     spec.health = health_rules(alloc, *group);
     for (const auto& task : group->tasks())
         if (task.has_schedule()) spec.schedules.emplace(task.name(), model::RunSchedule::of(task));
@@ -102,6 +108,8 @@ TaskView view_of(const model::Task& task, const TaskMachine& machine) {
     view.in_setup = record.phase() == client::SETUP;
     view.recovering = machine.recovering();
     view.interruptible = machine.interruptible();
+    if (const auto warned = record.hooks().find(kWarningStateKey); warned != record.hooks().end())
+        view.warned = warned->second;
     return view;
 }
 

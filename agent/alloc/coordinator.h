@@ -32,6 +32,7 @@ struct TaskView {
     bool in_setup = false;       // its hooks are running
     bool recovering = false;     // the driver has not confirmed yet that it still runs
     bool interruptible = false;  // see TaskMachine::interruptible()
+    std::string warned = {};     // the key of the last stop warning that it was sent
 };
 
 struct KillOrder {

@@ -61,6 +61,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     task_spec.cpp
     task_stats.cpp
     task_waits.cpp
+    task_warning.cpp
 )
 target_include_directories(drover_agent_task PUBLIC ${CMAKE_SOURCE_DIR}/plugin-sdk/include)
 drover_test(NAME agent_env PCH FULL DEPS agent_task

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/task/env.h"
 
+#include "base/clock.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "model/status.h"
@@ -220,6 +221,7 @@ TaskEnv build_env(const EnvInput& in) {
     add_resources(out.env, in);
     add_ports(out, in);
     add_gang(out, in);
+    if (in.deadline_ns != 0) out.env["DROVER_DEADLINE"] = std::to_string(in.deadline_ns / kSecond);
     for (const auto& [key, value] : merged_meta(in)) {
         const std::string text = interpolate(value, out);
         name_after(out, "NOMAD_META_", to_upper(key), text);

@@ -2,6 +2,7 @@
 // The environment of a task and the interpolation of ${...} in its strings, from the allocation, the node and
 // what the driver's isolation makes of the paths. Pure. Used by the env hook.
 #pragma once
+#include <cstdint>
 #include <map>
 #include <string>
 #include <string_view>
@@ -27,6 +28,7 @@ struct EnvInput {
     std::string parent_cgroup;
     std::map<std::string, std::string>
         host_env;  // already filtered; empty when the driver brings its own image
+    int64_t deadline_ns = 0;  // Unix time at which the time limit ends; 0 without a limit
 };
 
 struct TaskEnv {

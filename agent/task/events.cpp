@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/clock.h"
+#include "model/interruption.h"
 #include "proto/client/state.pb.h"
 
 namespace drover::agent::events {
@@ -133,9 +134,10 @@ model::TaskEvent restart_signaled(int64_t now_ns, std::string_view reason) {
     return event;
 }
 
-model::TaskEvent interrupted(int64_t now_ns) {
+model::TaskEvent interrupted(int64_t now_ns, bool requeue) {
     return make(now_ns, "Interrupted",
-                "The node is shutting down; the task starts again when the node returns");
+                requeue ? "The node is shutting down; the task starts again when the node returns"
+                        : "The node is shutting down");
 }
 
 model::TaskEvent pausing(int64_t now_ns, std::string_view message) {
@@ -253,6 +255,17 @@ model::TaskEvent device_failed(int64_t now_ns, std::string_view message) {
     return with_message(now_ns, "Device Failed", message);
 }
 
+model::TaskEvent as_interruption(model::TaskEvent event) {
+    event.set_fails_task(true);
+    (*event.mutable_details())[std::string(model::kInterruptedDetail)] = "true";
+    return event;
+}
+
+model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause) {
+    return as_interruption(
+        not_restarting(now_ns, fmt::format("{}, and the group has requeue = false", cause)));
+}
+
 model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns) {
     const auto reason = timeout_ns == 0 ? std::string("The stop was forced")
                                         : fmt::format("The node's urgent_stop_timeout of {} has passed",
@@ -265,9 +278,17 @@ model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message) {
 }
 
 void redact(model::TaskEvent& event, const std::function<std::string(std::string_view)>& filter) {
-    static constexpr std::string_view kFixed[] = {
-        "type",        "display_message", "exit_code",    "signal",      "oom_killed",
-        "start_delay", "fails_task",      "kill_timeout", "task_signal", "failed_sibling"};
+    static constexpr std::string_view kFixed[] = {"type",
+                                                  "display_message",
+                                                  "exit_code",
+                                                  "signal",
+                                                  "oom_killed",
+                                                  "start_delay",
+                                                  "fails_task",
+                                                  "kill_timeout",
+                                                  "task_signal",
+                                                  "failed_sibling",
+                                                  model::kInterruptedDetail};
     const auto fixed = [](std::string_view name) { return std::ranges::count(kFixed, name) > 0; };
     bool found = false;
     const auto filtered = [&](const std::string& text) {

@@ -33,7 +33,7 @@ model::TaskEvent terminated(int64_t now_ns, const client::ExitResult& exit);
 model::TaskEvent restarting(int64_t now_ns, int64_t delay_ns, std::string_view reason);
 model::TaskEvent not_restarting(int64_t now_ns, std::string_view reason);
 model::TaskEvent restart_signaled(int64_t now_ns, std::string_view reason);
-model::TaskEvent interrupted(int64_t now_ns);
+model::TaskEvent interrupted(int64_t now_ns, bool requeue);
 model::TaskEvent pausing(int64_t now_ns, std::string_view message);
 model::TaskEvent resuming(int64_t now_ns, std::string_view message);
 model::TaskEvent signaling(int64_t now_ns, std::string_view signal, std::string_view reason);
@@ -53,7 +53,10 @@ model::TaskEvent about_template(int64_t now_ns, std::string_view message);
 model::TaskEvent hook_message(int64_t now_ns, std::string_view message);
 model::TaskEvent hook_failed(int64_t now_ns, std::string_view message);
 model::TaskEvent device_failed(int64_t now_ns, std::string_view message);
-model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns);  // 0 for a forced stop
+// Marks the event as the reason why a batch task failed through no fault of its own.
+model::TaskEvent as_interruption(model::TaskEvent event);
+model::TaskEvent not_requeued(int64_t now_ns, std::string_view cause);  // an interruption
+model::TaskEvent stop_cut_short(int64_t now_ns, int64_t timeout_ns);    // 0 for a forced stop
 model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message);
 
 // Appends to the state's list, dropping the oldest above the limit; does what an event implies (restart

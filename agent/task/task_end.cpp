@@ -96,7 +96,11 @@ void TaskRunner::destroy_in_driver(const std::string& task_id) {
             }
             self.destroy_retries_ = 0;
             failpoint("after_destroy");
-            self.input(task_event::Destroyed{});
+            if (!self.hooks_ || self.record().kill() || self.record().exit().exit_code() == 0)
+                return self.input(task_event::Destroyed{});
+            // A hook may find the cause of the failure, which must be known before the restart policy
+            // applies.
+            self.hooks_->check([&self](size_t, const Status&) { self.input(task_event::Destroyed{}); });
         }));
 }
 

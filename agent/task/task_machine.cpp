@@ -329,7 +329,8 @@ void TaskMachine::on(const task_event::Destroyed&) {
 
 void TaskMachine::decide() {
     if (record_.kill()) return die();
-    if (record_.interrupted()) return await_next_agent();
+    if (record_.interrupted()) return end_for_shutdown();
+    const bool lost = !record_.last_error().empty();
     record_.clear_last_error();
     const bool failure = record_.restart_counts();
     record_.set_restart_counts(false);
@@ -355,9 +356,11 @@ void TaskMachine::decide() {
                          exit.error().empty();
     // The shutdown may have caused the exit indirectly, by stopping a task that this one works with.
     if (shutting_down_ && !exited_earlier_) {
-        show(events::interrupted(tick_.now_ns));
-        return await_next_agent();
+        show(events::interrupted(tick_.now_ns, spec_.requeue));
+        return end_for_shutdown();
     }
+    if (lost && !success && !spec_.requeue && !record_.start_failed())
+        return fail_without_requeue("The task was lost, for example in a reboot");
     const EndKind end = record_.unrecoverable() ? EndKind::Unrecoverable
                         : success               ? EndKind::Success
                                                 : EndKind::Failure;

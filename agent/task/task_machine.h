@@ -39,9 +39,13 @@ struct TaskSpec {
     int64_t shutdown_delay_ns = 0;
     std::string kill_signal;  // empty: the driver's own
     std::string boot_id;      // of the machine now
+    bool requeue = true;      // if false, the task fails when a shutdown or a reboot interrupts it
 
     std::function<std::string(std::string_view)> redact = {};  // removes secrets; may be null
 };
+
+// The entry of TaskRecord.hooks that identifies the last stop warning which the task was sent.
+inline constexpr const char* kWarningStateKey = "warning";
 
 // ---- events
 
@@ -264,6 +268,8 @@ class TaskMachine {
     void die();
     bool stops_for_shutdown() const { return record_.interrupted() && record_.restart_requested(); }
     void await_next_agent();
+    void end_for_shutdown();
+    void fail_without_requeue(std::string_view cause);
 
     TaskSpec spec_;
     client::TaskRecord record_;

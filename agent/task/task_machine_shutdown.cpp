@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // TaskMachine during its node's shutdown. An interrupted task goes back to WAITING without consulting its
-// restart policy, and the next agent starts it in lifecycle order.
+// restart policy, and the next agent starts it in lifecycle order. With `requeue = false`, it fails instead.
 #include "agent/task/events.h"
 #include "agent/task/task_machine.h"
 #include "model/status.h"
@@ -20,7 +20,7 @@ void TaskMachine::on(const task_event::NodeShutdown&) {
 
 void TaskMachine::on(const task_event::Interrupt& interrupt) {
     if (interruptible()) {
-        show(events::interrupted(tick_.now_ns));
+        show(events::interrupted(tick_.now_ns, spec_.requeue));
         record_.set_interrupted(true);
         record_.set_restart_requested(true);
         record_.set_no_shutdown_delay(interrupt.no_shutdown_delay);
@@ -28,6 +28,17 @@ void TaskMachine::on(const task_event::Interrupt& interrupt) {
         if (record_.phase() == client::STARTING && link_ == Link::None) stop_start();
     }
     if (interrupt.no_shutdown_delay && (record_.kill() || stops_for_shutdown())) skip_shutdown_delay();
+}
+
+void TaskMachine::end_for_shutdown() {
+    if (spec_.requeue || record_.start_failed()) return await_next_agent();
+    fail_without_requeue("The node's shutdown interrupted the task");
+}
+
+void TaskMachine::fail_without_requeue(std::string_view cause) {
+    record_.set_restart_requested(false);
+    show(events::not_requeued(tick_.now_ns, cause));
+    die();
 }
 
 void TaskMachine::await_next_agent() {

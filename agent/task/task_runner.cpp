@@ -208,6 +208,7 @@ TaskContext TaskRunner::make_context(sdk::Capabilities capabilities) const {
         .dynamic_user = user_ ? user_->id() : 0,
         .network = network_,
         .shared_cpus = deps_.cores->now(),
+        .deadline_ns = deadline_ ? deadline_() : 0,
         .owner = {},
         .env = {},
         .config = {},

@@ -65,12 +65,17 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
 
     // Before a start; none: the host's network.
     void set_network(std::optional<sdk::NetworkIsolation> network) { network_ = std::move(network); }
+    // `deadline` returns the Unix time at which the allocation's time limit ends, or 0.
+    void set_deadline_source(std::function<int64_t()> deadline) { deadline_ = std::move(deadline); }
     void input(const TaskInput& event);
     void update(std::shared_ptr<const model::Allocation> alloc);  // in place; also before begin_*()
 
     // `done` once the driver has answered; FailedPrecondition when it does not run, Unavailable while its plugin is
     // away.
     void signal(const std::string& signal, std::function<void(Status)> done) override;
+    // Signals all the task's processes, and stores `key` under kWarningStateKey once the driver has
+    // responded. After a crash in between, the signal is sent again.
+    void warn(const std::string& signal, const std::string& reason, const std::string& key);
     // FailedPrecondition when the task does not run, else what the driver says.
     Result<std::unique_ptr<ports::ExecSession>> exec(const sdk::ExecRequest& request) override;
     // Whether nobody collects its output: the job says so, or the driver has a place of its own for it.
@@ -162,6 +167,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void destroy_in_driver(const std::string& task_id);
     void destroy_later(const std::string& task_id, const std::string& why);
     void when_connected(std::function<void()> then);
+    void send_warning(const std::string& signal, bool to_all, std::function<void(const Status&)> done);
     void release_all();
     void log_events();
     void open_stats();
@@ -177,10 +183,12 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     std::optional<sdk::NetworkIsolation> network_;
     std::function<void()> changed_;
     StartCheck start_check_;
+    std::function<int64_t()> deadline_;
     std::unique_ptr<TaskMachine> machine_;
 
     std::deque<TaskAction> queue_;
     bool storing_ = false;
+    bool warning_in_flight_ = false;
     int64_t logged_until_ns_ = 0;  // events up to here are in the agent's log
     bool detached_ = false;
     std::optional<UserPool::Lease> user_;

@@ -2,6 +2,7 @@
 #include "agent/task/task_spec.h"
 
 #include "base/clock.h"
+#include "model/interruption.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -46,6 +47,7 @@ TaskSpec make_task_spec(const model::Allocation& alloc, const model::TaskGroup& 
         std::min(task.has_kill_timeout() ? task.kill_timeout() : kKillTimeoutDefault, kill_timeout_ns_max);
     spec.shutdown_delay_ns = task.shutdown_delay();
     spec.kill_signal = task.kill_signal();
+    spec.requeue = model::allows_requeue(group) || task.lifecycle().hook() == model::kLifecyclePoststop;
     return spec;
 }
 

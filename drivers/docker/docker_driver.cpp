@@ -19,6 +19,7 @@
 #include "drivers/docker/docker_adopted.h"
 #include "drover/process_task.h"
 #include "drover/signals.h"
+#include "plugin-sdk/process/signal_all.h"
 
 namespace drover::drivers {
 namespace {
@@ -236,8 +237,16 @@ Result<ContainerInfo> DockerDriver::container_of(const TaskPtr& task) {
 
 Status DockerDriver::signal_task(const std::string& task_id, const std::string& signal) {
     DROVER_TRY(TaskPtr task, find(task_id));
-    DROVER_TRY(int number, sdk::parse_signal(signal));
+    std::string_view name = signal;
+    const bool to_all = sdk::take_all_processes_prefix(name);
+    DROVER_TRY(int number, sdk::parse_signal(name));
     DROVER_TRY(ContainerInfo info, container_of(task));
+    // The daemon can signal only the first process. A cgroup without the container's ID may be shared.
+    if (const auto path = to_all ? cgroup_of(info).value_or("") : "";
+        path.find(info.id) != std::string::npos) {
+        DROVER_TRY(const cgroup::Cgroup group, cgroup::Cgroup::open(path));
+        return sdk::signal_cgroup(group, number);
+    }
     return engine()->kill(info.id, std::to_string(number));
 }
 

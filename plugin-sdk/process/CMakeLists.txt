@@ -12,6 +12,7 @@ drover_room(NAME sdk_process ROOM plugin-sdk DEPS base cgroup LIBS drover_grpc T
     process_watch.cpp
     resolv_conf.cpp
     shim_client.cpp
+    signal_all.cpp
     signals.cpp
     spec_writer.cpp
     task_dir.cpp

@@ -19,6 +19,7 @@
 #include "drover/signals.h"
 #include "plugin-sdk/process/guard.h"
 #include "plugin-sdk/process/memory_dir.h"
+#include "plugin-sdk/process/signal_all.h"
 
 namespace drover::sdk {
 namespace {
@@ -361,8 +362,14 @@ Result<uint64_t> ProcessDriver::task_disk_usage(const std::string& task_id) {
 
 Status ProcessDriver::signal_task(const std::string& task_id, const std::string& signal) {
     DROVER_TRY(auto task, find(task_id));
-    DROVER_TRY(int number, parse_signal(signal));
-    return task->process->signal(number);
+    std::string_view name = signal;
+    const bool to_all = take_all_processes_prefix(name);
+    DROVER_TRY(int number, parse_signal(name));
+    auto& process = *task->process;
+    if (!to_all || process.status().ended()) return process.signal(number);
+    if (process.group()) return signal_cgroup(*process.group(), number);
+    // Without a cgroup, the task's processes are its process group.
+    return process.pid() > 1 && ::kill(-process.pid(), number) == 0 ? Status() : process.signal(number);
 }
 
 Status ProcessDriver::confine_task(const std::string& task_id, const std::string& shared_cpus) {

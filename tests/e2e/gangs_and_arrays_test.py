@@ -32,6 +32,7 @@ job "%(name)s" {
 }
 """
 RING = 'gang = "ring"\ncount = 2\n'
+WARNING = 'warning {\nsignal = "%s"\nbefore = "%s"\n}\n'
 
 
 class GangsAndArrays(unittest.TestCase):
@@ -95,6 +96,40 @@ class GangsAndArrays(unittest.TestCase):
         self.assertEqual((new["Gang"]["Rank"], new["Gang"]["Members"]), (0, after["Gang"]["Members"]))
         self.assertEqual((after["DesiredStatus"], after.get("Metrics")), ("run", before["Metrics"]))
 
+    def wait_dead(self, name: str) -> list[Any]:
+        wait_for("the job to end", lambda: self.agent.get(f"/v1/job/{name}")["Status"] == "dead")
+        wait_for("its allocations to end",
+                 lambda: all(alloc["ClientStatus"] in ("complete", "failed") for alloc in self.agent.allocs(name)))
+        return sorted(self.agent.allocs(name), key=lambda alloc: str(alloc["Name"]))
+
+    def test_a_gang_ends_with_its_leader(self) -> None:
+        leader, _ = self.start("led", RING, 'gang "ring" {\ncompletion = "leader"\n}')
+        self.end(leader, 0)
+        self.assertEqual([(alloc["ClientStatus"], alloc["DesiredDescription"]) for alloc in self.wait_dead("led")],
+                         [("complete", ""), ("complete", "alloc was stopped because rank 0 of its gang succeeded")])
+
+    def test_a_replaced_member_ends_at_the_deadline_of_its_gang(self) -> None:
+        def deadline(alloc: Any) -> str:
+            return str(wait_for("the deadline", lambda: self.agent.cli("alloc", "logs", alloc["ID"], ok=False).stdout))
+        first = "printenv DROVER_DEADLINE;"
+        leader, other = self.start("limited", RING + 'max_run_duration = "1h"', first=first)
+        self.agent.cli("alloc", "stop", other["ID"])
+        new = self.agent.get("/v1/allocation/" + self.agent.get("/v1/allocation/" + other["ID"])["NextAllocation"])
+        self.assertEqual(new["Gang"]["Deadline"], self.agent.get("/v1/allocation/" + leader["ID"])["Gang"]["Deadline"])
+        self.assertEqual(deadline(new), deadline(leader))
+        self.assertAlmostEqual(int(deadline(leader)), leader["CreateTime"] // 10**9 + 3600, delta=5)
+
+        self.agent.cli("job", "run", "-detach", self.file("limited", RING + 'max_run_duration = "1ms"', first=first))
+        ended = {alloc["ID"]: alloc["ClientDescription"] for alloc in self.wait_dead("limited")}
+        del ended[other["ID"]]
+        self.assertEqual(ended, dict.fromkeys((leader["ID"], new["ID"]), "allocation exceeded max_run_duration"))
+
+    def test_plan_warns_of_a_kill_timeout_that_nodes_shorten(self) -> None:
+        text = JOB % {"name": "slow", "kind": "batch", "job": "", "group": "", "first": ""}
+        for timeout, warns in (("30s", False), ("5m", True)):
+            done = self.agent.cli("job", "plan", self.agent.job_file(text.replace("30s", timeout)), ok=False)
+            self.assertEqual('but nodes with max_kill_timeout = "30s"' in done.stdout + done.stderr, warns)
+
     def test_plan_explains_the_topology(self) -> None:
         for setting, text in (
                 ('preferred_topology = ["${meta.rack}", "${node.datacenter}"]',
@@ -132,6 +167,12 @@ class GangsAndArrays(unittest.TestCase):
                 ("batch", "", 'recovery = "individual"', 'gang "ring" has no members'),
                 ("batch", RING + "disconnect {\nreplace = false\n}", 'recovery = "together"', "disconnect.replace"),
                 ("service", RING + "update {\ncanary = 1\n}", 'recovery = "together"', "has canaries"),
+                ("batch", RING, 'completion = "any"', 'completion is "any", expected "all" or "leader"'),
+                ("service", RING, 'completion = "leader"', "completion is for batch jobs"),
+                ("service", WARNING % ("SIGUSR1", "1m"), "", "warning is for batch and sysbatch jobs"),
+                ("batch", WARNING % ("SIGKILL", "1m"), "", 'signal is "SIGKILL", expected SIGUSR1'),
+                ("batch", WARNING % ("SIGUSR1", "0s"), "", "expected at least 1s"),
+                ("batch", WARNING % ("SIGUSR1", "1h") + 'max_run_duration = "1h"', "", "less than the time limit"),
                 ("batch", "max_concurrent = 0", "", "max_concurrent is 0, expected at least 1"),
                 ("batch", RING + "max_concurrent = 1", "", "cannot be used in a gang"),
                 ("service", "max_concurrent = 1", "", "max_concurrent is for batch jobs")):

@@ -4,6 +4,7 @@ hardware if present. The other tests use the fake NVML data and topologies in ma
 import os
 import re
 import shutil
+import signal
 import unittest
 from typing import Any
 
@@ -140,6 +141,24 @@ class EightH200(Machines):
             self.assertIn(f"[{lost}]: {why}", events["Device Failed"])
             self.assertNotEqual(self.logs(agent, agent.wait_running(name, 1)[0]).split()[0], lost)
         self.assertIn("unhealthy: the driver has reported Xid 79", agent.cli("node", "status", "-self").stdout)
+
+    def test_a_batch_task_that_dies_of_a_fault_uses_no_attempt(self) -> None:
+        agent = self.machine()
+        work = task(command="/bin/sh", args=("-c", "echo $CUDA_VISIBLE_DEVICES $$; exec sleep 3600"),
+                    Resources={"CPU": 1, "MemoryMB": 16, "Devices": [{"Name": "nvidia/gpu/NVIDIA H200"}]})
+        agent.run_job(job("train", [work], "batch", RestartPolicy={"Attempts": 0, "Mode": "fail"},
+                          ReschedulePolicy={"Attempts": 0, "Unlimited": False}))
+        first, = agent.wait_running("train", 1)
+        gpu, pid = self.logs(agent, first).split()
+
+        def events() -> Any:
+            return agent.get("/v1/allocation/" + first["ID"])["TaskStates"]["t"]["Events"]
+        os.kill(int(pid), signal.SIGKILL)
+        wait_for("its exit", lambda: any(event["Type"] == "Terminated" for event in events()))
+        self.change(agent, f"uuid={gpu} ", f"uuid={gpu} xid=79 ")  # the plugin reports it only afterwards
+        agent.wait_status("train", "failed")
+        self.assertIn("true", [(event["Details"] or {}).get("interrupted") for event in events()])
+        self.assertNotEqual(self.logs(agent, agent.wait_running("train", 1)[0]).split()[0], gpu)
 
     def test_a_fault_outlives_the_agent_until_the_operator_clears_it(self) -> None:
         agent = self.machine()

@@ -85,7 +85,8 @@ Status env_hook(TaskContext& context) {
                    .task_dir = own_root ? "/local" : task_root + "/local",
                    .secrets_dir = own_root ? "/secrets" : task_root + "/secrets",
                    .parent_cgroup = context.cgroup_parent,
-                   .host_env = {}};
+                   .host_env = {},
+                   .deadline_ns = context.deadline_ns};
     if (context.capabilities.fs_isolation != sdk::FsIsolation::Image) {
         input.host_env = host_environment(*context.client);
     } else if (is_host_container(task)) {

@@ -61,6 +61,7 @@ struct TaskContext {
     std::optional<sdk::NetworkIsolation> network;  // none: the host's
 
     std::string shared_cpus = {};  // those that no task has reserved; empty: all
+    int64_t deadline_ns = 0;       // Unix time at which the time limit ends; 0 without a limit
 
     Owner owner;  // of the task's secrets, by the hook task_dir
     TaskEnv env;

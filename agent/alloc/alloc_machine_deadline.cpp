@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+// AllocMachine's time limit, and the warning signal before that limit or a preemption.
+#include <algorithm>
+
+#include "agent/alloc/alloc_machine.h"
+#include "model/clock_skew.h"
+
+namespace drover::agent {
+
+// A gang's deadline is a time on the servers' clock. If this node's clock seems to differ, the limit counts
+// from the allocation's arrival instead. Should it merely have arrived late, the servers stop it in time.
+void AllocMachine::start_gang_clock(int64_t received_at_ns) {
+    if (spec_.placed_at_ns == 0) return;
+    const bool skewed = model::is_skewed(received_at_ns - spec_.placed_at_ns);
+    record_.set_first_started_at_ns(skewed ? received_at_ns : spec_.placed_at_ns);
+}
+
+int64_t AllocMachine::deadline(int64_t now_ns) const {
+    if (spec_.max_run_duration_ns == 0) return 0;
+    return (record_.first_started_at_ns() != 0 ? record_.first_started_at_ns() : now_ns) +
+           spec_.max_run_duration_ns;
+}
+
+void AllocMachine::apply_time_limit() {
+    if (spec_.max_run_duration_ns == 0 || end_ >= End::TimedOut || all_dead(tasks_)) return;
+    if (record_.first_started_at_ns() == 0) {
+        int64_t first = 0;
+        for (const auto& task : tasks_)
+            if (task.started_at_ns != 0 && (first == 0 || task.started_at_ns < first))
+                first = task.started_at_ns;
+        if (first == 0) return;
+        record_.set_first_started_at_ns(first);
+        persist();
+    }
+    const int64_t stop_at = deadline(now_ns_), warn_at = stop_at - spec_.warning_before_ns;
+    if (spec_.timed_out || due(stop_at))
+        end_ = End::TimedOut;
+    else if (!spec_.warning_signal.empty() && !spec_.stop && due(warn_at))
+        // The key contains the limit, so that a task is warned again after its limit was raised.
+        warn_tasks(std::to_string(spec_.max_run_duration_ns), warn_at, "its time limit ends", stop_at);
+}
+
+// The warning period is part of urgent_stop_timeout, so it cannot delay the preempting job any longer.
+bool AllocMachine::awaits_preemption_warning() {
+    const auto is_working = [](const TaskView& task) { return task.role == TaskRole::Main && task.running; };
+    if (!spec_.preempted || spec_.warning_signal.empty() || shutdown_ ||
+        std::ranges::none_of(tasks_, is_working))
+        return false;
+    const int64_t stop_at = urgent_since() + std::min(spec_.warning_before_ns, spec_.urgent_stop_timeout_ns);
+    if (due(stop_at)) return false;
+    warn_tasks("preempted", urgent_since(), "it is preempted", stop_at);
+    return true;
+}
+
+// Skips tasks that started after `warn_at_ns`: the signal would kill them before they can handle it.
+void AllocMachine::warn_tasks(const std::string& key, int64_t warn_at_ns, const char* cause,
+                              int64_t stop_at_ns) {
+    const auto left = format_duration((stop_at_ns - now_ns_ + kSecond / 2) / kSecond * kSecond);
+    for (const auto& task : tasks_)
+        if (task.steady && task.attached && task.warned != key && task.started_at_ns <= warn_at_ns)
+            actions_.emplace_back(alloc_action::WarnTask{task.name, spec_.warning_signal,
+                                                         fmt::format("{} in {}", cause, left), key});
+}
+
+}  // namespace drover::agent
