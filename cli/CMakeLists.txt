@@ -18,6 +18,7 @@ drover_room(NAME cli PCH FULL
     alloc/alloc_verbs.cpp
     framework/exec_terminal.cpp
     alloc/frames.cpp
+    alloc/gang_commands.cpp
     cluster/enrollment_commands.cpp
     framework/browser.cpp
     framework/command.cpp

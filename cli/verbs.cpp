@@ -30,6 +30,7 @@ std::vector<Command> enrollment_commands();
 std::vector<Command> federate_commands();
 std::vector<Command> eval_commands();
 std::vector<Command> fmt_commands();
+std::vector<Command> gang_commands();
 std::vector<Command> gossip_commands();
 std::vector<Command> health_commands();
 std::vector<Command> migrate_hold_commands();
@@ -102,6 +103,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     federate_commands,
     eval_commands,
     fmt_commands,
+    gang_commands,
     gossip_commands,
     health_commands,
     migrate_hold_commands,
@@ -171,6 +173,7 @@ constexpr CommandGroup kCommandGroups[] = {
     {"config", "Checks agent configuration files"},
     {"deployment", "Inspects and controls deployments"},
     {"eval", "Inspects and deletes evaluations"},
+    {"gang", "Reaches the other members of a gang from inside a task"},
     {"job", "Runs, inspects and stops jobs", true},
     {"job periodic", "Controls periodic jobs"},
     {"job tag", "Manages job version tags"},

@@ -137,6 +137,7 @@ void forward_to_alloc(const ExchangePtr& exchange, const std::string& alloc_id) 
         return exchange->fail(400, fmt::format("alloc id \"{}\" is not a UUID", alloc_id));
     cluster::JudgeRequest request;
     request.set_alloc_id(alloc_id);
+    request.set_task(exchange->request.param_or("task", ""));
     forward(exchange, std::move(request), "alloc");
 }
 

@@ -3,6 +3,7 @@ drover_server_module(
   SRCS
     authoritative_region.cpp
     authorizer.cpp
+    gang_access.cpp
     login/claims.cpp
     login/client_assertion.cpp
     login/jwt_verifier.cpp

@@ -3,8 +3,25 @@
 
 #include "proto/cluster/cluster.pb.h"
 #include "proto/cluster/policy.pb.h"
+#include "server-lite/auth/gang_access.h"
 
 namespace drover::server {
+namespace {
+
+// Returns true if a gang member reads its own allocation or lists those of its job. The endpoints reduce
+// their responses to the gang.
+bool looks_up_own_gang(const Caller& caller, const State& state, std::string_view method, std::string_view ns,
+                       const google::protobuf::Message& request) {
+    if (!caller.workload || (method != "Alloc.Get" && method != "Job.Allocations")) return false;
+    const auto own = calling_gang_member(state, caller);
+    if (!own) return false;
+    if (const auto* get = dynamic_cast<const cluster::AllocGetRequest*>(&request))
+        return get->alloc_id() == own->brief.id;
+    const auto* list = dynamic_cast<const cluster::JobAllocationsRequest*>(&request);
+    return list && ns == own->brief.ns && list->job_id() == own->brief.job_id;
+}
+
+}  // namespace
 
 using google::protobuf::Descriptor;
 using google::protobuf::FieldDescriptor;
@@ -80,6 +97,7 @@ Status Authorizer::authorize(const Caller& caller, const State& state, const Mes
     const bool allowed =
         requested == "*" ? caller.rights.may_in_any_namespace(need) : caller.rights.may(need, requested);
     if (required_.workload && caller.workload) return {};
+    if (looks_up_own_gang(caller, state, method_, requested, request)) return {};
     // Anyone may list services across all namespaces, because ListFilter removes those that the caller may
     // not read.
     if (required_.workload && requested == "*") return {};

@@ -3,6 +3,7 @@
 drover_python_test(NAME api_requests LABEL e2e SCRIPT api_requests_test.py TIMEOUT 600)
 drover_python_test(NAME budgets LABEL e2e SCRIPT budgets_limits_test.py TIMEOUT 600)
 drover_python_test(NAME drivers_isolation LABEL e2e SCRIPT drivers_isolation_test.py TIMEOUT 600)
+drover_python_test(NAME gang_exec LABEL e2e SCRIPT gang_exec_test.py TIMEOUT 600)
 drover_python_test(NAME nodes_access LABEL e2e SCRIPT nodes_access_test.py TIMEOUT 600)
 drover_python_test(NAME restricted LABEL e2e SCRIPT restricted_test.py TIMEOUT 600)
 drover_python_test(NAME secrets_access LABEL e2e SCRIPT secrets_access_test.py TIMEOUT 600)

@@ -10,6 +10,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
+#include "server-lite/auth/gang_access.h"
 #include "server-lite/endpoints/acl/acl_responses.h"
 #include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/fsm/apply_access.h"
@@ -262,15 +263,21 @@ void register_acl_endpoints(Endpoints& e) {
         });
     e.read<JudgeRequest, JudgeResponse>(
         "Access.Judge", [](const auto&) { return Keys{}; },
-        [&resolver, node_exec](const JudgeRequest& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&replica, &resolver, node_exec](const JudgeRequest& r, const State& s,
+                                         auto& out) -> Result<uint64_t> {
             const auto need = acl::RequiredCapability::parse(r.right());
             if (!need) return invalid(fmt::format("unknown capability \"{}\"", r.right()));
             DROVER_TRY(const auto who, resolver.resolve(s, r.query().auth_token()));
             auto alloc = s.alloc(r.alloc_id());
+            const bool exec = need->scope == acl::Scope::Namespace &&
+                              need->any_of == acl::capability(acl::Scope::Namespace, "alloc-exec");
+            const bool peer = exec && alloc &&
+                              may_exec_in_gang(s, *who, r.query().auth_token(), replica.runtime.unix_now(),
+                                               *alloc, r.task());
             // An allocation in an unreadable namespace must look the same as one that does not exist.
-            if (alloc && !who->rights.may(*need, alloc->alloc->namespace_())) alloc = nullptr;
-            if (alloc && need->any_of == acl::capability(acl::Scope::Namespace, "alloc-exec") &&
-                runs_unisolated(*alloc, r.task()) && !who->rights.may(node_exec, alloc->alloc->namespace_()))
+            if (alloc && !peer && !who->rights.may(*need, alloc->alloc->namespace_())) alloc = nullptr;
+            if (alloc && !peer && exec && runs_unisolated(*alloc, r.task()) &&
+                !who->rights.may(node_exec, alloc->alloc->namespace_()))
                 return permission_denied();
             out.set_allowed(alloc || who->rights.may(*need, namespace_of(r.query())));
             out.set_everything(!resolver.enabled());

@@ -3,6 +3,7 @@
 #include "model/status.h"
 #include "proto/cluster/restart.pb.h"
 #include "server-lite/admission/namespace_rules.h"
+#include "server-lite/auth/gang_access.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/leader/rolling_restart.h"
@@ -85,7 +86,10 @@ void register_alloc_endpoints(Endpoints& e, const DutyRef<RollingRestart>& curre
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto record = s.alloc(r.alloc_id());
             if (!record) return s.table(TableId::Allocs);
-            *out.mutable_alloc() = e.redactor(r.query(), s).redact(full_alloc(*record));
+            const auto redactor = e.redactor(r.query(), s);
+            *out.mutable_alloc() = redactor.can_read_jobs(record->alloc->namespace_())
+                                       ? redactor.redact(full_alloc(*record))
+                                       : gang_outline(*record);
             return record->brief.modify_index;
         });
     e.list<AllocListRequest, AllocListResponse>(

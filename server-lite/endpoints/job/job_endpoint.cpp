@@ -11,6 +11,7 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/enforce.h"
+#include "server-lite/auth/gang_access.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
@@ -347,11 +348,15 @@ Result<uint64_t> job_versions(const cluster::JobVersionsRequest& request, const 
     return index;
 }
 
-Result<uint64_t> job_allocs(const cluster::JobAllocationsRequest& request, const State& state,
-                            const Redactor& redactor, cluster::AllocListResponse& response) {
+Result<uint64_t> job_allocs(const cluster::JobAllocationsRequest& request, const State& state, Endpoints& e,
+                            cluster::AllocListResponse& response) {
     const auto ns = namespace_of(request.query());
     const auto job = state.job(ns, request.job_id());
+    const auto redactor = e.redactor(request.query(), state);
+    DROVER_TRY(const auto caller, e.resolver().resolve(state, request.query().auth_token()));
     std::vector<AllocPtr> records = state.job_allocs(ns, request.job_id());
+    if (const auto own = calling_gang_member(state, *caller); own && !redactor.can_read_jobs(ns))
+        std::erase_if(records, [&](const AllocPtr& record) { return !in_same_gang(*own, *record); });
     std::erase_if(records, [&](const AllocPtr& record) {  // a purged job's are listed until they end
         return job && !request.all() && record->job->create_index() != job->create_index();
     });
@@ -447,9 +452,7 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
     e.read<JobAllocationsRequest, AllocListResponse>(
         "Job.Allocations",
         [](const auto& r) { return Endpoints::Keys{watch::group<Allocs>(Allocs::ByJob, key_of(r))}; },
-        [&e](const auto& r, const State& s, auto& out) {
-            return job_allocs(r, s, e.redactor(r.query(), s), out);
-        });
+        [&e](const auto& r, const State& s, auto& out) { return job_allocs(r, s, e, out); });
     e.read<JobGetRequest, EvalListResponse>(
         "Job.Evaluations",
         [](const auto& r) { return Endpoints::Keys{watch::group<Evals>(Evals::ByJob, key_of(r))}; },
