@@ -45,7 +45,8 @@ class LifecycleHook {
     // Releases the hook's resources after the last exit. Retried until it succeeds, even across agent
     // restarts.
     virtual void stop(Done done) { done({}); }
-    // Allocation hooks only: called before each task start. Fails if a resource from prestart() is missing.
+    // For an allocation hook, called before each task start. Fails if a resource from prestart() is missing.
+    // For a task hook, called after a non-zero exit; the restart policy applies once it has finished.
     virtual void check(Done done) { done({}); }
     // Allocation hooks only: called when a restarted agent has reattached to all running tasks.
     virtual void recovered() {}
