@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/run_controls.h"
 
+#include "model/gangs.h"
+#include "model/interruption.h"
 #include "model/status.h"
-#include "server-lite/state/attempts.h"
 #include "server-lite/state/restore.h"
 
 namespace drover::server {
@@ -13,7 +14,7 @@ namespace {
 bool requeues(const Work& work, const PlaceWish& wish) {
     if (!wish.previous || wish.previous->job->version() != work.job->version()) return false;
     const auto& alloc = *wish.previous->alloc;
-    if (alloc.client_status() == model::kAllocClientFailed) return failed_by_interruption(alloc);
+    if (alloc.client_status() == model::kAllocClientFailed) return model::ended_by_interruption(alloc);
     return alloc.desired_status() == model::kAllocDesiredEvict || alloc.desired_transition().migrate() ||
            alloc.client_status() == model::kAllocClientLost || ended_since_snapshot(alloc) ||
            (!model::client_terminal(alloc) && is_cut_off(work.state.node(alloc.node_id()).get()));
@@ -26,33 +27,14 @@ void uncount_placement(Reconciled& wanted, const PlaceWish& wish) {
 
 }  // namespace
 
-void drop_requeues(Work& work, Reconciled& wanted, std::vector<IncompleteGang>& incomplete) {
-    const auto is_dropped = [&](const PlaceWish& wish) {
-        return wish.group->has_requeue() && !wish.group->requeue() && requeues(work, wish);
-    };
-    std::set<std::string_view> ended_gangs;
-    for (const auto& wish : wanted.place)
-        if (!wish.group->gang().empty() && is_dropped(wish)) ended_gangs.insert(wish.group->gang());
+void drop_requeues(const Work& work, Reconciled& wanted) {
     std::erase_if(wanted.place, [&](const PlaceWish& wish) {
-        const bool dropped = ended_gangs.contains(wish.group->gang()) || is_dropped(wish);
-        if (dropped) uncount_placement(wanted, wish);
-        return dropped;
+        if (model::allows_requeue(*wish.group) || model::recovers_together(*work.job, wish.group->name()) ||
+            !requeues(work, wish))
+            return false;
+        uncount_placement(wanted, wish);
+        return true;
     });
-    if (ended_gangs.empty()) return;
-    std::erase_if(incomplete, [&](const IncompleteGang& gang) { return ended_gangs.contains(gang.name); });
-    std::set<AllocPtr> stopped;
-    for (const auto& stop : wanted.stop) stopped.insert(stop.alloc);
-    for (const auto& record : work.state.job_allocs(work.job->namespace_(), work.job->id())) {
-        const auto* group = model::find_group(*work.job, record->alloc.task_group());
-        if (!group || !ended_gangs.contains(group->gang()) || record->brief.server_terminal ||
-            !holds_resources(*record) || stopped.contains(record))
-            continue;
-        const bool lost = !record->brief.client_terminal && is_cut_off(work.state.node(record->brief.node_id).get());
-        work.placer->stopped(*record);
-        wanted.stop.push_back({record, lost ? why::kLost : why::kGangFailed,
-                               std::string(lost ? model::kAllocClientLost : "")});
-        std::erase(wanted.in_place, record);
-    }
 }
 
 void hold_placements(Work& work, Reconciled& wanted) {

@@ -2,7 +2,8 @@
 // Applies what users have asked of a batch job to the reconciler's result: holds, cancelled indexes
 // and `requeue = false`. Pure.
 #pragma once
-#include "server-lite/scheduler/gang_recovery.h"
+#include "server-lite/scheduler/reconcile.h"
+#include "server-lite/scheduler/scheduler.h"
 
 namespace drover::server {
 
@@ -13,9 +14,9 @@ void set_aside_indexes(const ReconcileInput& in, const model::TaskGroup& group, 
 
 namespace detail {
 
-// Removes the replacements of preempted and interrupted allocations that are not to be requeued. Such an
-// allocation ends its gang, so the other members are stopped.
-void drop_requeues(Work& work, Reconciled& wanted, std::vector<IncompleteGang>& incomplete);
+// Removes the replacements of preempted and interrupted allocations that are not to be requeued. Gangs that
+// recover together are left to recover_gangs().
+void drop_requeues(const Work& work, Reconciled& wanted);
 // Removes the placements of held indexes, and counts them as queued.
 void hold_placements(Work& work, Reconciled& wanted);
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/attempts.h"
 
+#include "model/gang_lifecycle.h"
+#include "model/interruption.h"
 #include "model/runs.h"
 #include "model/status.h"
 #include "server-lite/state/restore.h"
@@ -8,8 +10,6 @@
 
 namespace drover::server {
 namespace {
-
-constexpr std::string_view kTimeLimitDescription = "allocation exceeded max_run_duration";
 
 // Returns true if the task exited successfully by itself, or was stopped because the main tasks had ended.
 bool task_ran_to_end(const model::TaskState& task) {
@@ -22,11 +22,10 @@ bool task_ran_to_end(const model::TaskState& task) {
     return succeeded;
 }
 
-// Returns the last matching event since the task's latest start, or null.
-template <class Matches>
-const model::TaskEvent* event_of_last_start(const model::TaskState& task, const Matches& matches) {
+// Returns how the task's latest start ended, or null.
+const model::TaskEvent* last_exit_event(const model::TaskState& task) {
     for (int i = task.events_size() - 1; i >= 0 && task.events(i).type() != "Started"; --i)
-        if (matches(task.events(i))) return &task.events(i);
+        if (task.events(i).type() == "Terminated") return &task.events(i);
     return nullptr;
 }
 
@@ -34,15 +33,8 @@ const model::TaskEvent* event_of_last_start(const model::TaskState& task, const 
 
 bool timed_out(const AllocRecord& record) {
     return record.brief.client_status == model::kAllocClientComplete &&
-           record.alloc.bytes().find(kTimeLimitDescription) != std::string::npos &&
-           record.alloc->client_description() == kTimeLimitDescription;
-}
-
-bool failed_by_interruption(const model::Allocation& alloc) {
-    const auto interrupts = [](const model::TaskEvent& event) { return event.details().contains("interrupted"); };
-    return alloc.client_status() == model::kAllocClientFailed &&
-           std::any_of(alloc.task_states().begin(), alloc.task_states().end(),
-                       [&](const auto& task) { return event_of_last_start(task.second, interrupts); });
+           record.alloc.bytes().find(model::kTimeLimitExceeded) != std::string::npos &&
+           record.alloc->client_description() == model::kTimeLimitExceeded;
 }
 
 bool tasks_ran_to_end(const model::Allocation& alloc) {
@@ -52,11 +44,12 @@ bool tasks_ran_to_end(const model::Allocation& alloc) {
 }
 
 std::string_view attempt_outcome(const model::Allocation& alloc) {
-    if (alloc.client_description() == kTimeLimitDescription) return model::kRunTimedOut;
+    if (alloc.client_description() == model::kTimeLimitExceeded || alloc.desired_description() == model::kGangTimedOut)
+        return model::kRunTimedOut;
     // A preempted task may save its work and exit with any code before it is killed.
     if (alloc.desired_status() == model::kAllocDesiredEvict) return model::kRunPreempted;
     if (alloc.client_status() == model::kAllocClientFailed)
-        return failed_by_interruption(alloc) ? model::kRunInterrupted : model::kRunFailed;
+        return model::ended_by_interruption(alloc) ? model::kRunInterrupted : model::kRunFailed;
     if (!model::server_terminal(alloc))
         return alloc.client_status() == model::kAllocClientLost ? model::kRunInterrupted : model::kRunSucceeded;
     for (const auto reason : {why::kMigrating, why::kLost, why::kNodeTainted, why::kGangRequeued,
@@ -75,8 +68,7 @@ std::optional<int64_t> attempt_exit_code(const model::Allocation& alloc, const m
         if (found == alloc.task_states().end()) continue;
         const auto& state = found->second;
         if (!state.failed() && !task.lifecycle().hook().empty()) continue;
-        const auto* exit =
-            event_of_last_start(state, [](const model::TaskEvent& event) { return event.type() == "Terminated"; });
+        const auto* exit = last_exit_event(state);
         const int64_t time = exit ? exit->time() : state.finished_at();
         const std::pair rank(state.failed(), state.failed() ? -time : task.leader() ? INT64_MAX : time);
         if (best && rank <= *best) continue;

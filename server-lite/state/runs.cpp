@@ -3,7 +3,9 @@
 
 #include "base/strings.h"
 #include "model/dependencies.h"
+#include "model/gang_lifecycle.h"
 #include "model/gangs.h"
+#include "model/interruption.h"
 #include "model/job_compare.h"
 #include "model/runs.h"
 #include "model/status.h"
@@ -125,7 +127,7 @@ class RunBuilder {
         if (brief.server_terminal) slot.finish_time = task_finish_time(alloc);
         const bool displaced = outcome == model::kRunPreempted || outcome == model::kRunInterrupted;
         const bool runs_again =
-            displaced ? (!group.has_requeue() || group.requeue()) && (stopped_ || !ended_)
+            displaced ? model::allows_requeue(group) && (stopped_ || !ended_)
                       : outcome == model::kRunFailed && !ended_ && slot.status != model::kRunCancelled &&
                             options_.is_rescheduled && options_.is_rescheduled(alloc, group);
         if (!runs_again) slot.status = outcome;
@@ -155,7 +157,7 @@ class RunBuilder {
     }
 
     static std::string_view gang_cause(const model::GangPolicy& policy, const std::vector<RunSlot*>& members) {
-        if (policy.completion() == "leader" && members.front()->status == model::kRunSucceeded)
+        if (policy.completion() == model::kCompletionLeader && members.front()->status == model::kRunSucceeded)
             return model::kRunSucceeded;
         for (const auto cause : {model::kRunTimedOut, model::kRunPreempted, model::kRunInterrupted})
             if (std::ranges::count(members, cause, &RunSlot::status) > 0) return cause;

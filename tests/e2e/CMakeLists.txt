@@ -80,6 +80,7 @@ drover_python_test(NAME capabilities LABEL e2e SCRIPT capabilities_test.py TIMEO
 drover_python_test(NAME remote_access LABEL e2e SCRIPT remote_access_test.py TIMEOUT 600)
 drover_python_test(NAME runs LABEL e2e SCRIPT runs_test.py TIMEOUT 600)
 drover_python_test(NAME gangs_and_arrays LABEL e2e SCRIPT gangs_and_arrays_test.py TIMEOUT 600)
+drover_python_test(NAME stop_warning LABEL e2e SCRIPT stop_warning_test.py TIMEOUT 600)
 drover_python_test(NAME cli_tools LABEL e2e SCRIPT cli_tools_test.py TIMEOUT 600)
 drover_python_test(NAME operator_tools LABEL e2e SCRIPT operator_tools_test.py TIMEOUT 600)
 drover_python_test(NAME job_lifecycle LABEL e2e SCRIPT job_lifecycle_test.py TIMEOUT 600)

@@ -321,6 +321,20 @@ TEST_F(RunsTest, GangFailsAndIsRetriedAsAWhole) {
     EXPECT_EQ(statuses(), "running: running/2 running/2 running/2");
 }
 
+TEST_F(RunsTest, WhatEndsAGangCountsForAllMembers) {
+    auto job = gang(2);
+    job.mutable_task_groups(0)->set_max_run_duration(kHour);
+    job.add_gangs()->set_name("ring");
+    job.mutable_gangs(0)->set_completion("leader");
+    run(*server_, job);
+    time_out(1), end(0, 1);
+    EXPECT_EQ(statuses(), "timed-out: timed-out/1 timed-out/1");
+    EXPECT_EQ(control("retry"), "");
+    end(0, 0), end(1, 0);
+    EXPECT_EQ(statuses(), "succeeded: succeeded/2 succeeded/2");
+    EXPECT_EQ(health().status(), "complete");
+}
+
 TEST_F(RunsTest, InterruptedMemberEndsAGangWithoutRequeue) {
     auto job = gang(2);
     job.mutable_task_groups(0)->set_requeue(false);
