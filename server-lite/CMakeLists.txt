@@ -105,7 +105,7 @@ drover_test(NAME server_replicas PCH SERVER DEPS server-lite simulation jobspec
     leader/peer_manager_test.cpp
     leader/replicas_test.cpp
 )
-drover_test(NAME server_admission PCH SERVER DEPS server-lite SRCS endpoints/job/admission_test.cpp)
+drover_test(NAME server_admission PCH SERVER DEPS server-lite SRCS admission/run_settings_test.cpp endpoints/job/admission_test.cpp)
 drover_test(NAME server_node_access PCH SERVER DEPS server-lite simulation jobspec
   SRCS
     endpoints/node/enrollment_test.cpp

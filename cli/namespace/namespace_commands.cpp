@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `namespace` commands.
 #include <cmath>
+#include <filesystem>
 
+#include "base/clock.h"
 #include "base/files.h"
 #include "base/isolation_rules.h"
 #include "base/strings.h"
@@ -56,13 +58,13 @@ std::string comma_list(const google::protobuf::RepeatedPtrField<std::string>& na
 // Reads the namespace from a file, or fetches the named one and applies the flags to it.
 Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out) {
     const auto& input = in.args[0];
-    if (input == "-" || path_exists(input)) {
+    std::error_code ignored;
+    if (input == "-" || (path_exists(input) && !std::filesystem::is_directory(input, ignored))) {
         if (in.given("isolation") || in.given("max-priority"))
-            return make_error(
-                Code::InvalidArgument,
-                "{:?} is a file or directory: set isolation and max_priority in the file, or run "
-                "the command elsewhere",
-                input);
+            return make_error(Code::InvalidArgument,
+                              "{:?} is a file: set isolation and max_priority in the file, or run "
+                              "the command elsewhere",
+                              input);
         if (in.given("description") || in.given("quota") || in.given("fair-share-weight"))
             in.io.warn_line("Flags are ignored when a file is specified!");
         if (in.on("json")) return read_spec_file(in, input, out);
@@ -97,7 +99,8 @@ Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out
 Result<std::vector<std::string>> find_refusals(api::Client& client, const model::Namespace& proposed) {
     const auto reply = client.put("/v1/namespaces/check", model::json::encode(proposed));
     if (!reply && reply.error().code() == Code::NotFound)
-        return Error(Code::Unimplemented, "isolation levels need drover 0.3.0 or later on the servers");
+        return Error(Code::Unimplemented,
+                     "isolation levels and the runs block need drover 0.3.0 or later on the servers");
     if (!reply) return reply.error();
     DROVER_TRY(const auto jobs, read_list<cluster::RefusedJob>(reply->body));
     std::vector<std::string> lines;
@@ -123,9 +126,9 @@ int namespace_apply(Invocation& in) {
     model::Namespace one;
     if (auto read = read_namespace(in, *client, one); !read)
         return fail(in, "Error reading namespace: {}", read.error().message());
-    // The check also keeps an older server from silently dropping the level.
+    // The check also keeps an older server from silently dropping these settings.
     std::vector<std::string> refusals;
-    if (in.on("dry-run") || !one.isolation().empty() || one.max_priority() != 0) {
+    if (in.on("dry-run") || !one.isolation().empty() || one.max_priority() != 0 || one.has_runs()) {
         auto found = find_refusals(*client, one);
         if (!found) return fail(in, "Error checking namespace: {}", found.error().message());
         refusals = std::move(*found);
@@ -168,6 +171,25 @@ int namespace_list(Invocation& in) {
     return kExitOk;
 }
 
+void show_run_settings(Invocation& in, const model::NamespaceRuns& runs) {
+    const auto limit = [](int64_t ns) { return ns > 0 ? format_duration(ns) : "<none>"; };
+    std::vector<std::string> volumes;
+    for (const auto& volume : runs.volumes())
+        volumes.push_back(fmt::format("{} at {}{}", volume.name(), volume.path(),
+                                      volume.read_only() ? " (read-only)" : ""));
+    const int64_t usual = runs.default_time_limit() > 0 ? runs.default_time_limit() : runs.max_time_limit();
+    in.io.line("\n" + in.io.bold("Runs"));
+    in.io.line(key_values({{"Shared Volumes", join(volumes, ", ")},
+                           {"Default Time Limit", limit(usual)},
+                           {"Max Time Limit", limit(runs.max_time_limit())},
+                           {"Queue GPU Services", true_or_false(runs.queue_gpu_services())}}));
+    if (runs.users().empty()) return;
+    std::vector<Row> rows = {{"Token Name", "Unix User"}};
+    for (const auto& [token, user] : runs.users()) rows.push_back({token, user});
+    std::sort(rows.begin() + 1, rows.end());
+    in.io.line("\n" + table(rows));
+}
+
 int namespace_status(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -191,6 +213,7 @@ int namespace_status(Invocation& in) {
         in.io.line("\n" + in.io.bold("Fair Share"));
         in.io.line(fmt::format("Weight = {}", one->fair_share_weight()));
     }
+    if (one->has_runs()) show_run_settings(in, one->runs());
     if (!one->meta().empty()) {
         const std::map<std::string, std::string> sorted(one->meta().begin(), one->meta().end());
         in.io.line("\n" + in.io.bold("Metadata"));

@@ -5,4 +5,5 @@ drover_server_module(
     input.cpp
     namespace_rules.cpp
     rules.cpp
+    run_settings.cpp
 )

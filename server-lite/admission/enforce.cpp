@@ -6,6 +6,7 @@
 #include "server-lite/admission/limits.h"
 #include "server-lite/admission/namespace_rules.h"
 #include "server-lite/admission/rules.h"
+#include "server-lite/admission/run_settings.h"
 
 namespace drover::server::admission {
 namespace {
@@ -59,7 +60,10 @@ Status validate_policy(const State& state, model::AdmissionPolicy& policy) {
 
 Status enforce(const State& state, const Submission& submission, std::string& warnings) {
     static const auto kOverride = acl::RequiredCapability::parse("sentinel-override").value();
-    if (!submission.only_reduces) DROVER_CHECK(admit_to_namespace(state, submission.job));
+    if (!submission.only_reduces) {
+        DROVER_CHECK(admit_to_namespace(state, submission.job));
+        DROVER_CHECK(check_run_settings(state, submission.caller, submission.job));
+    }
     if (state.admission_policies.size() == 0) return {};
     const auto job = job_value(submission.job);
     auto hard = violations_at(kHardMandatory, state, submission, job);
@@ -83,8 +87,13 @@ Status enforce(const State& state, const Submission& submission, std::string& wa
     return {};
 }
 
-Status recheck(const State& state, const model::Job& job) {
+Status recheck_namespace(const State& state, const model::Job& job) {
     DROVER_CHECK(admit_to_namespace(state, job));
+    return recheck_run_settings(state, *state.namespaces.get(job.namespace_()), job);
+}
+
+Status recheck(const State& state, const model::Job& job) {
+    DROVER_CHECK(recheck_namespace(state, job));
     if (state.table(TableId::AdmissionPolicies) <= job.job_modify_index()) return {};
     Caller submitter;
     submitter.token = state.access_tokens.get(job.nomad_token_id());

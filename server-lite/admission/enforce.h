@@ -22,6 +22,9 @@ struct Submission {
 // `warnings`.
 Status enforce(const State& state, const Submission& submission, std::string& warnings);
 
+// Checks a stored job version against its namespace only, which is cheap enough for any thread.
+Status recheck_namespace(const State& state, const model::Job& job);
+
 // Checks a stored job version against its namespace, and against the hard-mandatory policies that have
 // changed since it was admitted, as if its submitter registered it again.
 Status recheck(const State& state, const model::Job& job);

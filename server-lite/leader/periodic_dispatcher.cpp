@@ -6,7 +6,8 @@
 #include "model/clock_skew.h"
 #include "model/next_launch.h"
 #include "model/status.h"
-#include "server-lite/admission/namespace_rules.h"
+#include "server-lite/admission/enforce.h"
+#include "server-lite/admission/run_settings.h"
 #include "server-lite/replica/new_evals.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/restore.h"
@@ -88,9 +89,10 @@ void PeriodicDispatcher::reconcile(const JobId& id) {
         const bool missed_several = following && *following != 0 && *following <= now;
         auto& launch = *command.mutable_job_launch();
         launch = periodic_launch(replica_.runtime, *job, missed_several ? now : *due);
+        admission::add_default_time_limits(*state, *launch.mutable_child());
         *launch.mutable_last() = *last;
         launch.set_parent_modify_index(job->job_modify_index());
-        if (const auto admitted = admission::admit_to_namespace(*state, *job);
+        if (const auto admitted = admission::recheck_namespace(*state, *job);
             !admitted && state::feature_level(*state) >= kLaunchRefusalLevel)
             launch.set_refusal(admitted.error().message());
     }

@@ -104,8 +104,9 @@ class Access(unittest.TestCase):
             volumes = {"v": {"Name": "v", "Type": "host", "Source": source, "ReadOnly": read_only}}
             path = self.agent.job_file(json.dumps(job("web", [task()], Volumes=volumes)))
             return ["job", "run", "-json", "-detach", path]
-        self.refused(token, *run("secrets", True))
-        self.refused(token, *run("certs-web", False))
+        for source, read_only in (("secrets", True), ("certs-web", False)):
+            self.assertIn(f'403 (Permission denied: mounting host volume "{source}"',
+                          self.cli(token, *run(source, read_only), ok=False).stderr)
         self.cli(token, *run("certs-web", True), ok=True)
 
     def test_preemption_and_the_queue_hide_other_namespaces(self) -> None:

@@ -10,6 +10,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
+#include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/acl/acl_responses.h"
 #include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/fsm/apply_access.h"
@@ -272,6 +273,8 @@ void register_acl_endpoints(Endpoints& e) {
             if (alloc && need->any_of == acl::capability(acl::Scope::Namespace, "alloc-exec") &&
                 runs_unisolated(*alloc, r.task()) && !who->rights.may(node_exec, alloc->alloc->namespace_()))
                 return permission_denied();
+            if (alloc && need->any_of == acl::capability(acl::Scope::Namespace, "alloc-exec"))
+                DROVER_CHECK(admission::check_exec_user(s, *who, *alloc));
             out.set_allowed(alloc || who->rights.may(*need, namespace_of(r.query())));
             out.set_everything(!resolver.enabled());
             const auto report_namespace = [&](const auto& object) {

@@ -7,6 +7,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/dispatch.pb.h"
 #include "server-lite/admission/enforce.h"
+#include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/leader/periodic_dispatcher.h"
@@ -166,6 +167,7 @@ void dispatch_job(Replica& replica, TokenResolver& resolver,
     auto launch = launch_of(replica, **parent, *request);
     if (!launch) return done(std::move(launch).error());
     launch->mutable_child()->set_submitter(submitter_of(*before, **caller));
+    admission::apply_run_settings(*before, **caller, *launch->mutable_child());
     std::string warnings;
     if (auto allowed = admission::enforce(
             *before, {launch->child(), **caller, "dispatch", request->policy_override()}, warnings);
@@ -210,6 +212,7 @@ void force_periodic(Replica& replica, TokenResolver& resolver,
         return done(std::move(allowed).error());
     auto command = command_for(request->write());
     *command.mutable_job_launch() = periodic_launch(replica.runtime, **parent, replica.runtime.unix_now());
+    admission::add_default_time_limits(*before, *command.mutable_job_launch()->mutable_child());
     propose_and_reply(replica, std::move(command), std::move(done), std::bind_front(forced_at, *request));
 }
 

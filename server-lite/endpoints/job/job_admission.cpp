@@ -9,6 +9,7 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/namespace_rules.h"
+#include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/acl/default_identities.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/nomad_defaults.h"
@@ -60,7 +61,8 @@ Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state,
 
 std::string submitter_of(const State& state, const Caller& caller) {
     if (state::feature_level(state) < kRunsLevel) return "";
-    if (caller.token) return caller.token->name().empty() ? caller.token->accessor_id() : caller.token->name();
+    if (caller.token)
+        return caller.token->name().empty() ? caller.token->accessor_id() : caller.token->name();
     const auto record = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;
     return record ? record->job->submitter() : "";
 }
@@ -128,15 +130,25 @@ Status may_mount(TokenResolver& resolver, const State& state, const std::string&
             if (task.has_csi_plugin_config() && !may("csi-register-plugin")) return permission_denied();
     for (const auto& group : job.task_groups())
         for (const auto& [name, volume] : group.volumes()) {
-            if (volume.type() == "csi" && !(may("csi-mount-volume") && may("plugin:read")))
-                return permission_denied();
-            bool writes = !volume.read_only();
+            if (volume.type() == "csi") {
+                if (may("csi-mount-volume") && may("plugin:read")) continue;
+                return make_error(Code::PermissionDenied,
+                                  "Permission denied: mounting CSI volume {:?} needs the capability "
+                                  "csi-mount-volume, and read access to plugins",
+                                  volume.source());
+            }
+            bool propagates = false;
             for (const auto& task : group.tasks())
                 for (const auto& mount : task.volume_mounts())
-                    writes |= mount.volume() == name && mount.propagation_mode() == "bidirectional";
-            if (volume.type() != "csi" &&
-                !caller->rights.may({acl::Scope::HostVolume, writes ? write : read}, volume.source()))
-                return permission_denied();
+                    propagates |= mount.volume() == name && mount.propagation_mode() == "bidirectional";
+            if (!propagates && admission::is_shared_volume(state, job.namespace_(), volume)) continue;
+            const bool writes = propagates || !volume.read_only();
+            if (!caller->rights.may({acl::Scope::HostVolume, writes ? write : read}, volume.source()))
+                return make_error(
+                    Code::PermissionDenied,
+                    "Permission denied: mounting host volume {:?} needs a host_volume rule with {} "
+                    "in the token's policies, unless the namespace's `runs` block shares it",
+                    volume.source(), writes ? "mount-readwrite" : "mount-readonly");
         }
     return {};
 }
@@ -160,6 +172,8 @@ Status admit(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_co
     auto notes = model::job_warnings(job);
     add_exposed_identities(*replica.options.config, job);
     model::canonicalize(job, defaults_of(replica.config, state, job.namespace_()));
+    DROVER_TRY(const auto caller, resolver.resolve(state, write.auth_token()));
+    admission::apply_run_settings(state, *caller, job);
     if (state::feature_level(state) >= 2)
         model::set_default_gang_recovery(job, state.job(job.namespace_(), job.id()).get());
     note_unmet_requirements(state, job, Redactor(resolver, state, write.auth_token()).can_read_nodes(),

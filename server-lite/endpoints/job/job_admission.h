@@ -29,8 +29,8 @@ Status check_payload(const State& state, const model::Job& job);
 // so that an update cannot add, change or remove them.
 void keep_parent(const State& state, model::Job& job);
 
-// PermissionDenied unless the token's policies let it mount each volume of the job as the job wants to, and
-// run its storage plugins.
+// Fails with PermissionDenied unless the token may run the job's storage plugins, and mount each volume that
+// the namespace does not share.
 Status may_mount(TokenResolver& resolver, const State& state, const std::string& token,
                  const model::Job& job);
 

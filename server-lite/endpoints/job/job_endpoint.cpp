@@ -11,6 +11,7 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/admission/enforce.h"
+#include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
@@ -232,6 +233,7 @@ void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRev
     upsert.mutable_job()->set_nomad_token_id(accessor_of(**caller));
     upsert.mutable_job()->set_submitter(submitter_of(*state, **caller));
     keep_parent(*state, *upsert.mutable_job());
+    admission::apply_run_settings(*state, **caller, *upsert.mutable_job());
     std::string warnings;
     if (auto allowed = admission::enforce(
             *state, {upsert.job(), **caller, "revert", request.policy_override()}, warnings);

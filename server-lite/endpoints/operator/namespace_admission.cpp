@@ -6,6 +6,7 @@
 #include "base/strings.h"
 #include "crypto/digest.h"
 #include "model/status.h"
+#include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/scheduler/quota_dimension.h"
 
@@ -125,6 +126,10 @@ Status admit_namespace(const State& state, model::Namespace& one) {
     if (one.isolation().empty())
         one.set_isolation(stored ? stored->isolation() : state.config().default_isolation());
     if (one.max_priority() == 0 && stored) one.set_max_priority(stored->max_priority());
+    if (const auto valid = admission::validate_run_settings(one.runs()); !valid)
+        return refuse("runs: " + valid.error().message());
+    if (!one.has_runs() && stored) *one.mutable_runs() = stored->runs();
+    if (one.runs().ByteSizeLong() == 0) one.clear_runs();
     const auto& pools = one.node_pool_configuration();
     if (!pools.allowed().empty() && !pools.denied().empty())
         return refuse("node pools are either allowed or denied: one of the two lists must be empty");

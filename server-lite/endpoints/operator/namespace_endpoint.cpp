@@ -5,6 +5,7 @@
 #include "model/status.h"
 #include "proto/cluster/namespaces.pb.h"
 #include "server-lite/admission/namespace_rules.h"
+#include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/acl/acl_writes.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/membership/members.h"
@@ -127,7 +128,12 @@ Result<uint64_t> find_refused_jobs(const cluster::CheckNamespaceRequest& request
     state.jobs.scan_prefix(job_key(proposed.name(), ""), [&](std::string_view, const JobPtr& job) {
         const bool has_parent = !job->parent_id().empty() && state.job(job->namespace_(), job->parent_id());
         if (job->stop() || job->status() == model::kJobStatusDead || has_parent) return true;
-        if (auto reasons = admission::namespace_refusals(proposed, *job); !reasons.empty()) {
+        auto reasons = admission::namespace_refusals(proposed, *job);
+        // The `runs` block applies to new job versions, which only a periodic job creates by itself.
+        if (model::is_periodic_active(*job))
+            if (const auto allowed = admission::recheck_run_settings(state, proposed, *job); !allowed)
+                reasons.push_back(allowed.error().message());
+        if (!reasons.empty()) {
             auto& refused = *out.add_refused();
             refused.set_job_id(job->id());
             refused.mutable_reasons()->Assign(reasons.begin(), reasons.end());

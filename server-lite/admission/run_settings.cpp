@@ -1,0 +1,238 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/admission/run_settings.h"
+
+#include "base/clock.h"
+#include "base/strings.h"
+#include "model/image_tasks.h"
+#include "model/status.h"
+#include "server-lite/admission/limits.h"
+
+namespace drover::server::admission {
+namespace {
+
+constexpr std::string_view kNoNewPrivileges = "no-new-privileges";
+
+struct TokenHolder {
+    std::string name;
+    bool management = false;
+};
+
+// A workload identity acts for whoever submitted its job, but never with a management token's exemption.
+TokenHolder holder_of(const State& state, const Caller& caller) {
+    if (caller.token) return {caller.token->name(), caller.rights.management()};
+    const auto record = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;
+    return {record ? record->job->submitter() : "", caller.rights.management()};
+}
+
+// Returns null if the token is not listed.
+const std::string* mapped_user(const model::Namespace& ns, const TokenHolder& holder) {
+    const auto found = ns.runs().users().find(holder.name);
+    return found == ns.runs().users().end() ? nullptr : &found->second;
+}
+
+bool is_numeric_user(const std::string& user) {
+    const auto ids = split(user, ':');
+    return ids.size() == 2 && parse_uint(ids[0]) && parse_uint(ids[1]);
+}
+
+bool is_valid_user(const std::string& user) {
+    const auto parts = split(user, ':');
+    const auto is_name_character = [](unsigned char c) {
+        return std::isalnum(c) != 0 ||
+               std::string_view("_.@-").find(static_cast<char>(c)) != std::string::npos;
+    };
+    if (parts.empty() || parts.size() > 2 || parts[0].empty()) return false;
+    return std::ranges::all_of(parts[0], is_name_character) && (parts.size() == 1 || parse_uint(parts[1]));
+}
+
+Status validate_shared_path(const std::string& path) {
+    const auto parts = split(path, '/');
+    const auto is_odd = [](const std::string& part) { return part.empty() || part == "." || part == ".."; };
+    if (!path.starts_with('/') || std::any_of(parts.begin() + 1, parts.end(), is_odd))
+        return make_error(
+            Code::InvalidArgument,
+            R"(path is {:?}, expected an absolute path such as "/home", with no slash at its end)", path);
+    for (const std::string_view own : {"alloc", "dev", "local", "proc", "secrets", "sys"})
+        if (parts[1] == own)
+            return make_error(Code::InvalidArgument,
+                              "path is {:?}, but tasks have their own /{}: use another", path, own);
+    return {};
+}
+
+Status check_time_limits(const model::Namespace& ns, const model::Job& job) {
+    const int64_t most = ns.runs().max_time_limit();
+    if (most == 0 || !model::runs_to_completion(job.type())) return {};
+    for (const auto& group : job.task_groups())
+        if (group.max_run_duration() > most)
+            return make_error(
+                Code::InvalidArgument,
+                "group {:?} has a time limit (max_run_duration) of {}, but namespace {:?} allows at "
+                "most {}: lower it, or ask an operator to raise max_time_limit",
+                group.name(), format_duration(group.max_run_duration()), ns.name(), format_duration(most));
+    return {};
+}
+
+// Returns a driver option with which the task could act as another user, or an empty string.
+std::string user_changing_option(const model::Task& task) {
+    bool blocks_setuid = !model::takes_docker_config(task.driver());  // the other drivers always do
+    for (const auto& [written, value] : task.config().fields()) {
+        const auto key = to_lower(written);
+        const auto& items = value.list_value().values();
+        const bool is_off =
+            (value.has_list_value() && items.empty()) || (value.has_bool_value() && !value.bool_value());
+        if ((key == "cap_add" || key == "group_add" || key == "privileged") && !is_off) return key;
+        if (key != "security_opt") continue;
+        if (items.size() != 1 || items[0].string_value() != kNoNewPrivileges) return key;
+        blocks_setuid = true;
+    }
+    return blocks_setuid ? "" : "security_opt";
+}
+
+Status check_task_user(const model::Task& task, const std::string& user) {
+    if (task.user().empty())
+        return make_error(Code::PermissionDenied, "has no user: submit the job again to run it as {:?}",
+                          user);
+    if (task.user() != user)
+        return make_error(Code::PermissionDenied,
+                          "has user = {:?}, but this token's tasks run as {:?}: remove the setting",
+                          task.user(), user);
+    if (model::takes_docker_config(task.driver()) && !is_numeric_user(user))
+        return make_error(
+            Code::PermissionDenied,
+            "would look up user {:?} in its image, which can give it any ID: ask an operator to "
+            R"(map this token to "UID:GID")",
+            user);
+    if (const auto option = user_changing_option(task); !option.empty())
+        return make_error(Code::PermissionDenied,
+                          "could act as another user than {:?} through config.{}: remove the option", user,
+                          option);
+    return {};
+}
+
+Status check_users(const model::Namespace& ns, const TokenHolder& holder, const model::Job& job) {
+    const auto* user = mapped_user(ns, holder);
+    if (ns.runs().users().empty() || (!user && holder.management)) return {};
+    if (!user)
+        return make_error(
+            Code::PermissionDenied,
+            "Permission denied: namespace {:?} has no Unix user for the token named {:?}: ask an "
+            "operator to add it to `users` in the namespace's `runs` block",
+            ns.name(), holder.name);
+    for (const auto& group : job.task_groups())
+        for (const auto& task : group.tasks())
+            if (const auto allowed = check_task_user(task, *user); !allowed)
+                return make_error(Code::PermissionDenied, "Permission denied: task {:?} of group {:?} {}",
+                                  task.name(), group.name(), allowed.error().message());
+    return {};
+}
+
+}  // namespace
+
+Status validate_run_settings(const model::NamespaceRuns& settings) {
+    if (settings.volumes_size() > kSharedVolumesMax)
+        return make_error(Code::InvalidArgument, "there are {} volumes, at most {} are allowed",
+                          settings.volumes_size(), kSharedVolumesMax);
+    std::set<std::string> names, paths;
+    for (const auto& volume : settings.volumes()) {
+        if (volume.name().empty()) return Error(Code::InvalidArgument, "a volume has no name");
+        DROVER_CHECK(validate_shared_path(volume.path()).context(fmt::format("volume {:?}", volume.name())));
+        if (!names.insert(volume.name()).second || !paths.insert(volume.path()).second)
+            return make_error(Code::InvalidArgument, "volume {:?} repeats the name or path of another volume",
+                              volume.name());
+    }
+    const int64_t usual = settings.default_time_limit(), most = settings.max_time_limit();
+    if (usual < 0 || most < 0)
+        return make_error(Code::InvalidArgument, "a time limit is {}, expected a positive duration",
+                          format_duration(std::min(usual, most)));
+    if (most > 0 && usual > most)
+        return make_error(Code::InvalidArgument, "default_time_limit is {}, but max_time_limit is only {}",
+                          format_duration(usual), format_duration(most));
+    for (const auto& [token, user] : settings.users()) {
+        if (token.empty()) return Error(Code::InvalidArgument, "users has an empty token name");
+        if (!is_valid_user(user))
+            return make_error(Code::InvalidArgument,
+                              R"(the user of token {:?} is {:?}, expected a user name or "UID:GID")", token,
+                              user);
+    }
+    return {};
+}
+
+bool is_shared_volume(const State& state, const std::string& ns, const model::VolumeRequest& volume) {
+    const auto of = state.namespaces.get(ns);
+    // With per_alloc, the source is only the first part of the volume's name.
+    if (!of || volume.per_alloc()) return false;
+    return std::ranges::any_of(of->runs().volumes(), [&](const model::SharedVolume& shared) {
+        return shared.name() == volume.source() && (volume.read_only() || !shared.read_only());
+    });
+}
+
+void add_default_time_limits(const State& state, model::Job& job) {
+    const auto ns = state.namespaces.get(job.namespace_());
+    if (!ns || !model::runs_to_completion(job.type())) return;
+    const auto& settings = ns->runs();
+    const int64_t limit =
+        settings.default_time_limit() > 0 ? settings.default_time_limit() : settings.max_time_limit();
+    if (limit == 0) return;
+    for (auto& group : *job.mutable_task_groups())
+        if (!group.has_max_run_duration()) group.set_max_run_duration(limit);
+}
+
+void apply_run_settings(const State& state, const Caller& caller, model::Job& job) {
+    add_default_time_limits(state, job);
+    const auto ns = state.namespaces.get(job.namespace_());
+    const auto* user = ns ? mapped_user(*ns, holder_of(state, caller)) : nullptr;
+    if (!user) return;
+    for (auto& group : *job.mutable_task_groups())
+        for (auto& task : *group.mutable_tasks()) {
+            if (task.user().empty() || job.dispatched()) task.set_user(*user);
+            // An image can contain setuid programs.
+            if (model::takes_docker_config(task.driver()) && !task.config().fields().contains("security_opt"))
+                (*task.mutable_config()->mutable_fields())["security_opt"]
+                    .mutable_list_value()
+                    ->add_values()
+                    ->set_string_value(std::string(kNoNewPrivileges));
+        }
+}
+
+Status check_run_settings(const State& state, const Caller& caller, const model::Job& job) {
+    const auto ns = state.namespaces.get(job.namespace_());
+    if (!ns || !ns->has_runs()) return {};
+    DROVER_CHECK(check_time_limits(*ns, job));
+    // Scaling adds no default, because that would change the running allocations.
+    if (ns->runs().max_time_limit() > 0 && model::runs_to_completion(job.type()))
+        for (const auto& group : job.task_groups())
+            if (!group.has_max_run_duration())
+                return make_error(
+                    Code::InvalidArgument,
+                    "group {:?} has no time limit, but namespace {:?} requires one: submit the job "
+                    "again",
+                    group.name(), ns->name());
+    return check_users(*ns, holder_of(state, caller), job);
+}
+
+Status recheck_run_settings(const State& state, const model::Namespace& ns, const model::Job& job) {
+    if (!ns.has_runs()) return {};
+    DROVER_CHECK(check_time_limits(ns, job));
+    if (job.nomad_token_id().empty() && job.submitter().empty()) return {};  // submitted without ACLs
+    const auto token = state.access_tokens.get(job.nomad_token_id());
+    const auto& name = job.submitter().empty() && token ? token->name() : job.submitter();
+    return check_users(ns, {name, token && token->type() == "management"}, job);
+}
+
+Status check_exec_user(const State& state, const Caller& caller, const AllocRecord& record) {
+    const auto ns = state.namespaces.get(record.alloc->namespace_());
+    if (!ns || ns->runs().users().empty() || caller.rights.management()) return {};
+    const auto own = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;
+    if (own && own->alloc->namespace_() == ns->name() && own->alloc->job_id() == record.alloc->job_id() &&
+        own->job->job_modify_index() == record.job->job_modify_index())
+        return {};
+    const auto* user = mapped_user(*ns, holder_of(state, caller));
+    const auto* group = model::find_group(*record.job, record.alloc->task_group());
+    if (user && group &&
+        std::ranges::all_of(group->tasks(), [&](const auto& t) { return t.user() == *user; }))
+        return {};
+    return Error(Code::PermissionDenied,
+                 "Permission denied: the allocation does not run as this token's Unix user");
+}
+
+}  // namespace drover::server::admission
