@@ -131,6 +131,23 @@ drover_room(NAME cli_provision ROOM cli PCH FULL
   LIBS drover_cli drover_agent_consul drover_agent_vault)
 target_link_libraries(drover_cli PUBLIC drover_cli_provision)
 
+# Submits a command as a batch job, and follows the output of runs.
+drover_room(NAME cli_submit ROOM cli PCH FULL
+  SRCS
+    submit/interrupt_handler.cpp
+    submit/job_logs.cpp
+    submit/log_copy.cpp
+    submit/run_job_file.cpp
+    submit/run_output.cpp
+    submit/run_spec.cpp
+    submit/run_watcher.cpp
+    submit/submit_command.cpp
+    submit/terminal_session.cpp
+    submit/workspace.cpp
+  DEPS base proto model hcl jobspec ports api
+  LIBS drover_cli)
+target_link_libraries(drover_cli PUBLIC drover_cli_submit)
+
 # Imports Nomad's snapshots.
 drover_room(NAME cli_import ROOM cli PCH SERVER
   SRCS
@@ -174,6 +191,7 @@ endif()
 drover_test(NAME cli_exec_terminal PCH FULL SRCS framework/exec_terminal_test.cpp testing/main.cpp DEPS cli)
 drover_test(NAME cli_flags PCH FULL SRCS flags_test.cpp testing/main.cpp DEPS cli)
 drover_test(NAME cli_status PCH FULL SRCS job/follow_test.cpp status_test.cpp testing/main.cpp DEPS cli api)
+drover_test(NAME cli_submit PCH FULL SRCS submit/submit_test.cpp testing/main.cpp DEPS cli api)
 drover_test(NAME cli_golden PCH FULL LABEL golden SRCS golden_test.cpp output_golden_test.cpp reference_test.cpp testing/main.cpp DEPS cli api)
 drover_test(NAME cli_var PCH FULL SRCS var/var_test.cpp testing/main.cpp DEPS cli api server-lite)
 drover_test(NAME cli_access PCH FULL LABEL golden SRCS authorization_test.cpp testing/main.cpp ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp DEPS cli api acl server-lite jobspec)

@@ -36,6 +36,7 @@ std::vector<Command> migrate_hold_commands();
 std::vector<Command> job_commands();
 std::vector<Command> job_dispatch_commands();
 std::vector<Command> job_init_commands();
+std::vector<Command> job_logs_commands();
 std::vector<Command> job_restart_commands();
 std::vector<Command> job_run_commands();
 std::vector<Command> job_scale_commands();
@@ -69,6 +70,7 @@ std::vector<Command> setup_consul_commands();
 std::vector<Command> setup_vault_commands();
 std::vector<Command> simulate_commands();
 std::vector<Command> snapshot_commands();
+std::vector<Command> submit_commands();
 std::vector<Command> tls_commands();
 std::vector<Command> top_commands();
 std::vector<Command> ui_commands();
@@ -110,6 +112,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     job_commands,
     job_dispatch_commands,
     job_init_commands,
+    job_logs_commands,
     job_restart_commands,
     job_run_commands,
     job_scale_commands,
@@ -143,6 +146,7 @@ constexpr std::vector<Command> (*kCommandLists[])() = {
     setup_vault_commands,
     simulate_commands,
     snapshot_commands,
+    submit_commands,
     tls_commands,
     top_commands,
     ui_commands,

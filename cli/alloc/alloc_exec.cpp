@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // alloc exec, job action: a program inside a running task, with this terminal. The exit code is the
 // program's.
+#include "cli/alloc/alloc_exec.h"
+
 #include <signal.h>
 #include <unistd.h>
 
@@ -202,6 +204,14 @@ int job_action(Invocation& in) {
 }
 
 }  // namespace
+
+Result<int> exec_on_terminal(api::Client& client, const ports::ExecRequest& request, Streams& streams,
+                             char escape) {
+    asio::io_context io;
+    DROVER_TRY(const auto call, api::ExecCall::open(client, request, io));
+    return Run(io, *call, streams, escape)
+        .until_end(true, streams.in_is_terminal ? Run::Terminal::Yes : Run::Terminal::No);
+}
 
 std::vector<Command> alloc_exec_commands() {
     return {

@@ -130,7 +130,7 @@ struct LogTarget {
 std::optional<LogTarget> pick_log_target(Invocation& in, api::Client& client) {
     LogTarget target;
     if (in.on("job"))
-        target.alloc = pick_alloc_of_job(in, client, in.args[0]);
+        target.alloc = pick_alloc_of_job(in, client, in.args[0], in.on("f"));
     else
         target.alloc = pick_alloc(in, client, in.args[0]);
     if (!target.alloc) return std::nullopt;
@@ -269,8 +269,9 @@ std::vector<Command> alloc_file_commands() {
         {.name = "alloc logs",
          .synopsis = "Prints or streams a task's logs",
          .usage = "[options] <allocation> [<task>]",
-         .description = "Shows the task's standard output by default. With -f alone, streams both standard "
-                        "output and standard error from the beginning.",
+         .description =
+             "Shows the task's standard output by default. With -f alone, streams both standard "
+             "output and standard error from the beginning. With -f and -job, waits for a queued job.",
          .flags = {{"stderr", kBool, "Show the task's standard error."},
                    {"stdout", kBool, "Show the task's standard output. This is the default."},
                    kByJob,

@@ -2,6 +2,7 @@
 #include "cli/alloc/alloc_pick.h"
 
 #include "base/strings.h"
+#include "cli/framework/follow.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -24,6 +25,44 @@ std::unique_ptr<model::Allocation> get_alloc(Invocation& in, api::Client& client
     return alloc;
 }
 
+// Returns null if there is no allocation in -group.
+const model::AllocationListStub* best_alloc(const Invocation& in,
+                                            const std::vector<model::AllocationListStub>& allocs) {
+    const model::AllocationListStub* best = nullptr;
+    auto running = [](const auto& alloc) { return alloc.client_status() == model::kAllocClientRunning; };
+    for (const auto& alloc : allocs) {
+        if (!in.text("group").empty() && alloc.task_group() != in.text("group")) continue;
+        if (!best ||
+            std::pair(running(alloc), alloc.create_index()) > std::pair(running(*best), best->create_index()))
+            best = &alloc;
+    }
+    return best;
+}
+
+Status wait_for_started_alloc(Invocation& in, api::Client& client, const JobName& name) {
+    const auto get = [&](std::string_view tail, api::QueryParams query) {
+        query.emplace_back("namespace", name.namespace_name);
+        return retry_while_unavailable([&] { return client.get(job_path(name.id, tail), query); });
+    };
+    for (uint64_t index = 0;;) {
+        // A job can end without a change to its allocations, so the wait is short.
+        DROVER_TRY(const auto listed,
+                   get("/allocations", {{"index", std::to_string(index)}, {"wait", "5s"}}));
+        DROVER_TRY(const auto allocs, read_list<model::AllocationListStub>(listed.body));
+        const auto* best = best_alloc(in, allocs);
+        if (best && best->client_status() != model::kAllocClientPending) return {};
+        DROVER_TRY(const auto stored, get("", {}));
+        model::Job job;
+        DROVER_CHECK(model::json::decode(stored.body, job));
+        if (job.status() == model::kJobStatusDead || model::is_periodic(job) ||
+            model::is_parameterized(job) ||
+            (!in.text("group").empty() && !model::find_group(job, in.text("group"))))
+            return {};
+        if (index == 0) in.io.warn_line(fmt::format("Waiting for job {} to start", quoted(name.id)));
+        index = std::max<uint64_t>(1, listed.index());
+    }
+}
+
 }  // namespace
 
 std::unique_ptr<model::Allocation> pick_alloc(Invocation& in, api::Client& client,
@@ -33,20 +72,15 @@ std::unique_ptr<model::Allocation> pick_alloc(Invocation& in, api::Client& clien
 }
 
 std::unique_ptr<model::Allocation> pick_alloc_of_job(Invocation& in, api::Client& client,
-                                                     const std::string& job_id) {
+                                                     const std::string& job_id, bool wait) {
     auto name = resolve_job(in, client, job_id, "Error querying job");
     if (!name) return nullptr;
+    if (const auto waited = wait ? wait_for_started_alloc(in, client, *name) : Status(); !waited)
+        return fail(in, "Error fetching allocations: {}", waited.error().message()), nullptr;
     auto allocs = get_list<model::AllocationListStub>(client, job_path(name->id, "/allocations"),
                                                       {{"namespace", name->namespace_name}});
     if (!allocs) return fail(in, "Error fetching allocations: {}", allocs.error().message()), nullptr;
-    const model::AllocationListStub* best = nullptr;
-    auto running = [](const auto& alloc) { return alloc.client_status() == model::kAllocClientRunning; };
-    for (const auto& alloc : *allocs) {
-        if (!in.text("group").empty() && alloc.task_group() != in.text("group")) continue;
-        if (!best ||
-            std::pair(running(alloc), alloc.create_index()) > std::pair(running(*best), best->create_index()))
-            best = &alloc;
-    }
+    const auto* best = best_alloc(in, *allocs);
     if (!best)
         return fail(in, "Error fetching allocations: No allocations found for job {}", quoted(name->id)),
                nullptr;

@@ -15,9 +15,10 @@ namespace drover::cli {
 
 // The allocation with its job; null when something was wrong (and was said).
 std::unique_ptr<model::Allocation> pick_alloc(Invocation& in, api::Client& client, const std::string& prefix);
-// -job: a running allocation of the job (of -group), the newest one.
+// Returns the job's newest allocation in -group, and prefers a running one. With `wait`, first waits for one
+// to start, unless the job has ended.
 std::unique_ptr<model::Allocation> pick_alloc_of_job(Invocation& in, api::Client& client,
-                                                     const std::string& job_id);
+                                                     const std::string& job_id, bool wait = false);
 
 // Says the names that there are when `task` is none of them.
 bool check_task(Invocation& in, const model::Allocation& alloc, const std::string& task);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The commands `runs`, `job wait`, `job hold`, `job release`, `job retry` and `job cancel`.
+#include "cli/job/run_commands.h"
+
 #include <thread>
 
 #include "cli/framework/follow.h"
@@ -10,9 +12,7 @@
 #include "proto/cluster/runs.pb.h"
 
 namespace drover::cli {
-namespace {
 
-// Parses the argument, and reads its run. A job's exact ID goes before an index suffix and before a prefix.
 std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, RunRef& ref, bool brief) {
     const auto parsed = parse_run_ref(in.args[0]);
     ref = {in.args[0], {}};
@@ -36,6 +36,8 @@ std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, Ru
     if (!run) return fail(in, "Error reading the run: {}", run.error().message()), std::nullopt;
     return std::move(*run);
 }
+
+namespace {
 
 int show_run(Invocation& in, api::Client& client) {
     RunRef ref;

@@ -63,6 +63,8 @@ drover_python_test(NAME admission_policies LABEL e2e SCRIPT admission_policies_t
 drover_python_test(NAME node_pools LABEL e2e SCRIPT node_pools_test.py TIMEOUT 600)
 drover_python_test(NAME namespaces LABEL e2e SCRIPT namespaces_test.py TIMEOUT 600)
 drover_python_test(NAME shared_gpu_cluster LABEL e2e SCRIPT shared_gpu_cluster_test.py TIMEOUT 600)
+drover_python_test(NAME submit LABEL e2e SCRIPT submit_test.py TIMEOUT 600)
+drover_python_test(NAME run_settings LABEL e2e SCRIPT run_settings_test.py TIMEOUT 600)
 drover_python_test(NAME access LABEL e2e SCRIPT access_test.py TIMEOUT 600)
 drover_python_test(NAME identities LABEL e2e SCRIPT identities_test.py TIMEOUT 600)
 drover_python_test(NAME visibility LABEL e2e SCRIPT visibility_test.py TIMEOUT 600)

@@ -18,8 +18,12 @@ GUIDE = (Path(__file__).resolve().parents[2] / "docs/start/shared-gpu-cluster.md
 ACL = "acl { enabled = true }"
 
 
-def code_blocks(language: str) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```", GUIDE, re.M | re.S)
+def code_blocks(language: str, home: Path) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", GUIDE.replace("/home", str(home)), re.M | re.S)
+
+
+def run_name(job_id: str) -> str:
+    return job_id.rpartition("-")[0]
 
 
 class SharedGpuCluster(unittest.TestCase):
@@ -28,18 +32,23 @@ class SharedGpuCluster(unittest.TestCase):
         self.addCleanup(server.destroy)
         server.start(ready=False)
         server.token = wait_for("the ACL bootstrap", lambda: server.put("/v1/acl/bootstrap"))["SecretID"]
+        self.home = Path(server.dir, "home")
+        for person, uid in (("alice", 2001), ("bob", 2002)):
+            (self.home / person).mkdir(parents=True)
+            os.chown(self.home / person, uid, uid)
         clients = [self.start_client(name) for name in "ab"]
         for client in clients:
             client.wait_ready()
         wait_for("the GPUs", lambda: all(server.get(f"/v1/node/{node['ID']}")["NodeResources"]["Devices"]
                                          for node in server.get("/v1/nodes")))
         wait_for("the feature level", lambda: "raised the feature level" in server.log())
-        server.job_file(code_blocks("hcl")[0], "train.nomad.hcl")
-        self.steps = code_blocks("sh")
+        self.steps = code_blocks("sh", self.home)
+        self.variables: dict[str, str] = {}  # the IDs of the runs, by name
         self.functions = self.steps.pop(2)
 
     def start_client(self, name: str) -> TokenAgent:
-        client = TokenAgent(ACL, server=False, servers=[f"127.0.0.1:{self.server.rpc}"])
+        client = TokenAgent(ACL + "\n" + code_blocks("hcl", self.home)[0], server=False,
+                            servers=[f"127.0.0.1:{self.server.rpc}"])
         self.addCleanup(client.destroy)
         client.token = self.server.token
         gpus = Path(client.dir, "gpus")
@@ -52,34 +61,41 @@ class SharedGpuCluster(unittest.TestCase):
     def shell(self, script: str) -> str:
         env = self.server.env | {"DROVER_ADDR": self.server.address, "DROVER_TOKEN": self.server.token,
                                  "PATH": f"{os.path.dirname(DROVER)}:{os.environ['PATH']}"}
-        done = subprocess.run(["sh", "-ec", self.functions + script], cwd=self.server.dir, env=env,
+        done = subprocess.run(["sh", "-ec", self.functions + script], cwd=self.server.dir, env=env | self.variables,
                               capture_output=True, text=True, timeout=DEADLINE)
         self.assertEqual(done.returncode, 0, script + done.stdout + done.stderr)
         return done.stdout
 
     def next_step(self) -> str:
-        return self.shell(self.steps.pop(0))
+        step = self.steps.pop(0)
+        names = re.findall(r"(?m)^(\w+)=\$\(", step)
+        output = self.shell(step + "".join(f"echo ${name}\n" for name in names))
+        self.variables.update(zip(names, output.split()))
+        return output
 
-    def allocs(self, job_id: str = "") -> list[Any]:
-        return [one for one in self.server.get("/v1/allocations?namespace=*") if job_id in ("", one["JobID"])]
+    def allocs(self, name: str = "") -> list[Any]:
+        return [one for one in self.server.get("/v1/allocations?namespace=*") if name in ("", run_name(one["JobID"]))]
 
     def wait_only_running(self, **counts: int) -> None:
         wanted = sorted((name, "running") for name, count in counts.items() for _ in range(count))
         wait_for(f"only {counts} running", lambda: wanted == sorted(
-            (one["JobID"], one["ClientStatus"]) for one in self.allocs() if one["ClientStatus"] != "complete"))
+            (run_name(one["JobID"]), one["ClientStatus"]) for one in self.allocs()
+            if one["ClientStatus"] != "complete"))
 
-    def expected_start(self, job_id: str) -> float:
+    def expected_start(self, name: str) -> float:
+        job_id = self.variables[name]
         text = wait_for(f"an expected start of {job_id}", lambda: next(
             (one.get("ExpectedStart") for one in self.server.get(f"/v1/queue?namespace=*&job={job_id}")["Jobs"]), None))
         return datetime.fromisoformat(text).timestamp()
 
     def gpu_seconds(self, who: str = "drover") -> dict[str, int]:
         rows = json.loads(self.shell(f"{who} usage -namespace '*' -by job -json"))["Rows"]
-        return {row["JobID"]: round(row["GPUHours"] * 3600) for row in rows}
+        return {run_name(row["JobID"]): round(row["GPUHours"] * 3600) for row in rows}
 
     def test_guide(self) -> None:
         self.assertEqual(self.next_step().count("ready"), 2)
         self.next_step()
+        self.run_as_alice()
         self.borrow_and_reclaim()
         self.backfill_across_a_restart()
         self.report_usage()
@@ -87,10 +103,17 @@ class SharedGpuCluster(unittest.TestCase):
         self.check_csv_escaping()
         self.check_bad_input()
 
+    def run_as_alice(self) -> None:
+        output = self.next_step()
+        self.assertRegex(output, rf"^user 2001 in {self.home}/alice with GPU-\w+,GPU-\w+\n$")
+        written = self.home / "alice/hello.txt"
+        self.assertEqual((written.read_text(), written.stat().st_uid), (output, 2001))
+
     def borrow_and_reclaim(self) -> None:
         self.next_step()
+        self.next_step()
         self.wait_only_running(pretrain=2)
-        for line in self.shell("vision quota status vision").splitlines()[-2:]:
+        for line in self.shell("alice quota status vision").splitlines()[-2:]:
             self.assertIn(f"\n    {line}\n", GUIDE)
         wait_for("a running job is charged", lambda: self.gpu_seconds().get("pretrain"))
         self.next_step()
@@ -102,9 +125,9 @@ class SharedGpuCluster(unittest.TestCase):
         start = self.expected_start("pretrain")
         self.assertAlmostEqual(start, self.allocs("finetune")[0]["CreateTime"] / 1e9 + 7200, delta=DEADLINE)
         self.next_step()
-        self.wait_only_running(finetune=1, short=3)
+        self.wait_only_running(finetune=1, short=1)
         self.assertRegex(self.next_step(), r"(?s)\bpretrain\b.*\blong\b")
-        self.assertNotIn("pretrain", self.shell("speech queue -namespace '*'"))
+        self.assertNotIn("pretrain", self.shell("bob queue -namespace '*'"))
         before = wait_for("short is charged", lambda: "short" in (used := self.gpu_seconds()) and used)
         self.server.kill9()
         self.server.start(ready=False)
@@ -115,21 +138,24 @@ class SharedGpuCluster(unittest.TestCase):
         self.assertEqual(self.allocs("long"), [])
 
     def report_usage(self) -> None:
-        used = self.gpu_seconds("speech")
+        used = self.gpu_seconds("bob")
         self.assertEqual(set(used), {"finetune", "short"})
+
+        for name in used:
+            self.shell(f"bob job stop -purge -detach ${name}")
 
         def collected() -> bool:
             self.server.put("/v1/system/gc")
             return not self.allocs("finetune") + self.allocs("short")
         wait_for("garbage collection", collected)
-        self.assertEqual(self.gpu_seconds("speech"), used)
-        self.assertRegex(self.next_step(), r"speech +finetune .*\nspeech +short .*\nvision +pretrain ")
+        self.assertEqual(self.gpu_seconds("bob"), used)
+        self.assertRegex(self.next_step(), r"speech +finetune-.*\nspeech +short-.*\nvision +pretrain-")
         rows = csv.DictReader(Path(self.server.dir, "speech.csv").read_text().splitlines())
         self.assertEqual(round(sum(float(row["gpu_hours"]) for row in rows) * 3600), sum(used.values()))
-        token = Path(self.server.dir, "speech.token").read_text().strip()
+        token = Path(self.server.dir, "bob.token").read_text().strip()
         self.assertEqual(self.server.status("GET", "/v1/usage?namespace=vision", token=token), 403)
-        self.shell("drover namespace apply -fair-share-weight 2 vision")
-        self.assertIn("Weight = 2", self.shell("vision namespace status vision"))
+        self.shell("mkdir vision; drover namespace apply -fair-share-weight 2 vision")
+        self.assertRegex(self.shell("alice namespace status vision"), r"(?s)Weight = 2.*alice +2001:2001")
 
     def check_csv_escaping(self) -> None:
         name = '=SUM(1,"2")\x1b[2J'

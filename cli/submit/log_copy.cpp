@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/submit/log_copy.h"
+
+#include <thread>
+
+#include "base/backoff.h"
+#include "base/clock.h"
+#include "base/strings.h"
+#include "cli/alloc/frames.h"
+
+namespace drover::cli {
+namespace {
+
+// How long the node of a finished task may be unreachable.
+constexpr int64_t kFinishedLogPatienceNs = 2 * kMinute;
+
+uint64_t log_file_number(const model::StreamFrame& frame) {
+    return parse_uint(std::string_view(frame.file()).substr(frame.file().rfind('.') + 1)).value_or(0);
+}
+
+class LogCopy {
+ public:
+    LogCopy(api::Client& client, const TaskLogs& logs, const std::string& type,
+            const std::function<void(std::string_view)>& write)
+        : client_(client), logs_(logs), type_(type), write_(write) {}
+
+    // Copies from the cursor until the stream ends. Returns true if there was new output.
+    Result<bool> copy(bool follow) {
+        bool found = false;
+        DROVER_CHECK(stream("start", cursor_.resume(), follow, [&](const model::StreamFrame& frame) {
+            const auto data = cursor_.take(frame);
+            found |= !data.empty();
+            if (!data.empty() || frame.data().empty()) write_(data);
+            return logs_.state != TaskLogs::State::Abandoned;
+        }));
+        return found;
+    }
+
+    // An agent that shuts down can also end a stream normally, so only the end of a finished task's log
+    // proves that the copy is complete.
+    Status copy_rest() {
+        for (;;) {
+            bool complete = true;
+            DROVER_CHECK(stream("end", 1, false, [&](const model::StreamFrame& frame) {
+                if (!frame.data().empty()) complete = cursor_.is_at_end_of(frame);
+                return true;
+            }));
+            if (complete) return {};
+            DROVER_TRY(const bool found, copy(false));
+            if (!found) return {};
+        }
+    }
+
+    Status follow() {
+        using State = TaskLogs::State;
+        int64_t deadline = 0;
+        bool was_cut_off = false;
+        for (Backoff backoff(10 * kMillisecond, kSecond); logs_.state != State::Abandoned;) {
+            const bool ended = logs_.state != State::Running;
+            Status status;
+            if (ended) {
+                status = copy_rest();
+                if (status) return {};
+                if (deadline == 0) deadline = mono_now() + kFinishedLogPatienceNs;
+            } else if (const auto copied = copy(true); !copied) {
+                status = copied.error();
+            }
+            if (!status) {
+                const Code code = status.error().code();
+                // A restarting agent may not know the allocation yet.
+                const bool is_gone = code == Code::NotFound && !was_cut_off;
+                was_cut_off |= code != Code::NotFound;
+                if (code == Code::PermissionDenied || code == Code::InvalidArgument) return status;
+                if (ended && (is_gone || logs_.state == State::Unreachable || mono_now() > deadline))
+                    return status;
+            }
+            pause(status ? kSecond : backoff.next(), ended);
+        }
+        return {};
+    }
+
+    bool has_gap() const { return cursor_.has_gap(); }
+
+ private:
+    Status stream(const char* origin, int64_t offset, bool follow,
+                  std::function<bool(const model::StreamFrame&)> on_frame) {
+        FrameReader reader(std::move(on_frame));
+        const api::QueryParams query = {{"task", logs_.task},
+                                        {"type", type_},
+                                        {"origin", origin},
+                                        {"offset", std::to_string(offset)},
+                                        {"follow", follow ? "true" : "false"}};
+        DROVER_CHECK(client_.stream("/v1/client/fs/logs/" + logs_.alloc_id, query,
+                                    [&](std::string_view bytes) { return reader.feed(bytes); }));
+        return reader.finish();
+    }
+
+    // Returns early if the task ends meanwhile.
+    void pause(int64_t ns, bool had_ended) const {
+        const int64_t end = mono_now() + ns;
+        while (mono_now() < end && (had_ended || logs_.state == TaskLogs::State::Running))
+            std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    }
+
+    api::Client& client_;
+    const TaskLogs& logs_;
+    const std::string& type_;
+    const std::function<void(std::string_view)>& write_;
+    LogCursor cursor_;
+};
+
+}  // namespace
+
+int64_t LogCursor::resume() {
+    resuming_ = true;
+    return offset_;
+}
+
+std::string_view LogCursor::take(const model::StreamFrame& frame) {
+    std::string_view data = frame.data();
+    if (data.empty()) return {};
+    const uint64_t file = log_file_number(frame);
+    int64_t start = frame.offset() - static_cast<int64_t>(data.size());
+    if (resuming_ && std::pair(file, frame.offset()) <= std::pair(file_, offset_)) return {};
+    if (std::exchange(resuming_, false) && file == file_ && start < offset_) {
+        data.remove_prefix(static_cast<size_t>(offset_ - start));
+        start = offset_;
+    }
+    has_gap_ |= file == file_ ? start != offset_ : file != file_ + 1 || start != 0;
+    file_ = file;
+    offset_ = frame.offset();
+    return data;
+}
+
+bool LogCursor::is_at_end_of(const model::StreamFrame& frame) const {
+    return log_file_number(frame) == file_ && frame.offset() == offset_;
+}
+
+Status copy_task_log(api::Client& client, const TaskLogs& logs, const std::string& type, bool follow,
+                     const std::function<void(std::string_view)>& write) {
+    LogCopy copy(client, logs, type, write);
+    if (follow)
+        DROVER_CHECK(copy.follow());
+    else
+        DROVER_CHECK(copy.copy(false));
+    if (!copy.has_gap()) return {};
+    return Error(Code::OutOfRange, "log rotation removed a part before it was read");
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+// Writes the job file of `drover submit`. Text from the user passes through HCL and then through the client's
+// interpolation, so it is escaped for both.
+#include "base/strings.h"
+#include "cli/submit/run_spec.h"
+#include "cli/submit/terminal_session.h"
+#include "hcl/formatter.h"
+#include "hcl/value.h"
+
+namespace drover::cli {
+namespace {
+
+constexpr int64_t kDefaultCpuMhz = 1000;  // for each GPU, or for a run without one
+
+// Quotes a string for `env`, paths and other fields in which the client replaces ${...}.
+std::string literal_field(std::string_view text) {
+    return hcl::quote(replace_all(text, "${", "$${"));
+}
+
+// Quotes a string for `config`, where the client also evaluates %{...}.
+std::string literal_config(std::string_view text) {
+    return literal_field(replace_all(text, "%{", "%%{"));
+}
+
+std::string hcl_block(std::string_view head, std::string_view body) {
+    return fmt::format("\n{} {{\n{}}}\n", head, body.substr(body.starts_with('\n') ? 1 : 0));
+}
+
+std::string hcl_duration(std::string_view key, int64_t ns) {
+    return fmt::format("{} = \"{}\"\n", key, format_duration(ns));
+}
+
+bool may_use_host_network(const model::Namespace& ns) {
+    const auto& enabled = ns.capabilities().enabled_network_modes();
+    return ns.isolation() != "restricted" && (enabled.empty() || std::ranges::count(enabled, "host") > 0) &&
+           std::ranges::count(ns.capabilities().disabled_network_modes(), "host") == 0;
+}
+
+std::string run_config_block(const RunSpec& spec, const model::Namespace& ns) {
+    const auto command = spec.tty ? terminal_keeper_command() : spec.command;
+    std::string out;
+    if (!spec.image.empty()) {
+        out += fmt::format("image = {}\nentrypoint = [\"\"]\n", literal_config(spec.image));
+        // Data loaders pass batches through /dev/shm, which has only 64 MB by default.
+        out += fmt::format("shm_size = {}\n", spec.memory_mb << 20);
+        if (may_use_host_network(ns)) out += "network_mode = \"host\"\n";
+    }
+    out += fmt::format("command = {}\n", literal_config(command[0]));
+    std::vector<std::string> args;
+    std::transform(command.begin() + 1, command.end(), std::back_inserter(args), literal_config);
+    if (!args.empty()) out += fmt::format("args = [{}]\n", join(args, ", "));
+    if (!spec.work_dir.empty()) out += fmt::format("work_dir = {}\n", literal_config(spec.work_dir));
+    return hcl_block("config", out);
+}
+
+std::string run_env_block(const RunSpec& spec, const model::Namespace& ns) {
+    // Python would otherwise buffer its output, because that is not a terminal.
+    std::map<std::string, std::string> env = {{"PYTHONUNBUFFERED", R"("1")"}};
+    // The exec driver's default user has no home directory, and many programs write a cache there.
+    if (spec.image.empty() && ns.runs().users().empty()) env["HOME"] = R"("/local")";
+    if (spec.nodes > 0) {
+        // torchrun reads the defaults of its options from PET_*.
+        for (const std::string prefix : {"", "PET_"}) {
+            env[prefix + "MASTER_ADDR"] = R"("${DROVER_GANG_LEADER_IP}")";
+            env[prefix + "MASTER_PORT"] = R"("${DROVER_GANG_LEADER_PORT_rendezvous}")";
+            env[prefix + "NNODES"] = R"("${DROVER_GANG_SIZE}")";
+            env[prefix + "NODE_RANK"] = R"("${DROVER_GANG_RANK}")";
+        }
+    }
+    if (spec.gpus > 0) env["PET_NPROC_PER_NODE"] = fmt::format(R"("{}")", spec.gpus);
+    for (const auto& [name, value] : spec.env) env[name] = literal_field(value);
+    std::string out;
+    for (const auto& [name, value] : env) out += fmt::format("{} = {}\n", name, value);
+    return hcl_block("env", out);
+}
+
+// A template with delimiters that the script does not contain is copied unchanged.
+std::string run_script_block(const RunSpec::Script& script) {
+    std::string delimiter = "<<drover>>";
+    for (int n = 1; script.text.find(delimiter) != std::string::npos; ++n)
+        delimiter = fmt::format("<<drover{}>>", n);
+    return hcl_block(
+        "template", fmt::format("destination = {0}\nperms = \"0755\"\nonce = true\nleft_delimiter = \"{1}\"\n"
+                                "right_delimiter = \"{1}\"\ndata = {2}\n",
+                                literal_field("local/" + script.path), delimiter, hcl::quote(script.text)));
+}
+
+std::string run_resources_block(const RunSpec& spec) {
+    auto out = spec.cores > 0 ? fmt::format("cores = {}\n", spec.cores)
+                              : fmt::format("cpu = {}\n", kDefaultCpuMhz * std::max<int64_t>(1, spec.gpus));
+    out += fmt::format("memory = {}\n", spec.memory_mb);
+    if (spec.gpus > 0) out += hcl_block(R"(device "gpu")", fmt::format("count = {}\n", spec.gpus));
+    return hcl_block("resources", out);
+}
+
+std::string run_output_value(const RunSpec& spec) {
+    return replace_all(literal_field(replace_all(spec.output, "%j", spec.id)), "%a", "${NOMAD_ALLOC_INDEX}");
+}
+
+std::string run_task_block(const RunSpec& spec, const model::Namespace& ns) {
+    auto out = fmt::format("driver = \"{}\"\n", spec.image.empty() ? "exec" : "oci");
+    out += run_config_block(spec, ns) + run_env_block(spec, ns) + run_resources_block(spec);
+    if (spec.nodes > 0) out += hcl_block("identity", "env = true\n");  // for `drover gang exec`
+    if (!spec.output.empty()) out += hcl_block("logs", fmt::format("output = {}\n", run_output_value(spec)));
+    for (const auto& volume : ns.runs().volumes())
+        out +=
+            hcl_block("volume_mount", fmt::format("volume = {}\ndestination = {}\n",
+                                                  hcl::quote(volume.name()), literal_field(volume.path())));
+    if (spec.script) out += run_script_block(*spec.script);
+    return hcl_block(fmt::format("task \"{}\"", kRunTask), out);
+}
+
+std::string run_group_block(const RunSpec& spec, const model::Namespace& ns) {
+    std::string out;
+    if (spec.nodes > 0) out += fmt::format("count = {}\ngang = \"run\"\n", spec.nodes);
+    if (spec.array_size > 0)
+        out += fmt::format("count = {}\nmax_concurrent = {}\n", spec.array_size, spec.array_limit);
+    if (spec.time_limit_ns > 0) out += hcl_duration("max_run_duration", spec.time_limit_ns);
+    out += fmt::format("requeue = {}\n", spec.requeue);
+    out += hcl_block("restart", "attempts = 0\n");
+    // Attempts count within the interval, which must therefore outlast any run.
+    out += hcl_block("reschedule", fmt::format("attempts = {}\nunlimited = false\n{}", spec.retries,
+                                               spec.retries > 0 ? "interval = \"87600h\"\n" : ""));
+    if (!spec.warning_signal.empty())
+        out += hcl_block("warning", fmt::format("signal = {}\n{}", hcl::quote(spec.warning_signal),
+                                                hcl_duration("before", spec.warning_before_ns)));
+    if (spec.nodes > 1) out += hcl_block("constraint", "operator = \"distinct_hosts\"\nvalue = \"true\"\n");
+    std::string network = may_use_host_network(ns) ? "" : "mode = \"bridge\"\n";
+    if (spec.nodes > 0) network += "port \"rendezvous\" {}\n";
+    if (!network.empty()) out += hcl_block("network", network);
+    for (const auto& volume : ns.runs().volumes())
+        out += hcl_block("volume " + hcl::quote(volume.name()),
+                         fmt::format("type = \"host\"\nsource = {}\nread_only = {}\n",
+                                     hcl::quote(volume.name()), volume.read_only()));
+    return hcl_block(R"(group "run")", out + run_task_block(spec, ns));
+}
+
+}  // namespace
+
+Result<std::string> run_job_file(const RunSpec& spec, const model::Namespace& ns) {
+    auto out = fmt::format("name = {}\nnamespace = {}\ntype = \"batch\"\nretention = \"168h\"\n",
+                           hcl::quote(spec.name), hcl::quote(ns.name()));
+    if (spec.priority > 0) out += fmt::format("priority = {}\n", spec.priority);
+    for (const auto& [id, outcome] : spec.dependencies)
+        out += hcl_block("dependency " + hcl::quote(id), fmt::format("after = \"{}\"\n", outcome));
+    if (spec.nodes > 0) out += hcl_block(R"(gang "run")", "completion = \"leader\"\n");
+    out += run_group_block(spec, ns);
+    return hcl::format_source(hcl_block("job " + hcl::quote(spec.id), out).substr(1), "submit.nomad.hcl");
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads and checks the flags of `drover submit`.
+#include "cli/submit/run_spec.h"
+
+#include <cstdlib>
+#include <filesystem>
+
+#include "base/bytes.h"
+#include "base/strings.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/submit/workspace.h"
+
+namespace drover::cli {
+namespace {
+
+constexpr size_t kRunNameBytesMax = 64;
+constexpr int64_t kFlagCountMax = 1'000'000;
+constexpr int64_t kDefaultMemoryMb = 1024;
+constexpr int64_t kDefaultMemoryPerGpuMb = 8192;
+
+Error invalid_flag(std::string_view flag, std::string_view value, std::string_view expected) {
+    return make_error(Code::InvalidArgument, "-{} is {:?}, expected {}", flag, value, expected);
+}
+
+// Returns 0 if the flag is absent.
+Result<int64_t> count_flag(const Invocation& in, std::string_view flag, int64_t least) {
+    const int64_t count = in.number(flag);
+    if (!in.given(flag) || (count >= least && count <= kFlagCountMax)) return count;
+    return invalid_flag(flag, in.text(flag), fmt::format("a number from {} to {}", least, kFlagCountMax));
+}
+
+Result<int64_t> memory_flag(const Invocation& in, int64_t gpus) {
+    if (!in.given("memory")) return gpus > 0 ? gpus * kDefaultMemoryPerGpuMb : kDefaultMemoryMb;
+    // All units are binary, like the MB of a job file.
+    auto size = to_lower(in.text("memory"));
+    const bool has_unit = size.find_first_of("kmgt") != std::string::npos;
+    for (const char suffix : {'b', 'i'})
+        if (has_unit && size.ends_with(suffix)) size.pop_back();
+    const auto bytes = parse_bytes(size + (has_unit ? "i" : "mi"));
+    if (!bytes || *bytes >> 20 == 0)
+        return invalid_flag("memory", in.text("memory"), "a size such as 512M or 32G");
+    return static_cast<int64_t>(*bytes >> 20);
+}
+
+Status read_resource_flags(const Invocation& in, RunSpec& spec) {
+    DROVER_TRY(spec.gpus, count_flag(in, "gpus", 0));
+    DROVER_TRY(spec.cores, count_flag(in, "cpus", 1));
+    DROVER_TRY(spec.nodes, count_flag(in, "nodes", 1));
+    DROVER_TRY(spec.retries, count_flag(in, "retries", 0));
+    DROVER_TRY(spec.priority, count_flag(in, "priority", 1));
+    DROVER_TRY(spec.memory_mb, memory_flag(in, spec.gpus));
+    if (!in.given("time")) return {};
+    spec.time_limit_ns = parse_duration(in.text("time")).value_or(0);
+    if (spec.time_limit_ns <= 0)
+        return invalid_flag("time", in.text("time"), "a duration such as 90m or 48h");
+    return {};
+}
+
+Status read_array_flag(const std::string& text, RunSpec& spec) {
+    const auto parts = split(text, '%');
+    spec.array_size = parse_int(parts[0]).value_or(0);
+    spec.array_limit = parse_int(parts.back()).value_or(0);
+    if (parts.size() > 2 || spec.array_size < 1 || spec.array_limit < 1)
+        return invalid_flag("array", text, "a count such as 100, or 100%8 to run at most 8 at once");
+    spec.array_limit = std::min(spec.array_limit, spec.array_size);
+    return {};
+}
+
+Status read_signal_flag(const std::string& text, RunSpec& spec) {
+    const auto parts = split(text, '@');
+    spec.warning_before_ns = parse_duration(parts.back()).value_or(0);
+    if (parts.size() != 2 || parts[0].empty() || spec.warning_before_ns <= 0)
+        return invalid_flag("signal", text, "a signal and a duration, such as USR1@5m");
+    spec.warning_signal = to_upper(parts[0]);
+    if (!spec.warning_signal.starts_with("SIG")) spec.warning_signal.insert(0, "SIG");
+    return {};
+}
+
+Status read_after_flags(const Invocation& in, RunSpec& spec) {
+    for (const auto& text : in.list("after")) {
+        std::string id = text, outcome = "success";
+        for (const std::string known : {"success", "failure", "any"})
+            if (text.starts_with(known + ":")) {
+                outcome = known;
+                id = text.substr(known.size() + 1);
+            }
+        if (id.empty()) return invalid_flag("after", text, "a run's ID");
+        spec.dependencies[id] = outcome;
+    }
+    return {};
+}
+
+Status read_env_flags(const Invocation& in, RunSpec& spec) {
+    const auto is_name_character = [](unsigned char c) { return std::isalnum(c) != 0 || c == '_'; };
+    for (const auto& text : in.list("env")) {
+        const auto name = text.substr(0, text.find('='));
+        if (name.empty() || std::isdigit(static_cast<unsigned char>(name[0])) != 0 ||
+            !std::ranges::all_of(name, is_name_character))
+            return invalid_flag("env", text, "NAME=VALUE or NAME");
+        const char* value = name == text ? std::getenv(name.c_str()) : text.c_str() + name.size() + 1;
+        if (value == nullptr)
+            return make_error(Code::InvalidArgument,
+                              "-env {0} copies a variable that is not set: use -env {0}=VALUE", name);
+        DROVER_CHECK(check_utf8("-env " + name, value));
+        spec.env[name] = value;
+    }
+    return {};
+}
+
+Status check_flag_conflicts(const Invocation& in) {
+    const auto used = [&](std::string_view flag) {
+        return flag == "detach" || flag == "requeue" ? in.on(flag) : in.given(flag);
+    };
+    if (used("array") && used("nodes"))
+        return Error(Code::InvalidArgument,
+                     "-array and -nodes cannot be combined: submit one run for each trial");
+    for (const std::string_view flag : {"array", "detach", "output", "requeue", "retries", "signal"})
+        if (in.on("tty") && used(flag))
+            return make_error(Code::InvalidArgument, "-tty and -{} cannot be combined: remove one of them",
+                              flag);
+    return {};
+}
+
+bool is_run_name_character(unsigned char c) {
+    return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
+}
+
+// Names the run after its script, or else after its program.
+std::string default_run_name(const std::vector<std::string>& command) {
+    const auto script = std::ranges::find_if(command, has_script_extension);
+    auto name = std::filesystem::path(script == command.end() ? command[0] : *script).stem().string();
+    std::erase_if(name, std::not_fn(is_run_name_character));
+    name.erase(0, name.find_first_not_of("-."));
+    return name.empty() ? "run" : name.substr(0, kRunNameBytesMax);
+}
+
+}  // namespace
+
+std::vector<Flag> run_spec_flags() {
+    return {
+        {"after", kList,
+         "Start after this run has succeeded. With any:RUN, start however it ends; with failure:RUN, only if "
+         "it "
+         "does not succeed."},
+        {"array", kText,
+         "Run the command N times, or with N%M at most M at once. NOMAD_ALLOC_INDEX counts from 0."},
+        {"cpus", kInt, "The CPU cores to reserve on each node. Default: a share of the unreserved cores."},
+        {"detach", kBool, "Print the run's ID and return."},
+        {"env", kList, "Set a variable with NAME=VALUE, or copy it from this shell with NAME."},
+        {"gpus", kInt, "The number of GPUs on each node."},
+        {"image", kText, "Run the command in this container image, without the image's entrypoint."},
+        {"memory", kText,
+         "The memory on each node, such as 32G. Default: 8G for each GPU, or 1G without one."},
+        {"name", kText, "The first part of the run's ID. Default: the name of the script or program."},
+        {"nodes", kInt, "Run the command on this many nodes at once, until it ends on the first of them."},
+        {"output", kText,
+         "Also append the output to this file in a shared volume. %j stands for the run's ID, and %a for the "
+         "index."},
+        {"priority", kInt, "The priority in the queue. Default: the server's, usually 50."},
+        {"requeue", kBool, "Run the command again if it is preempted or its node fails."},
+        {"retries", kInt, "How often to run the command again if it fails.", "0"},
+        {"signal", kText,
+         "Signal all processes before the time limit or a preemption: USR1@5m sends SIGUSR1 five minutes "
+         "before."},
+        {"time", kText, "The time limit, such as 90m or 48h. Default: the namespace's."},
+        {"tty", kBool, "Connect the command, such as a shell, to this terminal."},
+    };
+}
+
+Result<RunSpec> read_run_spec(const Invocation& in, std::string_view unique) {
+    DROVER_CHECK(check_flag_conflicts(in));
+    RunSpec spec;
+    spec.command = in.args;
+    if (spec.command[0].empty()) return Error(Code::InvalidArgument, "the command is an empty string");
+    for (const auto& word : spec.command) DROVER_CHECK(check_utf8("the argument", word));
+    for (const char* flag : {"after", "image", "output", "signal"})
+        for (const auto& value : in.list(flag)) DROVER_CHECK(check_utf8(fmt::format("-{}", flag), value));
+    spec.name = in.given("name") ? in.text("name") : default_run_name(spec.command);
+    if (spec.name.empty() || spec.name.size() > kRunNameBytesMax || spec.name.starts_with('-') ||
+        !std::ranges::all_of(spec.name, is_run_name_character))
+        return invalid_flag(
+            "name", spec.name,
+            fmt::format("at most {} letters, digits, dots, dashes and underscores", kRunNameBytesMax));
+    spec.id = fmt::format("{}-{}", spec.name, unique);
+    spec.image = in.text("image");
+    if (in.given("image") && spec.image.empty()) return invalid_flag("image", "", "the name of an image");
+    spec.output = in.text("output");
+    spec.tty = in.on("tty");
+    spec.requeue = in.on("requeue");
+    DROVER_CHECK(read_resource_flags(in, spec));
+    if (in.given("array")) DROVER_CHECK(read_array_flag(in.text("array"), spec));
+    if (in.given("signal")) DROVER_CHECK(read_signal_flag(in.text("signal"), spec));
+    DROVER_CHECK(read_after_flags(in, spec));
+    DROVER_CHECK(read_env_flags(in, spec));
+    if (const char* terminal = std::getenv("TERM"); spec.tty && terminal != nullptr)
+        spec.env.try_emplace("TERM", valid_utf8(terminal));
+    return spec;
+}
+
+}  // namespace drover::cli

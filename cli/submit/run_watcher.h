@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+// Watches a run for the commands that stay attached to it, and reports its place in the queue.
+#pragma once
+#include <string>
+#include <vector>
+
+#include "base/backoff.h"
+#include "cli/framework/command.h"
+#include "cli/job/run_ref.h"
+#include "proto/model/allocation.pb.h"
+
+namespace drover::cli {
+
+// Prints one of the command's own messages to stderr. Thread-safe.
+void print_run_note(const Streams& io, std::string_view text);
+// Returns true if the same request may succeed later.
+bool is_transient_error(const Error& error);
+// Returns a client with the same settings that soon notices a dead connection.
+api::Client attached_client(const api::Client& client);
+Status cancel_submitted_run(api::Client& client, const std::string& job_id);
+
+class RunWatcher {
+ public:
+    RunWatcher(const Streams& io, const api::Client& client, RunRef ref)
+        : io_(io), client_(attached_client(client)), ref_(std::move(ref)) {}
+
+    // Reads the run and its allocations. After the first call, waits up to `wait_ns` for a change, and
+    // retries for as long as the servers are unreachable.
+    Status update(int64_t wait_ns = 10 * kSecond);
+    // Reports why the run waits, if that has changed.
+    void report_wait();
+
+    // These two cover only the selected indexes.
+    const model::Run& run() const { return run_; }
+    const std::vector<model::AllocationListStub>& allocations() const {
+        return allocations_;
+    }  // oldest first
+
+ private:
+    Status read(int64_t wait_ns);
+
+    const Streams& io_;
+    api::Client client_;
+    const RunRef ref_;
+    model::Run run_;
+    std::vector<model::AllocationListStub> allocations_;
+    uint64_t index_ = 0;
+    int64_t next_read_at_ = 0;
+    Backoff queue_backoff_{kSecond / 4, 30 * kSecond};
+    int64_t next_queue_read_at_ = 0;  // 0 while the run does not wait
+    std::string reported_;
+};
+
+}  // namespace drover::cli

@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <filesystem>
+
+#include "base/files.h"
+#include "base/strings.h"
+#include "cli/submit/log_copy.h"
+#include "cli/submit/workspace.h"
+#include "cli/testing/fake_agent.h"
+#include "model/canonicalize.h"
+#include "model/validate.h"
+
+namespace drover::cli {
+namespace {
+
+using testing::Console;
+using testing::shows;
+
+class Submit : public testing::FakeAgent {
+ protected:
+    void SetUp() override {
+        FakeAgent::SetUp();
+        cluster::NamespaceListResponse namespaces;
+        auto& ns = *namespaces.add_namespaces();
+        ns.set_name("default");
+        auto& volume = *ns.mutable_runs()->add_volumes();
+        volume.set_name("programs");
+        volume.set_path("/usr");
+        answer<cluster::ListRequest>("Cluster.Namespaces", namespaces);
+        cluster_.on<cluster::JobRegisterRequest, cluster::JobRegisterResponse>(
+            "Job.Register", [this](const auto& request) -> Result<cluster::JobRegisterResponse> {
+                requests_.push_back(request);
+                if (requests_.size() <= failures_) return Error(Code::Unavailable, "no answer");
+                return cluster::JobRegisterResponse();
+            });
+    }
+    void set_job_exists(bool exists) {
+        cluster_.on<cluster::JobGetRequest, cluster::JobSummaryResponse>(
+            "Job.Summary", [exists](const auto&) -> Result<cluster::JobSummaryResponse> {
+                if (!exists) return Error(Code::NotFound, "job not found");
+                cluster::JobSummaryResponse response;
+                response.mutable_summary()->set_job_id("some");
+                return response;
+            });
+    }
+    model::Job submitted(const std::string& line) {
+        const auto id = output(split("submit -detach " + line, ' '));
+        auto job = requests_.at(requests_.size() - 1).job();
+        EXPECT_EQ(id, job.id() + "\n");
+        model::canonicalize(job);
+        const auto valid = model::validate(job);
+        EXPECT_TRUE(valid) << valid.error().message();
+        return job;
+    }
+
+    std::vector<cluster::JobRegisterRequest> requests_;
+    size_t failures_ = 0;
+};
+
+TEST_F(Submit, EachRunIsNewAndRunsOnce) {
+    const auto job = submitted("python -u train.py");
+    EXPECT_TRUE(job.id().starts_with("train-"));
+    EXPECT_NE(submitted("python -u train.py").id(), job.id());
+    EXPECT_TRUE(requests_[0].enforce_index());
+    EXPECT_EQ(job.retention(), 168 * kHour);
+    const auto& group = job.task_groups(0);
+    EXPECT_TRUE(group.has_requeue() && !group.requeue());
+    EXPECT_EQ(group.tasks(0).restart_policy().attempts(), 0);
+    EXPECT_EQ(group.reschedule_policy().attempts(), 0);
+    EXPECT_FALSE(group.has_max_run_duration());
+}
+
+TEST_F(Submit, FlagsBecomeJobFields) {
+    auto job = submitted(
+        "-array 9 -retries 2 -requeue -memory 32G -cpus 4 -time 90m -priority 20 -after a -after any:b "
+        "-signal usr1@5m -output /usr/%j-%a.out true");
+    auto group = job.task_groups(0);
+    EXPECT_EQ(group.count(), 9);
+    EXPECT_EQ(group.max_concurrent(), 9);
+    EXPECT_EQ(group.reschedule_policy().attempts(), 2);
+    EXPECT_TRUE(group.requeue());
+    EXPECT_EQ(group.max_run_duration(), 90 * kMinute);
+    EXPECT_EQ(group.warning().signal(), "SIGUSR1");
+    EXPECT_EQ(group.warning().before(), 5 * kMinute);
+    EXPECT_EQ(group.tasks(0).resources().memory_mb(), 32768);
+    EXPECT_EQ(group.tasks(0).resources().cores(), 4);
+    EXPECT_EQ(group.tasks(0).log_config().output(), "/usr/" + job.id() + "-${NOMAD_ALLOC_INDEX}.out");
+    EXPECT_EQ(job.priority(), 20);
+    EXPECT_EQ(job.dependencies(0).after() + job.dependencies(1).after(), "successany");
+
+    job = submitted("-nodes 4 -gpus 8 -image app torchrun");
+    group = job.task_groups(0);
+    EXPECT_EQ(group.count(), 4);
+    EXPECT_EQ(job.gangs(0).completion(), "leader");
+    const auto& task = group.tasks(0);
+    EXPECT_EQ(task.driver(), "oci");
+    EXPECT_EQ(task.resources().devices(0).count(), 8U);
+    EXPECT_EQ(task.env().at("PET_NPROC_PER_NODE"), "8");
+    EXPECT_EQ(task.env().at("PET_NODE_RANK"), "${DROVER_GANG_RANK}");
+    EXPECT_TRUE(task.identity().env());
+}
+
+TEST_F(Submit, PrintsTheJobInsteadOfSubmittingIt) {
+    shows(output({"submit", "-print-hcl", "echo", "-n"}), "\n        args     = [\"-n\"]\n");
+    EXPECT_TRUE(requests_.empty());
+}
+
+TEST_F(Submit, BadInputIsExplained) {
+    for (const auto& [line, problem] : std::vector<std::pair<std::string, std::string>>{
+             {"-gpus 1", "A command is required"},
+             {"-array 0-99 true", "a count such as 100"},
+             {"-array 5%0 true", "a count such as 100"},
+             {"-array 2 -nodes 2 true", "cannot be combined"},
+             {"-tty -detach sh", "cannot be combined"},
+             {"-time 4:00:00 true", "a duration such as"},
+             {"-memory lots true", "a size such as"},
+             {"-gpus -1 true", "a number from 0"},
+             {"-signal USR1 true", "such as USR1@5m"},
+             {"-name a/b true", "letters, digits"},
+             {"-env NOT_SET_ANYWHERE true", "is not set"},
+             {"-output /var/out true", "not in a writable shared volume"},
+             {"-namespace other true", "does not exist"},
+             {"echo caf\xe9", "not valid UTF-8"}}) {
+        Console console;
+        EXPECT_EQ(run_command_line(split("submit " + line, ' '), console.streams), 125) << line;
+        shows(console.err, problem);
+    }
+    EXPECT_TRUE(requests_.empty());
+}
+
+TEST_F(Submit, AFailedRequestIsRepeatedOnlyIfItHadNoEffect) {
+    failures_ = 1;
+    set_job_exists(true);
+    submitted("true");
+    EXPECT_EQ(requests_.size(), 1U);
+
+    requests_.clear();
+    set_job_exists(false);
+    submitted("true");
+    ASSERT_EQ(requests_.size(), 2U);
+    EXPECT_EQ(requests_[0].job().id(), requests_[1].job().id());
+
+    failures_ = SIZE_MAX;
+    Console console;
+    EXPECT_EQ(run_command_line({"submit", "true"}, console.streams), 125);
+    shows(console.err, "no answer");
+}
+
+class Workspace : public ::testing::Test {
+ protected:
+    void SetUp() override {
+        root_ = ::testing::TempDir() + "workspace-XXXXXX";
+        ASSERT_NE(::mkdtemp(root_.data()), nullptr);
+        for (const auto& [path, text] : std::map<std::string, std::string>{{"/nfs/me/train.py", "shared"},
+                                                                           {"/nfs2/work/train.py", "local"},
+                                                                           {"/nfs2/work/key.pem", "secret"},
+                                                                           {"/nfs2/work/a.out", "\x7f\xff"},
+                                                                           {"/nfs2/tool", "#!/bin/sh"}}) {
+            std::filesystem::create_directories(std::filesystem::path(root_ + path).parent_path());
+            ASSERT_TRUE(write_file(root_ + path, text));
+        }
+        std::filesystem::create_directory_symlink("nfs", root_ + "/home");
+        ns_.mutable_runs()->add_volumes()->set_path(root_ + "/home");
+    }
+    void TearDown() override { std::filesystem::remove_all(root_); }
+
+    // Returns the working directory, the command and the script's text, or the error.
+    std::string choose(const std::string& directory, const std::string& command) {
+        RunSpec spec;
+        spec.command = split(replace_all(command, "ROOT", root_), ' ');
+        if (const auto note = choose_workspace(ns_, root_ + directory, spec); !note)
+            return note.error().message();
+        const auto script = spec.script ? spec.script->path + "=" + spec.script->text : "";
+        return replace_all(fmt::format("{}|{}|{}", spec.work_dir, join(spec.command, " "), script), root_,
+                           "ROOT");
+    }
+
+    std::string root_;
+    model::Namespace ns_;
+};
+
+TEST_F(Workspace, ASharedDirectoryIsKept) {
+    EXPECT_EQ(choose("/nfs/me", "python train.py"), "ROOT/home/me|python train.py|");
+    EXPECT_EQ(choose("/nfs/me", "train.py"), "ROOT/home/me|./train.py|");
+    EXPECT_EQ(choose("/nfs", "ls"), "ROOT/home|ls|");
+}
+
+TEST_F(Workspace, ElsewhereOnlyAScriptIsSent) {
+    EXPECT_EQ(choose("/nfs2/work", "python -k key.pem train.py"),
+              "/local|python -k key.pem train.py|train.py=local");
+    EXPECT_EQ(choose("/nfs2/work", "../tool train.py"), "/local|./tool train.py|tool=#!/bin/sh");
+    EXPECT_EQ(choose("/nfs2/work", "/bin/sh ROOT/home/me/train.py"), "/local|/bin/sh ROOT/home/me/train.py|");
+    shows(choose("/nfs2/work", "./a.out"), "cannot be sent");
+}
+
+model::StreamFrame log_frame(int file, int64_t start, const std::string& data) {
+    model::StreamFrame frame;
+    frame.set_file(fmt::format("alloc/logs/main.stdout.{}", file));
+    frame.set_offset(start + static_cast<int64_t>(data.size()));
+    frame.set_data(data);
+    return frame;
+}
+
+TEST(LogCursor, DropsWhatAResumedStreamRepeats) {
+    LogCursor cursor;
+    EXPECT_EQ(cursor.take(log_frame(0, 0, "abcd")), "abcd");
+    EXPECT_EQ(cursor.take(log_frame(1, 0, "ef")), "ef");
+    EXPECT_EQ(cursor.resume(), 2);
+    EXPECT_EQ(cursor.take(log_frame(0, 2, "cd")), "");
+    EXPECT_EQ(cursor.take(log_frame(1, 0, "efg")), "g");
+    EXPECT_TRUE(cursor.is_at_end_of(log_frame(1, 2, "g")));
+    EXPECT_FALSE(cursor.is_at_end_of(log_frame(2, 2, "g")));
+    EXPECT_FALSE(cursor.has_gap());
+    cursor.resume();
+    EXPECT_EQ(cursor.take(log_frame(2, 3, "z")), "z") << "file 1 has been removed";
+    EXPECT_TRUE(cursor.has_gap());
+}
+
+}  // namespace
+}  // namespace drover::cli
