@@ -10,6 +10,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
+#include "server-lite/admission/run_settings.h"
 #include "server-lite/auth/gang_access.h"
 #include "server-lite/endpoints/acl/acl_responses.h"
 #include "server-lite/endpoints/acl/acl_writes.h"
@@ -279,6 +280,7 @@ void register_acl_endpoints(Endpoints& e) {
             if (alloc && !peer && exec && runs_unisolated(*alloc, r.task()) &&
                 !who->rights.may(node_exec, alloc->alloc->namespace_()))
                 return permission_denied();
+            if (alloc && exec && !peer) DROVER_CHECK(admission::check_exec_user(s, *who, *alloc));
             out.set_allowed(alloc || who->rights.may(*need, namespace_of(r.query())));
             out.set_everything(!resolver.enabled());
             const auto report_namespace = [&](const auto& object) {
