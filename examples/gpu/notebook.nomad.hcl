@@ -1,9 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-# A notebook that prefers a small MIG instance, and falls back to 16 GiB of any GPU.
+# A notebook that prefers a small MIG instance, and falls back to 16 GiB of any GPU. As a batch job with a time
+# limit, it takes its turn in the queue, and a forgotten notebook frees its GPU.
 job "notebook" {
+  type     = "batch"
   priority = 30
 
   group "notebook" {
+    max_run_duration = "8h"
+
+    restart {
+      attempts = 0
+    }
+    reschedule {
+      attempts = 0
+    }
+
     network {
       port "http" {}
     }

@@ -1,5 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-# A training run on two machines with four GPUs each. Both start, or neither does.
+# A torchrun job on two machines with four GPUs each. Both start, or neither does.
+variables {
+  nodes = 2
+  gpus  = 4 # on each node
+}
+
 job "training" {
   type = "batch"
 
@@ -9,20 +14,21 @@ job "training" {
   }
 
   group "workers" {
-    count = 2
-    gang  = "training"
+    count            = var.nodes
+    gang             = "training"
+    max_run_duration = "4h"
 
     constraint {
       operator = "distinct_hosts"
       value    = "true"
     }
 
-    # When one worker fails, the others exit too. Restart them together, on the GPUs held for them.
+    # If your script resumes from checkpoints, allow reschedule attempts. Each restarts all workers together.
     restart {
       attempts = 0
     }
     reschedule {
-      attempts = 5
+      attempts = 0
     }
 
     network {
@@ -32,24 +38,37 @@ job "training" {
     task "train" {
       driver = "exec"
 
-      # Rendezvous settings for torchrun and similar launchers.
-      env {
-        MASTER_ADDR = "${DROVER_GANG_LEADER_IP}"
-        MASTER_PORT = "${DROVER_GANG_LEADER_PORT_rendezvous}"
-        NODE_RANK   = "${DROVER_GANG_RANK}"
-        NNODES      = "${DROVER_GANG_SIZE}"
+      config {
+        command = "torchrun"
+        args = [
+          "--nnodes=${DROVER_GANG_SIZE}",
+          "--node-rank=${DROVER_GANG_RANK}",
+          "--nproc-per-node=${var.gpus}",
+          "--master-addr=${DROVER_GANG_LEADER_IP}",
+          "--master-port=${DROVER_GANG_LEADER_PORT_rendezvous}",
+          "local/train.py",
+        ]
       }
 
-      # Put your own here: torchrun --nnodes $NNODES --node-rank $NODE_RANK --nproc-per-node 4
-      #   --master-addr $MASTER_ADDR --master-port $MASTER_PORT train.py
-      config {
-        command = "/bin/sh"
-        args    = ["-c", "echo rank $NODE_RANK of $NNODES meets at $MASTER_ADDR:$MASTER_PORT with $CUDA_VISIBLE_DEVICES; exec sleep 600"]
+      # Replace this with your own script.
+      template {
+        destination = "local/train.py"
+        data        = <<-EOF
+          import os, socket, torch, torch.distributed as dist
+          device = f"cuda:{os.environ['LOCAL_RANK']}" if torch.cuda.is_available() else "cpu"
+          dist.init_process_group("gloo" if device == "cpu" else "nccl")
+          total = torch.tensor(dist.get_rank() + 1, device=device)
+          dist.all_reduce(total)
+          print(f"rank {dist.get_rank()} on {socket.gethostname()}: the sum is {total.item()}")
+          dist.destroy_process_group()
+        EOF
       }
 
       resources {
+        cpu    = 4000
+        memory = 8192
         device "nvidia/gpu" {
-          count = 4
+          count = var.gpus
         }
       }
     }

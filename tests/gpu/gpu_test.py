@@ -98,18 +98,26 @@ class EightH200(Machines):
     def test_the_examples(self) -> None:
         first = self.machine()
         self.machine(server=False, servers=[f"127.0.0.1:{first.rpc}"])
+        # tests/frameworks runs the real torchrun.
+        fake = '''command = "/bin/sh"
+                  args = ["-c", "echo $* with $CUDA_VISIBLE_DEVICES; exec sleep 600", "torchrun",'''
         for name in ("training", "inference", "notebook"):
-            first.cli("job", "run", "-detach", os.path.join(EXAMPLES, name + ".nomad.hcl"))
+            with open(os.path.join(EXAMPLES, name + ".nomad.hcl")) as example:
+                text = re.sub(r'command = "torchrun"\s+args = \[', fake, example.read())
+            first.cli("job", "run", "-detach", "-", stdin=text)
             first.wait_running(name, 1)
         workers = sorted(first.wait_running("training", 2), key=lambda alloc: str(alloc["Name"]))
         port = first.get("/v1/allocation/" + workers[0]["ID"])["AllocatedResources"]["Shared"]["Ports"][0]
         self.assertEqual([self.logs(first, alloc) for alloc in workers],
-                         [f"rank {rank} of 2 meets at {port['HostIP']}:{port['Value']} with GPU-0,GPU-1,GPU-2,GPU-3"
+                         [f"--nnodes=2 --node-rank={rank} --nproc-per-node=4 --master-addr={port['HostIP']} "
+                          f"--master-port={port['Value']} local/train.py with GPU-0,GPU-1,GPU-2,GPU-3"
                           for rank in (0, 1)])
         models, = first.wait_running("inference", 1)
         served = {self.logs(first, models, name) for name in ("chat", "embeddings")}
         self.assertRegex(" and ".join(served), r"^serving with 20480 MiB of MIG-[67]-2$")
         self.assertRegex(self.logs(first, first.wait_running("notebook", 1)[0]), r"notebook on MIG-[67]-[01]$")
+        notebook = first.get("/v1/job/notebook")
+        self.assertEqual((notebook["Type"], notebook["TaskGroups"][0]["MaxRunDuration"]), ("batch", 8 * 3600 * 10**9))
         drawn = first.cli("node", "status", "-self", "-topology").stdout
         self.assertRegex(drawn, r"socket 0\n.*NUMA node 0, 1.0 TiB, distances 10 21\n(.*\n)+.*PCI switch 0000:10:01.0\n"
                                 r".*gpu 0000:11:00.0  nvidia/gpu/NVIDIA H200\[GPU-0\], nvlink0  ← training/train ")
@@ -121,7 +129,7 @@ class EightH200(Machines):
         workers = sorted(first.wait_running("training", 2), key=lambda alloc: str(alloc["Name"]))
         port = first.get("/v1/allocation/" + workers[0]["ID"])["AllocatedResources"]["Shared"]["Ports"][0]
         for rank, alloc in enumerate(workers):
-            self.assertIn(f"rank {rank} of 2 meets at {port['HostIP']}:{port['Value']} ", self.logs(first, alloc))
+            self.assertRegex(self.logs(first, alloc), f"--node-rank={rank} .* --master-port={port['Value']} ")
 
         first.cli("job", "run", "-wait", os.path.join(EXAMPLES, "sweep.nomad.hcl"))
         self.assertEqual(sorted(self.logs(first, alloc).split()[1] for alloc in first.allocs("sweep")), list("012345"))
