@@ -14,7 +14,6 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/alloc/alloc_pick.h"
-#include "cli/alloc/exec_streams.h"
 #include "cli/framework/exec_terminal.h"
 #include "cli/framework/verb_flags.h"
 #include "model/status.h"
@@ -206,18 +205,12 @@ int job_action(Invocation& in) {
 
 }  // namespace
 
-Result<int> exec_with_streams(api::Client& client, const ports::ExecRequest& request, Streams& streams) {
-    asio::io_context io;
-    DROVER_TRY(const auto call, api::ExecCall::open(client, request, io));
-    return Run(io, *call, streams, std::nullopt).until_end(true, Run::Terminal::No);
-}
-
-Result<int> exec_on_terminal(api::Client& client, const ports::ExecRequest& request, Streams& streams,
-                             char escape) {
+Result<int> exec_with_streams(api::Client& client, const ports::ExecRequest& request, Streams& streams,
+                              std::optional<char> escape) {
     asio::io_context io;
     DROVER_TRY(const auto call, api::ExecCall::open(client, request, io));
     return Run(io, *call, streams, escape)
-        .until_end(true, streams.in_is_terminal ? Run::Terminal::Yes : Run::Terminal::No);
+        .until_end(true, escape && streams.in_is_terminal ? Run::Terminal::Yes : Run::Terminal::No);
 }
 
 std::vector<Command> alloc_exec_commands() {

@@ -10,7 +10,7 @@
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/alloc/exec_streams.h"
+#include "cli/alloc/alloc_exec.h"
 #include "cli/framework/support.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"

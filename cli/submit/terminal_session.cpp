@@ -147,7 +147,7 @@ Status run_terminal_session(Streams& io, api::Client& client, RunWatcher& watche
     request.tty = true;
     while (!watcher.run().ended()) {
         std::optional<KeeperHeartbeat> heartbeat(std::in_place, client, request.alloc_id);
-        const auto code = exec_on_terminal(client, request, io, '~');
+        const auto code = exec_with_streams(client, request, io, '~');
         heartbeat.reset();
         if (code) {
             send_exit_code(client, request.alloc_id, *code);
