@@ -26,10 +26,10 @@ Status bench_fill(Setup& setup, const std::vector<std::string>& args) {
 
 Status bench_trace(Setup& setup, const std::vector<std::string>& args) {
     DROVER_TRY(const auto csv, read_file(args[1]));
-    DROVER_TRY(const auto jobs, parse_jobs(csv));
+    DROVER_TRY(const auto trace, parse_jobs(csv));
     setup.nodes.assign(parse_uint(args[2]).value_or(0),
                        NodeSpec{16'000, 65'536, parse_int(args[3]).value_or(0)});
-    DROVER_TRY(const auto result, replay_history(setup, jobs));
+    DROVER_TRY(const auto result, replay_history(setup, trace.jobs));
     const auto print = [](std::string_view name, const WaitStats& waits) {
         fmt::print("{:8} {:6} jobs  mean {:.2f}  p95 {:.2f}  max {:.2f}\n", name, waits.jobs, waits.mean,
                    waits.p95, waits.max);

@@ -10,6 +10,7 @@ drover_room(NAME replay ROOM simulator PCH SERVER LIBS drover_server_broker
     replay/csv.cpp
     replay/fill.cpp
     replay/history.cpp
+    replay/job_trace.cpp
     replay/trace_files.cpp
 )
 drover_fuzz(NAME trace_files PCH FULL SRCS replay/trace_files_fuzz.cpp DEPS replay SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/trace_files)

@@ -224,10 +224,11 @@ void Machine::start(const TaskPtr& task) {
     report(task);
     if (env_.started) env_.started(task->name);
     if (!task->is_batch) return;
-    after(env_.batch_time, task, [this](const TaskPtr& it) {
-        if (env_.finished) env_.finished(it->name);
-        end(it, model::kAllocClientComplete);
-    });
+    after(env_.batch_time_of ? env_.batch_time_of(task->name) : env_.batch_time, task,
+          [this](const TaskPtr& it) {
+              if (env_.finished) env_.finished(it->name);
+              end(it, model::kAllocClientComplete);
+          });
 }
 
 void Machine::end(const TaskPtr& task, std::string_view status) {

@@ -22,6 +22,8 @@ struct Environment {
     int64_t batch_time = 10 * kMinute;  // how long a batch task runs
     // Called when an allocation starts, and when a batch allocation completes.
     std::function<void(const std::string& alloc_name)> started = nullptr, finished = nullptr;
+    // If set, replaces batch_time.
+    std::function<int64_t(const std::string& alloc_name)> batch_time_of = nullptr;
 };
 
 // Returns a Linux node with one network address.

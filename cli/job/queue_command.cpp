@@ -24,15 +24,17 @@ std::string expected_start_text(const model::QueuedJob& job, int64_t now_ns) {
 
 std::string queued_jobs_table(const cluster::QueueStatus& queue, int64_t now_ns) {
     std::vector<Row> rows = {{"Place", "Job ID", "Namespace", "Priority", "Allocs", "Waiting", "Reserved",
-                              "Expected Start", "Reason"}};
+                              "Expected Start", "Reason", "GPUs", "Limit", "Submitter"}};
     for (const auto& job : queue.jobs()) {
         const int64_t waited = std::max<int64_t>(0, now_ns - job.waiting_since());
-        rows.push_back({job.position() > 0 ? std::to_string(job.position()) : "-", job.job_id(),
-                        job.namespace_(), std::to_string(job.priority()), std::to_string(job.allocations()),
-                        format_duration(waited / kSecond * kSecond) + (job.aged() ? " (aged)" : ""),
-                        job.reserved_nodes() > 0 ? reserved_nodes_text(job) : "-",
-                        expected_start_text(job, now_ns),
-                        job.reason() == "capacity" ? job.reason() : job.reason() + ": " + job.description()});
+        rows.push_back(
+            {job.position() > 0 ? std::to_string(job.position()) : "-", job.job_id(), job.namespace_(),
+             std::to_string(job.priority()), std::to_string(job.allocations()),
+             format_duration(waited / kSecond * kSecond) + (job.aged() ? " (aged)" : ""),
+             job.reserved_nodes() > 0 ? reserved_nodes_text(job) : "-", expected_start_text(job, now_ns),
+             job.reason() == "capacity" ? job.reason() : job.reason() + ": " + job.description(),
+             fmt::format("{:g}", job.gpus()), job.time_limit() > 0 ? format_duration(job.time_limit()) : "-",
+             job.submitter().empty() ? "-" : job.submitter()});
     }
     return table(rows);
 }

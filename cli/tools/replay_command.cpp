@@ -6,7 +6,10 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"
+#include "cli/framework/spec_file.h"
 #include "cli/tools/replay_report.h"
+#include "model/json/json.h"
+#include "server-lite/endpoints/operator/namespace_admission.h"
 
 namespace drover::cli {
 namespace {
@@ -40,6 +43,33 @@ Status read_policy_flags(const Invocation& in, replay::Setup& setup) {
                               "-weight is {:?}: expected a team and a positive number, such as research=2",
                               text);
         setup.weights[text.substr(0, equals)] = weight;
+    }
+    return {};
+}
+
+// Reads a quota as HCL or, if the file name says so, as API JSON.
+Result<model::QuotaSpec> read_replay_quota(const Invocation& in, const std::string& path) {
+    constexpr uint64_t kQuotaFileBytesMax = 1u << 20;
+    DROVER_TRY(const auto text, read_text_input(in, path, kQuotaFileBytesMax));
+    model::QuotaSpec quota;
+    DROVER_CHECK(to_lower(path).ends_with(".json") ? model::json::decode(text, quota).context(path)
+                                                   : parse_spec_hcl(text, path, quota));
+    DROVER_CHECK(server::admit_quota(quota).context(path));
+    if (quota.limits_size() != 1)
+        return make_error(Code::InvalidArgument,
+                          "{}: found {} limit blocks, expected one for the simulated region", path,
+                          quota.limits_size());
+    quota.mutable_limits(0)->set_region("global");
+    return quota;
+}
+
+Status read_quota_flags(const Invocation& in, replay::Setup& setup) {
+    for (const auto& path : in.list("quota")) {
+        DROVER_TRY(auto quota, read_replay_quota(in, path));
+        if (std::ranges::count(setup.quotas, quota.name(), &model::QuotaSpec::name) > 0)
+            return make_error(Code::InvalidArgument, "{}: found a second quota named {:?}, expected one",
+                              path, quota.name());
+        setup.quotas.push_back(std::move(quota));
     }
     return {};
 }
@@ -99,12 +129,16 @@ Result<int> run_replay(Invocation& in) {
         DROVER_CHECK(show_replay(in, setup, replay::fill_cluster(setup, tasks, in.number("fill"))));
         return kExitOk;
     }
-    DROVER_TRY(auto jobs, read_trace_file(in.text("trace"), replay::parse_jobs));
-    const auto result = replay::replay_history(setup, std::move(jobs));
+    DROVER_CHECK(read_quota_flags(in, setup));
+    DROVER_TRY(auto trace, read_trace_file(in.text("trace"), replay::parse_jobs));
+    if (trace.skipped > 0)
+        in.io.error_line(fmt::format("Skipped {} {} without GPUs or without a finished run", trace.skipped,
+                                     trace.skipped == 1 ? "row" : "rows"));
+    const auto result = replay::replay_history(setup, std::move(trace.jobs));
     DROVER_CHECK(show_replay(in, setup, result));
     if (result->never_started == 0) return kExitOk;
-    in.io.error_line(fmt::format("The waits exclude {} of the jobs, for which the cluster is too small",
-                                 result->never_started));
+    in.io.error_line(fmt::format("The waits exclude {} of the jobs, for which the cluster{} is too small",
+                                 result->never_started, setup.quotas.empty() ? "" : " or their quota"));
     return kExitSimNoCapacity;
 }
 

@@ -45,7 +45,7 @@ std::vector<LineChart> history_charts(const replay::HistoryResult& result, int64
                 amount * as_ratio(std::min(to, time + interval) - std::max(from, time), interval);
     };
     for (const auto& run : result.runs) {
-        add(used, run.started_ns, run.ended_ns, 100 * as_ratio(run.gpus, gpus));
+        add(used, run.started_ns, run.ended_ns, 100 * run.gpus / static_cast<double>(gpus));
         add(queued, run.submitted_ns, run.started_ns, 1);
         double& longest = value_at(run.gang ? gangs : single, run.submitted_ns);
         longest = std::max(longest, run.wait_hours());
@@ -86,11 +86,12 @@ ReplayReport replay_report(const replay::Setup& setup, const replay::FillResult&
 }
 
 ReplayReport replay_report(const replay::Setup& setup, const replay::HistoryResult& result) {
-    const size_t jobs = result.runs.size() + result.never_started;
+    const size_t jobs = result.all.jobs + result.never_started;
     const double hours = as_ratio(result.length_ns, kHour);
     nlohmann::json data = {
         {"Nodes", setup.nodes.size()},          {"GPUs", setup.gpus()},         {"Jobs", jobs},
         {"NeverStarted", result.never_started}, {"TimedOut", result.timed_out}, {"SimulatedHours", hours}};
+    data["Preemptions"] = result.preemptions;
     data["WaitHours"] = {{"All", waits_json(result.all)}, {"Gangs", waits_json(result.gangs)}};
     std::vector<Row> rows = {{"Jobs", "Started", "Mean Wait (h)", "P95 (h)", "Max (h)"},
                              waits_row("All", result.all),
@@ -104,6 +105,7 @@ ReplayReport replay_report(const replay::Setup& setup, const replay::HistoryResu
                               {"Jobs", std::to_string(jobs)},
                               {"Never Started", std::to_string(result.never_started)},
                               {"Timed Out", std::to_string(result.timed_out)},
+                              {"Preemptions", std::to_string(result.preemptions)},
                               {"Simulated Hours", fmt::format("{:.1f}", hours)}};
     return {key_values(totals) + "\n\n" + table(rows), dump_json_or_throw(data, {.indent = 4}),
             charts_svg(history_charts(result, setup.gpus()))};

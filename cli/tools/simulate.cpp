@@ -32,7 +32,7 @@ Status check_sim_mode(const Invocation& in) {
     const std::map<std::string_view, std::set<std::string_view>> flags_by_mode = {
         {"jobs", {"for", "batch-time", "failures", "var", "var-file"}},
         {"task-file", {"node-file", "plot", "scheduler-algorithm", "fill"}},
-        {"trace", {"node-file", "plot", "scheduler-algorithm", "batch-queue-order", "weight"}}};
+        {"trace", {"node-file", "plot", "scheduler-algorithm", "batch-queue-order", "weight", "quota"}}};
     std::string_view mode;
     for (const auto& [name, flags] : flags_by_mode) {
         if (!in.given(name)) continue;
@@ -284,7 +284,9 @@ std::vector<Flag> sim_flags() {
         std::move(flags),
         {{"jobs", kText, "A directory of job files to run."},
          {"trace", kText,
-          "A CSV file of jobs to replay: team, submitted_s, duration_s, gpus and optionally limit_s."},
+          "A CSV file of jobs to replay: team, submitted_s, duration_s, gpus and optionally limit_s, "
+          "priority "
+          "and count. The output of `drover runs -csv` and of Slurm's `sacct -P` also works."},
          {"task-file", kText,
           "A CSV file of tasks to fill the cluster with: cpu_milli, memory_mib, num_gpu, gpu_milli and "
           "optionally gpu_spec."},
@@ -300,6 +302,7 @@ std::vector<Flag> sim_flags() {
          {"scheduler-algorithm", kText, "The placement policy of a replay: binpack or spread.", "binpack"},
          {"batch-queue-order", kText, "With -trace, the queue order: fair-share or fifo.", "fair-share"},
          {"weight", FlagKind::List, "With -trace, a team's fair-share weight, as team=number."},
+         {"quota", FlagKind::List, "With -trace, a quota file for the team that has the quota's name."},
          {"plot", kText, "An SVG file in which to plot a replay's GPU use and waits."},
          {"json", FlagKind::Bool, "Print a replay's result as JSON. With -jobs, parse the jobs as API JSON."},
          {"seed", kInt, "The random seed for node failures, task order and ties in placement.", "1"}});

@@ -6,6 +6,7 @@ drover_server_module(
     client_updates.cpp
     eval_broker.cpp
     fair_share.cpp
+    forecast_changes.cpp
     freed_capacity.cpp
     plan_check.cpp
     plan_throttle.cpp

@@ -5,6 +5,7 @@
 #include "server-lite/broker/blocked_evals.h"
 #include "server-lite/broker/eval_broker.h"
 #include "server-lite/broker/fair_share.h"
+#include "server-lite/broker/forecast_changes.h"
 #include "server-lite/scheduler/preempt.h"
 #include "server-lite/scheduler/quota_guarantee.h"
 #include "server-lite/scheduler/quota_headroom.h"
@@ -48,41 +49,18 @@ std::vector<Amounts> minimum_needs(const model::Evaluation& eval, const model::J
     return out;
 }
 
-// Returns a number that changes with the parts of the state that most affect the forecast.
-uint64_t forecast_basis(const model::Forecast& forecast, const State& state) {
-    uint64_t digest = 1;
-    const auto mix = [&](auto value) { digest = digest * 1'000'003 + static_cast<uint64_t>(value); };
-    for (const auto table : {TableId::Nodes, TableId::Quotas, TableId::Namespaces}) mix(state.table(table));
-    for (const auto& placed : forecast.placements()) {
-        const auto& usage = state.usage_of(placed.node_id());
-        mix(usage.placed_index);
-        mix(usage.allocs);
-    }
-    if (const auto ns = state.namespaces.get(forecast.namespace_()); ns && !ns->quota().empty())
-        mix(state.quota_use_of(ns->name()).allocs + stopping_use_of_quota(state, ns->quota()).allocs);
-    if (forecast.outcome() == model::Forecast::SERVICES || forecast.outcome() == model::Forecast::UNKNOWN)
-        mix(state.table(TableId::Jobs));
-    return digest;
-}
-
-bool share_a_node(const model::Forecast& a, const model::Forecast& b) {
-    return std::ranges::any_of(a.placements(),
-                               [&](const auto& placed) { return reserves_node(b, placed.node_id()); });
-}
-
-bool same_start_and_nodes(const model::Forecast& a, const model::Forecast& b) {
-    const auto nodes = [](const model::Forecast& of) {
-        std::multiset<std::string_view> ids(of.open_nodes().begin(), of.open_nodes().end());
-        for (const auto& placed : of.placements()) ids.insert(placed.node_id());
-        return ids;
-    };
-    return a.start() == b.start() && nodes(a) == nodes(b);
-}
-
 }  // namespace
 
 bool BatchQueue::takes(const model::Evaluation& eval) {
     return eval.type() == model::kJobTypeBatch && eval.triggered_by() != model::kTriggerMaxPlans;
+}
+
+bool BatchQueue::binds_service(const model::Evaluation& eval, const State& state) {
+    if (eval.type() != model::kJobTypeService) return false;
+    const auto ns = state.namespaces.get(eval.namespace_());
+    const auto job = ns && ns->runs().queue_gpu_services() ? state.job(ns->name(), eval.job_id()) : nullptr;
+    return job && std::ranges::any_of(job->task_groups(),
+                                      [&](const auto& group) { return gpus_needed(state, *job, group) > 0; });
 }
 
 BatchQueue::Entry BatchQueue::entry_for(EvalPtr eval, const State& state) const {
@@ -198,6 +176,9 @@ void BatchQueue::quota_freed(const std::string& quota, uint64_t index) {
     const std::lock_guard lock(mutex_);
     if (quota.empty()) return;
     freed_.in_quota(quota);
+    for (const auto& id : reserving_)
+        if (auto& waiting = *find(id); waiting.forecast && waiting.forecast->quota() == quota)
+            waiting.basis = 0;
     index_ = std::max(index_, index);
     needs_scan_ = true;
 }
@@ -209,9 +190,12 @@ void BatchQueue::capacity_freed_anywhere(uint64_t index) {
     needs_scan_ = true;
 }
 
-// Offers the reservation's nodes to the waiting jobs again.
+// Offers the reservation's nodes and quota to the waiting jobs again.
 void BatchQueue::reopen(const model::Forecast& reservation) {
-    for (const auto& placed : reservation.placements()) freed_.on_node(placed.node_id());
+    for (const auto& placed : reservation.placements())
+        if (!placed.node_id().empty()) freed_.on_node(placed.node_id());
+    if (!reservation.quota().empty() && !reservation.placements().empty())
+        freed_.in_quota(reservation.quota());
     needs_scan_ = true;
 }
 
@@ -222,14 +206,14 @@ void BatchQueue::replace_forecast(Waiting& waiting, std::shared_ptr<const model:
         reserving_.insert(queued_job_id(*waiting.eval));
     else
         reserving_.erase(queued_job_id(*waiting.eval));
-    if (before && forecast && same_start_and_nodes(*before, *forecast)) return;
+    if (before && forecast && same_reservation(*before, *forecast)) return;
     if (before) reopen(*before);
     // Later reservations on the same nodes were planned around the old one.
     for (const auto& id : reserving_) {
         auto& other = *find(id);
         if (other.forecast && rank_of(waiting) < rank_of(other) &&
-            ((before && share_a_node(*before, *other.forecast)) ||
-             (forecast && share_a_node(*forecast, *other.forecast))))
+            ((before && share_capacity(*before, *other.forecast)) ||
+             (forecast && share_capacity(*forecast, *other.forecast))))
             other.basis = 0;
     }
 }
@@ -242,10 +226,12 @@ void BatchQueue::set_forecast(model::Forecast forecast) {
 
 model::QueueContext BatchQueue::reservations_before(const model::Evaluation& eval, const State& state) {
     model::QueueContext context;
-    if (reserving_.empty() || eval.type() != model::kJobTypeBatch) return context;
-    const Rank rank = has_turn(eval.id())
-                          ? rank_of(current_->waiting)
-                          : rank_of(entry_for(std::make_shared<model::Evaluation>(eval), state));
+    const bool batch = eval.type() == model::kJobTypeBatch;
+    if (reserving_.empty() || (!batch && !binds_service(eval, state))) return context;
+    Entry entry = has_turn(eval.id()) ? Entry(current_->waiting)
+                                      : entry_for(std::make_shared<model::Evaluation>(eval), state);
+    if (!batch) entry.age_level = 0;  // a service that has run for long has not waited
+    const Rank rank = rank_of(entry);
     for (const auto& id : reserving_)
         if (const auto& other = *find(id); id != rank.job && rank_of(other) < rank)
             *context.add_reservations() = *other.forecast;
@@ -257,8 +243,16 @@ model::QueueContext BatchQueue::dry_run_context(const model::Evaluation& eval, c
     return reservations_before(eval, state);
 }
 
+std::vector<std::shared_ptr<const model::Forecast>> BatchQueue::reservations() {
+    const std::lock_guard lock(mutex_);
+    std::vector<std::shared_ptr<const model::Forecast>> out;
+    for (const auto& id : reserving_) out.push_back(find(id)->forecast);
+    return out;
+}
+
 model::QueueContext BatchQueue::context_for(const model::Evaluation& eval, const State& state, int64_t now) {
-    if (eval.type() != model::kJobTypeBatch) return {};
+    if (eval.type() != model::kJobTypeBatch)
+        return binds_service(eval, state) ? dry_run_context(eval, state) : model::QueueContext();
     const std::lock_guard lock(mutex_);
     now_ = now;
     attempts_[queued_job_id(eval)] = {freed_.epoch()};
@@ -336,7 +330,7 @@ EvalPtr BatchQueue::scan(const State& state) {
     };
     for (auto& [rank, waiting] : queue_) {
         const int lane_limit = waiting.age_level > 0 ? kAgedLaneReservationsMax : kLaneReservationsMax;
-        const bool entitled = fair_share_ && waiting.job && !waiting.quota_alone &&
+        const bool entitled = fair_share_ && waiting.job && !waiting.exceeds_quota &&
                               in_lane[waiting.lane] < lane_limit && std::ssize(ahead) < kReservationsMax;
         if (waiting.forecast && !entitled) {
             replace_forecast(waiting, nullptr);

@@ -25,6 +25,10 @@ class BatchQueue {
     // Whether this blocked evaluation belongs in this queue rather than in BlockedEvals.
     static bool takes(const model::Evaluation& eval);
 
+    // Whether the evaluation is of a service job that its namespace makes respect reservations. Such an
+    // evaluation waits in BlockedEvals, and reserves nothing.
+    static bool binds_service(const model::Evaluation& eval, const State& state);
+
     void clear();
     // Adds a blocked evaluation to the queue. If that evaluation was being scheduled, the next job may now
     // proceed. A job has at most one queued evaluation: if it already had one, the redundant one of the two
@@ -48,6 +52,7 @@ class BatchQueue {
     // snapshot.
     model::QueueContext context_for(const model::Evaluation& eval, const State& state, int64_t now);
     model::QueueContext dry_run_context(const model::Evaluation& eval, const State& state);
+    std::vector<std::shared_ptr<const model::Forecast>> reservations();
     // Stores the forecast that a scheduler run produced. Call it before wait().
     void set_forecast(model::Forecast forecast);
     // Returns the sequence number of the current turn (one queued job's scheduling attempt), or 0 if none is

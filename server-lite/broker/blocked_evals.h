@@ -34,6 +34,7 @@ class BlockedEvals {
     void release();
     // Everything that gave up after too many refused plans: tried again now and then.
     void unblock_max_plans();
+    void release_if(const std::function<bool(const model::Evaluation&)>& wanted);
     std::vector<EvalPtr> take_duplicates();
     size_t size() const;
     size_t escaped() const;
@@ -44,7 +45,6 @@ class BlockedEvals {
     bool has_room_for(const model::Evaluation& eval) const;
     void keep(EvalPtr eval);
     Kept::iterator drop(Kept::iterator kept);
-    void release_if(const std::function<bool(const model::Evaluation&)>& wanted);
 
     std::function<void(std::vector<EvalPtr>)> release_;
     std::function<void()> attention_;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/broker/queue_report.h"
 
+#include "model/status.h"
 #include "server-lite/broker/fair_share.h"
 #include "server-lite/scheduler/array.h"
 #include "server-lite/scheduler/forecast.h"
@@ -20,13 +21,19 @@ model::QueuedJob queued_job(const model::Job& job, std::string reason, std::stri
     out.set_job_id(job.id());
     out.set_priority(job.priority());
     out.set_time_limit(time_limit_of(job));
+    out.set_submitter(job.submitter());
     out.set_waiting_since(job.submit_time());
     out.set_reason(std::move(reason));
     out.set_description(std::move(description));
     return out;
 }
 
-model::QueuedJob queued_job(const model::Job& job, const model::Forecast& forecast) {
+model::QueuedJob queued_job(const model::Job& job, const model::Evaluation& eval,
+                            const model::Forecast& forecast) {
+    const auto quota = quota_forecast(eval);
+    if (quota.outcome() != model::Forecast::UNKNOWN && forecast.outcome() != model::Forecast::NEVER_FITS)
+        return queued_job(job, quota.outcome() == model::Forecast::QUOTA ? "quota" : "never-fits",
+                          quota.description());
     switch (forecast.outcome()) {
         case model::Forecast::NEVER_FITS:
             return queued_job(job, "never-fits", forecast.description());
@@ -34,6 +41,10 @@ model::QueuedJob queued_job(const model::Job& job, const model::Forecast& foreca
             return queued_job(job, "quota", forecast.description());
         case model::Forecast::SERVICES:
             return queued_job(job, "services", "service or system jobs hold the capacity that it needs");
+        case model::Forecast::LAPSED:
+            return queued_job(job, "capacity",
+                              "its reservation has lapsed, because work within a quota's guarantee keeps "
+                              "taking the capacity that it needs");
         default:
             return queued_job(job, "capacity",
                               forecast.estimated() ? "waiting for jobs that have no max_run_duration"
@@ -82,11 +93,19 @@ class QueueReport {
             *out_.add_jobs() = std::move(job);
     }
 
+    // Adds waiting allocations of a group, which may be null, to the row.
+    void count(model::QueuedJob& row, const model::Job& job, const model::TaskGroup* group,
+               int64_t allocations) const {
+        row.set_allocations(row.allocations() + allocations);
+        if (group && allocations > 0 && lists(job.namespace_(), job.id()))
+            row.set_gpus(row.gpus() + static_cast<double>(allocations) * gpus_needed(*state_, job, *group));
+    }
+
     model::Forecast forecast_for(const model::Job& job, const BatchQueue::Entry& entry) {
         if (entry.forecast) return *entry.forecast;
         const bool requested = !filter_.job_id.empty() && lists(job.namespace_(), job.id());
-        if (!requested && !waits_for_quota_alone(*entry.eval)) {
-            if (forecasts_left_ == 0) return {};
+        if (!requested) {
+            if (forecasts_left_ == 0) return quota_forecast(*entry.eval);
             --forecasts_left_;
         }
         return make_forecast({.state = state_, .eval = entry.eval, .now = now_, .queue = &ahead_}, job,
@@ -95,12 +114,12 @@ class QueueReport {
 
     void add_blocked(const model::Job& job, const BatchQueue::Entry& entry) {
         const auto forecast = forecast_for(job, entry);
-        auto row = queued_job(job, forecast);
+        auto row = queued_job(job, *entry.eval, forecast);
         row.set_waiting_since(entry.since);
         row.set_aged(entry.age_level > 0);
         for (const auto& [group, metric] : entry.eval->failed_tg_allocs())
-            row.set_allocations(row.allocations() + metric.coalesced_failures() + 1);
-        if (forecast.outcome() != model::Forecast::NEVER_FITS && filter_.readable(job.namespace_())) {
+            count(row, job, model::find_group(job, group), metric.coalesced_failures() + 1);
+        if (row.reason() != "never-fits" && filter_.readable(job.namespace_())) {
             out_.set_length(out_.length() + 1);
             row.set_position(out_.length());
         }
@@ -108,32 +127,61 @@ class QueueReport {
         if (forecast.outcome() == model::Forecast::FITS && uses_fair_share(*state_)) {
             if (!forecast.estimated() && !unpredictable_.contains(lane))
                 row.set_expected_start(std::max(now_, forecast.start()));
-            std::set<std::string_view> nodes;
-            for (const auto& placed : forecast.placements()) nodes.insert(placed.node_id());
-            if (entry.reserves()) row.set_reserved_nodes(std::ssize(nodes));
+            if (entry.reserves()) row.set_reserved_nodes(std::ssize(reserved_nodes(forecast)));
             *ahead_.add_reservations() = forecast;
         }
-        if (row.reason() == "capacity" && row.allocations() > forecast.placements_size())
-            unpredictable_.insert(lane);
+        const bool competes = forecast.outcome() == model::Forecast::FITS ||
+                              (forecast.outcome() == model::Forecast::UNKNOWN && row.reason() == "capacity");
+        if (competes && row.allocations() > forecast.placements_size()) unpredictable_.insert(lane);
         add(std::move(row));
     }
 
-    // Adds the jobs that do not request capacity yet.
+    // Adds the jobs that do not request capacity yet. A job is listed with the first reason that applies.
     void add_held() {
+        std::vector<JobPtr> partly_held;
+        state_->jobs.each([&](std::string_view, const JobPtr& job) {
+            if (job->type() != model::kJobTypeBatch || job->stop() || job->status() == model::kJobStatusDead)
+                return;
+            const auto summary = state_->summary(job->namespace_(), job->id());
+            if (!summary || !summary->has_controls()) return;
+            if (summary->controls().held())
+                add_user_hold(*job);
+            else
+                partly_held.push_back(job);
+        });
         for (const auto& job : jobs_awaiting_dependencies(*state_)) {
             auto row = queued_job(*job, "dependency", dependency_hold(*state_, *job));
-            for (const auto& group : job->task_groups())
-                row.set_allocations(row.allocations() + group.count());
+            for (const auto& group : job->task_groups()) count(row, *job, &group, group.count());
             add(std::move(row));
         }
         state_->jobs.each([&](std::string_view, const JobPtr& job) {
-            const int64_t held = lists(job->namespace_(), job->id()) ? held_by_array_limit(*state_, *job) : 0;
-            if (held == 0) return;
+            if (!lists(job->namespace_(), job->id()) || held_by_array_limit(*state_, *job) == 0) return;
             auto row =
                 queued_job(*job, "array-limit", "it runs as many allocations as max_concurrent allows");
-            row.set_allocations(held);
+            for (const auto& group : job->task_groups())
+                count(row, *job, &group, held_by_array_limit(*state_, *job, group));
             add(std::move(row));
         });
+        for (const auto& job : partly_held) add_user_hold(*job);
+    }
+
+    void add_user_hold(const model::Job& job) {
+        const auto summary = state_->summary(job.namespace_(), job.id());
+        const auto& controls = summary->controls();
+        auto row = queued_job(job, "held", "it waits for `drover job release`");
+        for (const auto& group : job.task_groups()) {
+            const auto found = controls.groups().find(group.name());
+            const auto& indexes = found == controls.groups().end()
+                                      ? model::RunControls::Indexes::default_instance()
+                                      : found->second;
+            int64_t left = group.count() - indexes.cancelled_size();
+            if (const auto counts = summary->summary().find(group.name()); counts != summary->summary().end())
+                left -= counts->second.starting() + counts->second.running() + counts->second.complete();
+            count(row, job, &group, controls.held() ? std::max<int64_t>(0, left) : indexes.held_size());
+        }
+        // The counts include earlier attempts, so they can hide an index that waits to run again.
+        if (row.allocations() > 0 || (controls.held() && job.status() == model::kJobStatusPending))
+            add(std::move(row));
     }
 
     void add_shares() {

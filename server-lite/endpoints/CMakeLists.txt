@@ -23,6 +23,7 @@ drover_server_module(
     job/job_plan_endpoint.cpp
     job/job_status_endpoint.cpp
     job/job_version_endpoint.cpp
+    job/limit_raise_check.cpp
     job/nomad_defaults.cpp
     job/queue_endpoint.cpp
     job/run_endpoint.cpp

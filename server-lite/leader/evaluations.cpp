@@ -140,6 +140,10 @@ void Evaluations::config_changed(std::function<void()> then) {
 void Evaluations::unblock_max_plans_later() {
     term_.after(kMinute, [this] {
         blocked.unblock_max_plans();
+        // A reservation can end without freeing capacity, for example when its job is stopped.
+        blocked.release_if([state = replica_.store.snapshot()](const model::Evaluation& eval) {
+            return BatchQueue::binds_service(eval, *state);
+        });
         unblock_max_plans_later();
     });
 }

@@ -12,6 +12,7 @@ drover_server_module(LIBS re2
     fit.cpp
     fragmentation.cpp
     forecast.cpp
+    forecast_quota.cpp
     gang_end.cpp
     gang_ranks.cpp
     gang_recovery.cpp
@@ -20,6 +21,7 @@ drover_server_module(LIBS re2
     handover.cpp
     hardware.cpp
     hardware_offer.cpp
+    limit_raise.cpp
     locality.cpp
     multiregion.cpp
     node_cache.cpp

@@ -5,16 +5,17 @@
 
 namespace drover::server {
 
+int64_t held_by_array_limit(const State& state, const model::Job& job, const model::TaskGroup& group) {
+    const auto summary = group.has_max_concurrent() ? state.summary(job.namespace_(), job.id()) : nullptr;
+    if (!summary || !summary->summary().contains(group.name())) return 0;
+    const auto& counts = summary->summary().at(group.name());
+    const int64_t free = std::max<int64_t>(0, group.max_concurrent() - counts.starting() - counts.running());
+    return std::max<int64_t>(0, counts.queued() - free);
+}
+
 int64_t held_by_array_limit(const State& state, const model::Job& job) {
     int64_t held = 0;
-    for (const auto& group : job.task_groups()) {
-        const auto summary = group.has_max_concurrent() ? state.summary(job.namespace_(), job.id()) : nullptr;
-        if (!summary || !summary->summary().contains(group.name())) continue;
-        const auto& counts = summary->summary().at(group.name());
-        const int64_t free =
-            std::max<int64_t>(0, group.max_concurrent() - counts.starting() - counts.running());
-        held += std::max<int64_t>(0, counts.queued() - free);
-    }
+    for (const auto& group : job.task_groups()) held += held_by_array_limit(state, job, group);
     return held;
 }
 

@@ -10,6 +10,7 @@ namespace drover::server {
 
 // Returns how many of the job's allocations are queued beyond their groups' limits.
 int64_t held_by_array_limit(const State& state, const model::Job& job);
+int64_t held_by_array_limit(const State& state, const model::Job& job, const model::TaskGroup& group);
 
 // Returns true for a completed element of an array in this version of the job. The reconciler needs only its
 // index, so it is never parsed.

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/scheduler/amounts.h"
+#include "server-lite/scheduler/forecast_quota.h"
 #include "server-lite/scheduler/node_cache.h"
 #include "server-lite/scheduler/preempt.h"
 #include "server-lite/scheduler/reservation.h"
@@ -16,7 +17,6 @@ namespace {
 // The number of nodes, beyond the gang's size, whose allocations are read in a first attempt.
 constexpr size_t kForecastNodes = 256;
 constexpr int64_t kPinnedMinNs = kHour;
-constexpr int64_t kDistantStartNs = 24 * kHour;
 
 class Forecaster {
  public:
@@ -26,10 +26,19 @@ class Forecaster {
         out_.set_job_id(job.id());
         out_.set_made_at(now_);
         out_.set_time_limit(time_limit_of(job));
+        out_.set_quota(headroom_.name());
+        out_.set_overrides(queue_.previous().overrides());
+        out_.set_lapsed_until(queue_.previous().lapsed_until());
     }
 
     model::Forecast run(const model::Evaluation& failed) {
-        if (lacks_quota(failed) || !read_demand(failed)) return out_;
+        if (exceeds_quota(failed) || !read_demand(failed)) return out_;
+        read_quota();
+        lacks_only_quota_ = waits_for_quota_alone(failed);
+        if (lacks_only_quota_ && quota_.within_limits_at == kNeverEnds) {
+            blame_services();
+            return out_;
+        }
         find_candidates();
         // Estimated ends change as allocations age. Moving to other nodes each time would drain none of them,
         // so such a reservation stays for a while, and twice as long after each move.
@@ -39,6 +48,16 @@ class Forecaster {
         const size_t few = std::min(nodes_.size(), kForecastNodes + wanted_);
         if (!pinned && !search(few) && (few == nodes_.size() || !search(nodes_.size()))) explain_failure();
         if (out_.outcome() != model::Forecast::FITS) return out_;
+        // A namespace at its limit must not hold idle nodes too. Nodes that the job once had to wait for stay
+        // reserved, or it could wait for nodes and for quota in turn for ever.
+        if (quota_decides_ && reserved_nodes(queue_.previous()).empty())
+            for (auto& placed : *out_.mutable_placements()) placed.clear_node_id();
+        lapse_if_overridden(state_, job_, queue_, out_);
+        if (out_.outcome() != model::Forecast::FITS) return out_;
+        out_.set_holds_guarantee(holds_guarantee());
+        // Later work of the quota would keep the job from reclaiming, or push other quotas' guaranteed work
+        // onto its nodes.
+        out_.set_needs_guarantee(out_.holds_guarantee() && (reclaims_ || out_.overrides() > 0));
         if (pinned)
             out_.set_pinned_until(queue_.previous().pinned_until());
         else if (out_.estimated())
@@ -48,10 +67,7 @@ class Forecaster {
     }
 
  private:
-    struct Ending {
-        ExpectedEnd end;
-        const AllocRecord* record;
-    };
+    using Ending = AllocEnding;
     struct Candidate {
         const model::Node* node;
         const NodeUsage* usage;
@@ -60,18 +76,17 @@ class Forecaster {
         int64_t usable_at = kNeverEnds;    // a lower bound
     };
 
-    bool lacks_quota(const model::Evaluation& eval) {
-        if (!waits_for_quota_alone(eval)) return false;
-        const auto& metric = std::min_element(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),
-                                              [](const auto& a, const auto& b) { return a.first < b.first; })
-                                 ->second;
-        out_.set_outcome(exceeds_quota_alone(metric) ? model::Forecast::NEVER_FITS : model::Forecast::QUOTA);
-        out_.set_description(metric.quota_exhausted(0));
+    // Returns true, and settles the outcome, if the job is larger than its whole quota.
+    bool exceeds_quota(const model::Evaluation& eval) {
+        const auto verdict = quota_forecast(eval);
+        if (verdict.outcome() != model::Forecast::NEVER_FITS) return false;
+        out_.MergeFrom(verdict);
         return true;
     }
 
     // Finds the smallest step that the job can take: one allocation, or a whole gang.
     bool read_demand(const model::Evaluation& failed) {
+        std::map<std::string_view, GroupCounts> members;
         for (const auto& group : job_.task_groups()) {
             const auto failure = failed.failed_tg_allocs().find(group.name());
             if (failure == failed.failed_tg_allocs().end()) continue;
@@ -79,11 +94,16 @@ class Forecaster {
             if (groups_.empty()) need_ = need;
             need_.lower_to(need);
             groups_.push_back(&group);
-            if (group.gang().empty())
+            if (group.gang().empty()) {
                 wanted_ = 1;
-            else
-                gangs_[group.gang()] += static_cast<size_t>(failure->second.coalesced_failures()) + 1;
+                demands_.push_back({state_, job_, {{&group, 1}}});
+                continue;
+            }
+            const int64_t count = failure->second.coalesced_failures() + 1;
+            gangs_[group.gang()] += static_cast<size_t>(count);
+            members[group.gang()][&group] = count;
         }
+        for (auto& [name, counts] : members) demands_.push_back({state_, job_, std::move(counts)});
         for (const auto& [name, size] : gangs_) wanted_ = std::min(wanted_, size);
         return !groups_.empty();
     }
@@ -125,14 +145,24 @@ class Forecaster {
                record.job->version() == job_.version();
     }
 
+    Ending ending_of(const AllocPtr& record) const {
+        const bool victim = may_preempt(state_.config(), job_.type()) && is_preemptible(*record, job_) &&
+                            !guarantees_.protects(*victims_.of(record));
+        return {victim ? ExpectedEnd{now_} : expected_end(*record, now_), record.get()};
+    }
+
+    void read_quota() {
+        if (out_.quota().empty()) return;
+        std::vector<Ending> endings;
+        for (const auto& record : allocs_of_quota(state_, out_.quota()))
+            if (!is_fellow_member(*record)) endings.push_back(ending_of(record));
+        quota_ = quota_outlook(headroom_, demands_, std::move(endings), now_);
+    }
+
     void read_endings(Candidate& candidate) const {
-        const bool preempts = may_preempt(state_.config(), job_.type());
         state_.allocs.each_in(Allocs::ByNode, candidate.node->id(), [&](const AllocPtr& record) {
-            if (!holds_resources(*record) || is_fellow_member(*record)) return;
-            const bool victim =
-                preempts && is_preemptible(*record, job_) && !guarantees_.protects(*victims_.of(record));
-            candidate.endings.push_back(
-                {victim ? ExpectedEnd{now_} : expected_end(*record, now_), record.get()});
+            if (holds_resources(*record) && !is_fellow_member(*record))
+                candidate.endings.push_back(ending_of(record));
         });
         std::ranges::sort(candidate.endings, {}, [](const Ending& one) { return one.end.time; });
     }
@@ -175,16 +205,22 @@ class Forecaster {
         return *last;
     }
 
-    // Runs the scheduler as if everything that is expected to end by `time` had ended.
-    Decision schedule_at(int64_t time) const {
+    // Runs the scheduler as if everything that is expected to end by `time` had ended, except for other
+    // quotas' allocations that were placed up to `kept_until`.
+    Decision schedule_at(int64_t time, int64_t kept_until = 0) const {
         ScheduleInput input = input_;
         input.queue = nullptr;
         input.contended = false;
         input.placements_max = 1;  // a gang is still placed whole
         input.prepare = [&](Placer& placer) {
-            for (const auto& candidate : nodes_)
+            for (const auto& candidate : nodes_) {
+                if (std::min(candidate.usable_at, quota_.within_guarantee_at) > time) continue;
                 for (const auto& [end, record] : candidate.endings)
-                    if (std::max(end.time, candidate.usable_at) <= time) placer.vacate(*record);
+                    if (end.time <= time && (record->brief.create_time > kept_until || end.time <= now_ ||
+                                             quota_name_of(state_, record->brief.ns) == out_.quota()))
+                        placer.vacate(*record);
+            }
+            placer.vacate_quota(quota_.endings, time);
             placer.respect(reservations_at(queue_, time), time);
         };
         return schedule(input);
@@ -194,14 +230,17 @@ class Forecaster {
     // true if the outcome is settled.
     bool search(size_t count) {
         for (; nodes_read_ < count; ++nodes_read_) read_endings(nodes_[nodes_read_]);
-        std::vector<int64_t> times = {lower_bound()};
+        const int64_t nodes_at = std::min(lower_bound(), quota_.within_guarantee_at);
+        std::vector<int64_t> times = {std::max(nodes_at, quota_.within_limits_at)};
         if (times[0] == kNeverEnds) return false;
+        quota_decides_ = times[0] > nodes_at || (times[0] == now_ && lacks_only_quota_);
         if (try_start(times[0])) return true;
         const auto add = [&](ExpectedEnd end) {
             if (end.time > times[0] && end.time != kNeverEnds) times.push_back(end.time);
         };
         for (const auto& candidate : nodes_)
             for (const auto& ending : candidate.endings) add(ending.end);
+        for (const auto& ending : quota_.endings) add(ending.end);
         for (const auto& reservation : queue_.reservations()) add(expected_end(reservation));
         std::ranges::sort(times);
         times.erase(std::unique(times.begin(), times.end()), times.end());
@@ -216,8 +255,11 @@ class Forecaster {
 
     bool try_start(int64_t time) {
         const auto decision = schedule_at(time);
-        if (decision.plan.placements().empty())
-            return out_.placements().empty() && lacks_quota(decision.eval);
+        if (decision.plan.placements().empty()) {
+            quota_decides_ = waits_for_quota_alone(decision.eval);
+            return out_.placements().empty() && exceeds_quota(decision.eval);
+        }
+        reclaims_ = false;
         out_.set_outcome(model::Forecast::FITS);
         out_.set_start(time);
         out_.clear_placements();
@@ -227,11 +269,43 @@ class Forecaster {
             placed.set_node_id(alloc.node_id());
             *placed.mutable_allocated_resources() = alloc.allocated_resources();
             chosen.insert(alloc.node_id());
+            reclaims_ |= !alloc.preempted_allocations().empty();
         }
         out_.set_estimated(std::ranges::any_of(nodes_, [&](const Candidate& candidate) {
             return chosen.contains(candidate.node->id()) && relies_on_estimate(candidate, time);
         }));
+        if ((quota_decides_ || reclaims_) && quota_relies_on_estimate(time)) out_.set_estimated(true);
         return true;
+    }
+
+    bool quota_relies_on_estimate(int64_t start) const {
+        const auto guessed = [&](ExpectedEnd end) { return end.estimated && end.time <= start; };
+        return std::ranges::any_of(quota_.endings, guessed, &Ending::end) ||
+               std::any_of(queue_.reservations().begin(), queue_.reservations().end(), [&](const auto& one) {
+                   return one.quota() == out_.quota() && guessed(expected_end(one));
+               });
+    }
+
+    // Decides whether later work of the job's quota must leave the guarantee to it. Without that, such work
+    // could starve the job. It applies only once the job waits for nothing but its own quota's allocations
+    // and for backfilled ones, so that waiting for other quotas never suspends the guarantee.
+    bool holds_guarantee() const {
+        if (!headroom_.has_guarantee()) return false;
+        if (quota_.within_guarantee_at == kNeverEnds &&
+            !fits_beside_guarantees(state_, job_, reserved_use(out_)))
+            return false;
+        const auto& previous = queue_.previous();
+        if (previous.holds_guarantee() && (out_.start() <= previous.start() || out_.overrides() > 0))
+            return true;
+        const auto ends_last = [&](const Ending& one) { return one.end.time == out_.start(); };
+        return std::ranges::any_of(quota_.endings, ends_last) &&
+               !schedule_at(out_.start(), queue_.waiting_since()).plan.placements().empty();
+    }
+
+    void blame_services() {
+        const bool in_quota = quota_.within_limits_at == kNeverEnds;
+        out_.set_outcome(in_quota ? model::Forecast::QUOTA : model::Forecast::SERVICES);
+        if (in_quota) out_.set_description(quota_.shortage);
     }
 
     bool relies_on_estimate(const Candidate& candidate, int64_t start) const {
@@ -247,9 +321,11 @@ class Forecaster {
     void explain_failure() {
         if (!nodes_.empty()) {
             const auto on_empty_nodes = schedule_at(kNeverEnds);
-            if (!on_empty_nodes.plan.placements().empty()) return out_.set_outcome(model::Forecast::SERVICES);
+            if (!on_empty_nodes.plan.placements().empty()) return blame_services();
             const auto& failures = on_empty_nodes.eval.failed_tg_allocs();
-            if (failures.empty() || lacks_quota(on_empty_nodes.eval)) return;
+            if (failures.empty() || exceeds_quota(on_empty_nodes.eval) ||
+                waits_for_quota_alone(on_empty_nodes.eval))
+                return;
             // The release of a CSI volume's claims is not simulated.
             for (const auto& [group, metric] : failures)
                 if (metric.constraint_filtered().contains(std::string(kNoCsiVolumes))) return;
@@ -259,10 +335,6 @@ class Forecaster {
             nodes_.empty() || wanted_ == 1
                 ? "no ready node meets its requirements, even when empty"
                 : fmt::format("the ready nodes cannot hold its gang of {}, even when empty", wanted_));
-    }
-
-    static bool is_distant(const model::Forecast& forecast) {
-        return forecast.start() - forecast.made_at() > kDistantStartNs;
     }
 
     // Jobs without a time limit cannot backfill, so one allocation that never ends could let a large job keep
@@ -292,6 +364,12 @@ class Forecaster {
     const int64_t now_;
     const Victims victims_{state_};
     const Guarantees guarantees_{state_, job_};
+    const QuotaHeadroom headroom_{state_, job_};
+    std::vector<QuotaDemand> demands_;  // the smallest steps that the job can take
+    QuotaOutlook quota_;
+    bool lacks_only_quota_ = false;                // now
+    bool quota_decides_ = false;                   // nodes would be free before the start
+    bool reclaims_ = false;                        // the start depends on preempting borrowers
     std::vector<const model::TaskGroup*> groups_;  // those with unplaced allocations
     std::map<std::string, size_t> gangs_;          // unplaced members, by gang
     Amounts need_;                                 // the least that one allocation takes
@@ -305,6 +383,17 @@ class Forecaster {
 };
 
 }  // namespace
+
+model::Forecast quota_forecast(const model::Evaluation& failed) {
+    model::Forecast out;
+    if (!waits_for_quota_alone(failed)) return out;
+    const auto& metric = std::min_element(failed.failed_tg_allocs().begin(), failed.failed_tg_allocs().end(),
+                                          [](const auto& a, const auto& b) { return a.first < b.first; })
+                             ->second;
+    out.set_outcome(exceeds_quota_alone(metric) ? model::Forecast::NEVER_FITS : model::Forecast::QUOTA);
+    out.set_description(metric.quota_exhausted(0));
+    return out;
+}
 
 model::Forecast make_forecast(const ScheduleInput& input, const model::Job& job,
                               const model::Evaluation& failed) {

@@ -10,5 +10,8 @@ namespace drover::server {
 // `failed` is the evaluation with its latest placement failures. `input.queue` must be set.
 model::Forecast make_forecast(const ScheduleInput& input, const model::Job& job,
                               const model::Evaluation& failed);
+// Reports only whether the evaluation failed for lack of quota alone: the outcome is QUOTA, NEVER_FITS or
+// UNKNOWN.
+model::Forecast quota_forecast(const model::Evaluation& failed);
 
 }  // namespace drover::server

@@ -73,6 +73,8 @@ class Placer {
 
     // Before the first placement: treats an allocation as ended, to see what will fit later.
     void vacate(const AllocRecord& record);
+    // Likewise frees the quota of the allocations that are stopping, or end by `time`.
+    void vacate_quota(const std::vector<AllocEnding>& endings, int64_t time);
     // After vacate(): withholds the reserved capacity that the job, started at `start`, would not free in
     // time.
     void respect(const Reservations& reservations, int64_t start);
@@ -174,10 +176,14 @@ class Placer {
     void explain_room(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_ports(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_absence(Shortages& lacking) const;
-    // Returns true if only a reservation keeps the group off the node. In place_reserve.cpp.
-    void withhold(const Reservations& reservations);
-    bool explain_reservation(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_preemption(const GroupView& group, model::Shortage& shortage);
+
+    // place_reserve.cpp: reservations
+    void withhold();
+    // Undoes withhold() and returns true if the request is within the quota's guarantee.
+    bool override_reservations(const PlaceRequest& request);
+    // Returns true if only a reservation keeps the group off the node.
+    bool explain_reservation(const GroupView& group, const Column& column, Shortages& lacking) const;
 
     // place_plan.cpp: what the plan does
     void change(const model::Allocation& alloc, int by);
@@ -225,9 +231,11 @@ class Placer {
     int64_t in_pool_ = 0;
     std::set<std::string> vacated_;  // allocation IDs
     RunWindow window_;
-    // Other namespaces' reservations. They apply only once the plan exceeds the quota's guarantee.
-    Reservations overridden_;
-    std::set<std::string> stopped_;  // allocations that the plan has stopped until then
+    Reservations reservations_;
+    // With a guarantee: the real usage of the columns whose `usage` includes reservations.
+    std::map<size_t, NodeUsage> real_usage_;
+    bool overriding_ = false;        // reservations are not withheld, until the plan exceeds the guarantee
+    std::set<std::string> stopped_;  // by the plan; only if there are reservations
     double spread_weights_ = 0;
 };
 

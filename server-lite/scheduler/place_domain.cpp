@@ -19,6 +19,7 @@ bool Placer::may_evict(const model::TaskGroup&) {
 std::vector<int64_t> Placer::capacity(const model::TaskGroup& group, const std::vector<std::string>& names,
                                       bool preempting) {
     GroupView& v = view(group);
+    const bool overrides = preempting && override_reservations({.group = &group});
     std::vector<int64_t> out(nodes_.size());
     for (size_t at = 0; at < nodes_.size(); ++at) {
         const auto& column = columns_[at];
@@ -44,6 +45,7 @@ std::vector<int64_t> Placer::capacity(const model::TaskGroup& group, const std::
             add_usage(edit(), alloc);
         }
     }
+    if (overrides) withhold();
     return out;
 }
 

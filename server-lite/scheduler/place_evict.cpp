@@ -61,12 +61,14 @@ std::vector<AllocPtr> Placer::preemptible(const Column& column) const {
 std::vector<VictimPtr> Placer::victims_on(const Column& column, const QuotaDimensions& claim) const {
     std::vector<VictimPtr> out;
     if (!preempts_ && claim.empty()) return out;
-    if (column.reserved) return out;  // what the victims free may belong to the reservation
+    if (column.reserved() && claim.empty()) return out;
     state_.allocs.each_in(Allocs::ByNode, column.node->id(), [&](const AllocPtr& record) {
         const bool own = record->brief.job_id == job_.id() && record->brief.ns == job_.namespace_();
         if (own || !holds_resources(*record) || (claim.empty() && !is_preemptible(*record, job_)) ||
             preempted_.contains(record->alloc->id()))
             return;
+        // What an allocation frees before a reservation begins may belong to that reservation.
+        if (column.reserved() && expected_end(*record, now_).time <= column.reserved_from) return;
         auto victim = victims_.of(record);
         // A forecast must not free a gang member's capacity a second time.
         const auto vacated = [this](const AllocPtr& one) { return vacated_.contains(one->alloc->id()); };

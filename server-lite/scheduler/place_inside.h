@@ -28,9 +28,10 @@ struct Placer::Column {
     bool has_gpus = false;
     std::map<std::string, int64_t> job_groups = {};  // allocations of this job, by group
     std::unique_ptr<NodeUsage> own_usage = nullptr;  // for the few nodes on which the plan does something
-    bool reserved = false;                           // `usage` includes another job's reservation
+    int64_t reserved_from = 0;  // the start of the last reservation that `usage` includes
     bool disk_pressure = false;
 
+    bool reserved() const { return reserved_from != 0; }
     NodeUsage& change_usage() {
         if (!own_usage) usage = (own_usage = std::make_unique<NodeUsage>(*usage)).get();
         return *own_usage;

@@ -28,6 +28,8 @@ void Placer::change(const model::Allocation& alloc, int by) {
     auto* column = column_of(alloc.node_id());
     if (column) {
         (by > 0 ? add_usage : subtract_usage)(column->change_usage(), alloc);
+        if (const auto real = real_usage_.find(index_of(*column)); real != real_usage_.end())
+            (by > 0 ? add_usage : subtract_usage)(real->second, alloc);
         if (ranking_ && index_of(*column) < nodes_.size()) ranking_->stale.push_back(index_of(*column));
     }
     if (alloc.job_id() != job_.id() || alloc.namespace_() != job_.namespace_()) {
@@ -46,7 +48,7 @@ void Placer::change(const model::Allocation& alloc, int by) {
 }
 
 void Placer::stopped(const AllocRecord& record) {
-    if (!overridden_.empty()) stopped_.insert(record.alloc->id());
+    if (!reservations_.empty()) stopped_.insert(record.alloc->id());
     quota_.release(record);
     guarantees_.count(record, -1);
     if (holds_resources(record)) change(*record.alloc, -1);

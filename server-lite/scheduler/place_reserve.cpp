@@ -12,22 +12,27 @@ void Placer::vacate(const AllocRecord& record) {
     vacated_.insert(record.alloc->id());
 }
 
+void Placer::vacate_quota(const std::vector<AllocEnding>& endings, int64_t time) {
+    quota_.vacate_stopping();
+    for (const auto& [end, record] : endings)
+        if (end.time <= time) quota_.vacate(*record);
+}
+
 void Placer::respect(const Reservations& reservations, int64_t start) {
     if (reservations.empty()) return;
     window_ = {start, time_limit_of(job_)};
-    const bool guaranteed = has_guarantee() && may_reclaim(state_, job_);
-    Reservations binding;
-    for (const auto* one : reservations)
-        (guaranteed && one->namespace_() != job_.namespace_() ? overridden_ : binding).push_back(one);
-    withhold(binding);
+    reservations_ = reservations;
+    quota_.respect(reservations, window_);
+    withhold();
 }
 
-void Placer::withhold(const Reservations& reservations) {
+void Placer::withhold() {
+    overriding_ = false;
     ranking_ = nullptr;
     auto gone = vacated_;
     gone.insert(stopped_.begin(), stopped_.end());
     std::map<std::string_view, Reservations> by_node;
-    for (const auto* reservation : reservations) {
+    for (const auto* reservation : reservations_) {
         for (const auto& placed : reservation->placements()) {
             if (!conflicts(*reservation, placed.node_id(), window_)) continue;
             auto& on_node = by_node[placed.node_id()];
@@ -37,13 +42,27 @@ void Placer::withhold(const Reservations& reservations) {
     for (const auto& [node_id, on_node] : by_node) {
         auto* column = column_of(node_id);
         if (!column) continue;
+        if (has_guarantee()) real_usage_[index_of(*column)] = *column->usage;
         add_reserved_usage(column->change_usage(), state_, *column->node, on_node, gone);
-        column->reserved = true;
+        for (const auto* one : on_node) column->reserved_from = std::max(column->reserved_from, one->start());
     }
 }
 
+bool Placer::override_reservations(const PlaceRequest& request) {
+    const auto claims = [&](const auto& real) { return !claim_on(request, columns_[real.first]).empty(); };
+    if (std::ranges::none_of(real_usage_, claims)) return false;
+    for (auto& [at, usage] : real_usage_) {
+        columns_[at].change_usage() = std::move(usage);
+        columns_[at].reserved_from = 0;
+    }
+    real_usage_.clear();
+    ranking_ = nullptr;
+    overriding_ = true;
+    return true;
+}
+
 bool Placer::explain_reservation(const GroupView& v, const Column& column, Shortages& lacking) const {
-    if (!column.reserved || !room(v, column, state_.usage_of(column.node->id())).exhausted.empty())
+    if (!column.reserved() || !room(v, column, state_.usage_of(column.node->id())).exhausted.empty())
         return false;
     lacking.instead("free capacity",
                     "reserved for a job ahead in the queue; only a job whose max_run_duration ends in time "

@@ -19,9 +19,10 @@ std::optional<PlaceOption> Placer::select_node(const PlaceRequest& request, mode
 
 std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::AllocationMetric& metric) {
     auto option = select_node(request, metric);
-    if (option && !overridden_.empty() && quota_.claim(demand(request, &*option)).empty()) {
-        withhold(std::exchange(overridden_, {}));
-        metric.Clear();
+    // Guaranteed work takes reserved capacity last, so that a job that fits beside it can still start.
+    if (!option && override_reservations(request)) option = select_node(request, metric);
+    if (option && overriding_ && quota_.claim(demand(request, &*option)).empty()) {
+        withhold();
         option = select_node(request, metric);
     }
     const auto lacks = fit_quota(request, option, metric);

@@ -5,6 +5,7 @@
 
 #include "model/gangs.h"
 #include "model/status.h"
+#include "server-lite/scheduler/quota_dimension.h"
 
 namespace drover::server {
 namespace {
@@ -138,14 +139,10 @@ VictimPtr Victims::of(const AllocPtr& record) const {
 
 std::vector<VictimPtr> Victims::in_quota(std::string_view quota, const model::Job& job) const {
     std::vector<VictimPtr> out;
-    const auto add = [&](std::string_view id, std::monostate) {
-        const auto record = state_.alloc(id);
-        if (!takes_quota(*record) || !is_preemptible(*record, job)) return;
+    for (const auto& record : allocs_of_quota(state_, quota)) {
+        if (!is_preemptible(*record, job)) continue;
         if (auto victim = of(record); victim->allocs.front() == record) out.push_back(std::move(victim));
-    };
-    for (const auto& ns : state_.namespaces.in(Namespaces::ByQuota, quota))
-        state_.allocs.index(Allocs::ByJob)
-            .scan_prefix(job_key(ns->name(), ""), [&](std::string_view, const auto& ids) { ids.each(add); });
+    }
     std::ranges::stable_sort(out, {}, [&](const VictimPtr& one) {
         return std::tuple(victim_priority(one->first()), one->allocs.size(),
                           state_.index - one->first().brief.create_index);

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/quota_dimension.h"
 
+#include "base/strings.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/hardware_offer.h"
 #include "server-lite/scheduler/node_cache.h"
 #include "server-lite/state/node_pools.h"
+#include "server-lite/state/request_mix.h"
 
 namespace drover::server {
 namespace {
@@ -110,12 +112,37 @@ const model::QuotaLimit& quota_limit_in(const State& state, std::string_view quo
     return model::QuotaLimit::default_instance();
 }
 
+std::vector<AllocPtr> allocs_of_quota(const State& state, std::string_view quota) {
+    std::vector<AllocPtr> out;
+    const auto add = [&](std::string_view id, std::monostate) {
+        if (auto record = state.alloc(id); takes_quota(*record)) out.push_back(std::move(record));
+    };
+    for (const auto& ns : state.namespaces.in(Namespaces::ByQuota, quota))
+        state.allocs.index(Allocs::ByJob)
+            .scan_prefix(job_key(ns->name(), ""), [&](std::string_view, const auto& ids) { ids.each(add); });
+    return out;
+}
+
 int64_t QuotaDemand::of(const QuotaDimension& dimension) const {
     int64_t sum = dimension.of(placed);
     for (const auto& [group, count] : unplaced)
         sum = capped_product(1, sum) +
               capped_product(static_cast<uint64_t>(count), least_amount(*this, *group, dimension));
     return sum;
+}
+
+double gpus_needed(const State& state, const model::Job& job, const model::TaskGroup& group) {
+    model::RequestedDevice any_gpu;
+    any_gpu.set_name(std::string(kGpuDeviceType));
+    if (const int64_t parts = least_amount({state, job}, group, {"", "", 0, nullptr, &any_gpu}))
+        return static_cast<double>(parts) / kDeviceParts;
+    double count = 0;  // no node has a matching GPU
+    for (const auto& task : group.tasks())
+        for (const auto& device : task.resources().devices())
+            if (const auto name = split(device.name(), '/');
+                !name.empty() && name[name.size() > 1 ? 1 : 0] == kGpuDeviceType)
+                count += static_cast<double>(device_count(device));
+    return count;
 }
 
 std::vector<QuotaDemand> startable_demands(const State& state, const model::Job& job) {

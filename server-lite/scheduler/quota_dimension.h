@@ -32,6 +32,9 @@ std::string_view quota_name_of(const State& state, std::string_view ns);
 // Returns the quota's entry for a region, or an empty one.
 const model::QuotaLimit& quota_limit_in(const State& state, std::string_view quota, std::string_view region);
 
+// Lists the allocations that count towards the quota and are meant to run.
+std::vector<AllocPtr> allocs_of_quota(const State& state, std::string_view quota);
+
 using GroupCounts = std::map<const model::TaskGroup*, int64_t>;
 
 // What allocations that start together need. Device models and shares depend on the node, so allocations that
@@ -46,6 +49,10 @@ struct QuotaDemand {
 
     int64_t of(const QuotaDimension& dimension) const;
 };
+
+// Returns the GPUs that one allocation of the group needs. A share counts as its fraction of the largest
+// matching GPU.
+double gpus_needed(const State& state, const model::Job& job, const model::TaskGroup& group);
 
 // Returns the smallest sets of allocations that the job can start: each gang, and one of each other group.
 std::vector<QuotaDemand> startable_demands(const State& state, const model::Job& job);

@@ -7,7 +7,8 @@
 namespace drover::server {
 namespace {
 constexpr std::string_view kExceedsWholeQuota = "; it cannot fit until the quota is raised";
-}
+constexpr std::string_view kQuotaIsReserved = "but reserved for a job ahead in the queue";
+}  // namespace
 
 QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_(&state), job_(&job) {
     const auto quota = quota_name_of(state, job.namespace_());
@@ -16,6 +17,8 @@ QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) : state_
     guaranteed_ = dimensions_of(limit.guaranteed());
     if (limits_.empty() && guaranteed_.empty()) return;
     name_ = quota;
+    reserved_.resize(limits_.size());
+    reserved_guarantees_.resize(guaranteed_.size());
     now_ = before_ = use_of_quota(state, name_);
     auto stopping = stopping_use_of_quota(state, name_);
     for (const auto& one : limits_) stopping_now_.push_back(one.of(stopping));
@@ -43,7 +46,8 @@ void QuotaHeadroom::add(const model::Allocation& placed, int times) {
 }
 
 bool QuotaHeadroom::counts(const AllocRecord& record) const {
-    return !name_.empty() && takes_quota(record) && quota_name_of(*state_, record.brief.ns) == name_;
+    return !name_.empty() && takes_quota(record) && quota_name_of(*state_, record.brief.ns) == name_ &&
+           !vacated_.contains(&record);
 }
 
 // The plan stops another job's allocation only by preempting it, and that takes a bounded time.
@@ -74,6 +78,68 @@ void QuotaHeadroom::restore(const AllocRecord& record) {
     count(record, 1);
 }
 
+void QuotaHeadroom::vacate_stopping() {
+    std::ranges::fill(stopping_now_, 0);
+    stopping_before_ = stopping_now_;
+}
+
+void QuotaHeadroom::vacate(const AllocRecord& record) {
+    if (!counts(record)) return;
+    const QuotaUse use(record.alloc->allocated_resources());
+    now_.add(use, -1);
+    before_.add(use, -1);
+    vacated_.insert(&record);
+}
+
+void QuotaHeadroom::respect(const Reservations& reservations, RunWindow window) {
+    if (name_.empty()) return;
+    std::vector<std::pair<const model::Forecast*, QuotaUse>> own;
+    for (const auto* one : reservations)
+        if (one->quota() == name_ && (!limits_.empty() || one->holds_guarantee()) &&
+            conflicts_in_quota(*one, window))
+            own.emplace_back(one, reserved_use(*one));
+    if (own.empty()) return;
+    std::vector<QuotaUse> ended(own.size());
+    for (const auto& record : allocs_of_quota(*state_, name_)) {
+        if (vacated_.contains(record.get())) continue;
+        const QuotaUse use(record->alloc->allocated_resources());
+        for (size_t at = 0; at < own.size(); ++at)
+            if (ends_before(*record, *own[at].first)) ended[at].add(use);
+    }
+    for (size_t at = 0; at < own.size(); ++at) {
+        const auto& [reservation, use] = own[at];
+        QuotaUse started, holding;
+        for (const auto& [other, its_use] : own) {
+            if (!runs_at(*other, reservation->start())) continue;
+            started.add(its_use);
+            if (other->holds_guarantee()) holding.add(its_use);
+        }
+        for (size_t i = 0; i < limits_.size(); ++i)
+            reserved_[i] = std::max(reserved_[i], limits_[i].of(started) - limits_[i].of(ended[at]));
+        for (size_t i = 0; i < guaranteed_.size(); ++i) {
+            if (!reservation->holds_guarantee() || guaranteed_[i].of(use) == 0) continue;
+            const int64_t growth = guaranteed_[i].of(holding) - guaranteed_[i].of(ended[at]);
+            auto& [held, needed] = reserved_guarantees_[i];
+            held = std::max(held, growth);
+            if (reservation->needs_guarantee()) needed = std::max(needed.value_or(growth), growth);
+        }
+    }
+}
+
+void QuotaHeadroom::add_reserved_shortages(const QuotaDemand& demand, std::vector<std::string>& out) const {
+    const auto check = [&](const QuotaDimension& dimension, int64_t reserved, std::string_view kind) {
+        const int64_t wanted = demand.of(dimension), used = dimension.of(now_);
+        if (wanted == 0 || used + reserved + wanted <= dimension.amount || !claim(demand).empty()) return;
+        out.push_back(fmt::format("{} of quota {}: {}{} asked for, {} {} {}, {} used", dimension.name, name_,
+                                  dimension.text(wanted), dimension.unit, dimension.text(dimension.amount),
+                                  kind, kQuotaIsReserved, dimension.text(used)));
+    };
+    for (size_t i = 0; i < limits_.size(); ++i)
+        if (reserved_[i] > 0) check(limits_[i], reserved_[i], "allowed");
+    for (size_t i = 0; i < guaranteed_.size(); ++i)
+        if (const auto needed = reserved_guarantees_[i].needed) check(guaranteed_[i], *needed, "guaranteed");
+}
+
 std::vector<std::string> QuotaHeadroom::lacks(const QuotaDemand& demand) const {
     std::vector<std::string> out;
     for (size_t i = 0; i < limits_.size(); ++i) {
@@ -90,6 +156,7 @@ std::vector<std::string> QuotaHeadroom::lacks(const QuotaDemand& demand) const {
             stopping > 0 ? fmt::format(" ({} still stopping)", limit.text(stopping)) : "",
             wanted > limit.amount ? kExceedsWholeQuota : ""));
     }
+    if (out.empty()) add_reserved_shortages(demand, out);
     return out;
 }
 
@@ -99,10 +166,11 @@ bool QuotaHeadroom::never_fits(const QuotaDemand& demand) const {
 
 QuotaDimensions QuotaHeadroom::claim(const QuotaDemand& demand) const {
     QuotaDimensions out;
-    for (const auto& guarantee : guaranteed_) {
+    for (size_t i = 0; i < guaranteed_.size(); ++i) {
+        const auto& guarantee = guaranteed_[i];
         const int64_t wanted = demand.of(guarantee);
         if (wanted == 0) continue;
-        if (guarantee.of(now_) + wanted > guarantee.amount) return {};
+        if (guarantee.of(now_) + reserved_guarantees_[i].held + wanted > guarantee.amount) return {};
         out.push_back(guarantee);
     }
     return out;
@@ -128,11 +196,12 @@ bool waits_for_quota_alone(const model::Evaluation& eval) {
                        [](const auto& group) { return !group.second.quota_exhausted().empty(); });
 }
 
-bool still_lacks_quota(const State& state, const model::Evaluation& eval, const model::Job& job) {
+bool still_lacks_quota(const State& state, const model::Evaluation& eval, const model::Job& job,
+                       const Reservations& reservations, int64_t now) {
     if (eval.status() != model::kEvalStatusBlocked || !waits_for_quota_alone(eval) ||
         eval.job_modify_index() != job.job_modify_index())
         return false;
-    const QuotaHeadroom headroom(state, job);
+    QuotaHeadroom headroom(state, job);
     // A job with unfinished allocations may replace them, so it needs a full evaluation.
     const auto unfinished = [](const AllocPtr& record) { return !record->brief.client_terminal; };
     if (headroom.name() != eval.quota_limit_reached() ||
@@ -142,11 +211,20 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
     if (may_preempt(state.config(), job.type()) ||
         state.quotas.get(headroom.name())->modify_index() > eval.snapshot_index())
         return false;
-    return std::all_of(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),
-                       [&](const auto& failed) {
-                           const auto* group = model::find_group(job, failed.first);
-                           return group && !headroom.lacks({state, job, {{group, 1}}}).empty();
-                       });
+    const auto all_lack = [&] {
+        return std::all_of(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),
+                           [&](const auto& failed) {
+                               const auto* group = model::find_group(job, failed.first);
+                               return group && !headroom.lacks({state, job, {{group, 1}}}).empty();
+                           });
+    };
+    if (all_lack()) return true;
+    // One full evaluation must first record that a reservation is the cause.
+    if (eval.failed_tg_allocs().begin()->second.quota_exhausted(0).find(kQuotaIsReserved) ==
+        std::string::npos)
+        return false;
+    headroom.respect(reservations, {now, time_limit_of(job)});
+    return all_lack();
 }
 
 }  // namespace drover::server

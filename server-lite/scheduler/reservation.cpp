@@ -12,10 +12,7 @@ namespace {
 // Longer limits count as none. This also keeps the sum over a chain of reservations from overflowing.
 constexpr int64_t kTimeLimitMaxNs = kHour * 24 * 366;
 constexpr int64_t kAssumedRunNs = kHour;  // of a waiting job without a time limit
-
-int64_t group_time_limit(const model::TaskGroup& group) {
-    return group.max_run_duration() > kTimeLimitMaxNs ? 0 : group.max_run_duration();
-}
+constexpr int64_t kDistantStartNs = 24 * kHour;
 
 // Stays within the node's capacity, so that running allocations can still be updated in place.
 void raise_usage(NodeUsage& usage, const NodeUsage& peak, const model::Node& node) {
@@ -38,6 +35,10 @@ void raise_usage(NodeUsage& usage, const NodeUsage& peak, const model::Node& nod
 }
 
 }  // namespace
+
+int64_t group_time_limit(const model::TaskGroup& group) {
+    return group.max_run_duration() > kTimeLimitMaxNs ? 0 : group.max_run_duration();
+}
 
 int64_t time_limit_of(const model::Job& job) {
     int64_t longest = 0;
@@ -66,6 +67,33 @@ ExpectedEnd expected_end(const model::Forecast& reservation) {
     return {reservation.start() + reservation.time_limit(), reservation.estimated()};
 }
 
+bool ends_before(const AllocRecord& record, const model::Forecast& reservation) {
+    const auto end = expected_end(record, reservation.made_at());
+    const bool unforeseen = end.estimated && record.brief.create_time > reservation.made_at();
+    return end.time <= reservation.start() && !unforeseen;
+}
+
+bool runs_at(const model::Forecast& reservation, int64_t time) {
+    return reservation.start() <= time && time < expected_end(reservation).time;
+}
+
+bool is_distant(const model::Forecast& reservation) {
+    return reservation.start() - reservation.made_at() > kDistantStartNs;
+}
+
+QuotaUse reserved_use(const model::Forecast& reservation) {
+    QuotaUse use;
+    for (const auto& placed : reservation.placements()) use.add(QuotaUse(placed.allocated_resources()));
+    return use;
+}
+
+std::set<std::string_view> reserved_nodes(const model::Forecast& reservation) {
+    std::set<std::string_view> ids;
+    for (const auto& placed : reservation.placements())
+        if (!placed.node_id().empty()) ids.insert(placed.node_id());
+    return ids;
+}
+
 Reservations reservations_at(const model::QueueContext& queue, int64_t time) {
     Reservations out;
     for (const auto& reservation : queue.reservations())
@@ -84,6 +112,11 @@ bool conflicts(const model::Forecast& reservation, const std::string& node_id, R
     return std::find(open.begin(), open.end(), node_id) == open.end();
 }
 
+bool conflicts_in_quota(const model::Forecast& reservation, RunWindow window) {
+    if (window.time_limit > 0) return window.start + window.time_limit > reservation.start();
+    return !reservation.estimated() || !is_distant(reservation);
+}
+
 void add_reserved_usage(NodeUsage& usage, const State& state, const model::Node& node,
                         const Reservations& reservations, const std::set<std::string>& vacated) {
     const NodeUsage current = usage;
@@ -92,15 +125,11 @@ void add_reserved_usage(NodeUsage& usage, const State& state, const model::Node&
         return !holds_resources(*record) || vacated.contains(record->alloc->id());
     });
     for (const auto* reservation : reservations) {
-        const int64_t start = reservation->start();
         NodeUsage peak = current;
-        for (const auto& record : running) {
-            const auto end = expected_end(*record, reservation->made_at());
-            const bool unforeseen = end.estimated && record->brief.create_time > reservation->made_at();
-            if (end.time <= start && !unforeseen) subtract_usage(peak, *record->alloc);
-        }
+        for (const auto& record : running)
+            if (ends_before(*record, *reservation)) subtract_usage(peak, *record->alloc);
         for (const auto* other : reservations) {
-            if (other->start() > start || expected_end(*other).time <= start) continue;
+            if (!runs_at(*other, reservation->start())) continue;
             for (const auto& placed : other->placements())
                 if (placed.node_id() == node.id()) add_usage(peak, placed);
         }

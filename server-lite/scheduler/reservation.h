@@ -14,6 +14,8 @@ inline constexpr int64_t kNeverEnds = INT64_MAX;
 
 using Reservations = std::vector<const model::Forecast*>;
 
+// Returns the group's max_run_duration, or 0 if it counts as unlimited.
+int64_t group_time_limit(const model::TaskGroup& group);
 // Returns the longest max_run_duration of the job's groups, or 0 if one of them has none.
 int64_t time_limit_of(const model::Job& job);
 
@@ -26,6 +28,21 @@ struct ExpectedEnd {
 ExpectedEnd expected_end(const AllocRecord& record, int64_t now);
 ExpectedEnd expected_end(const model::Forecast& reservation);
 
+struct AllocEnding {
+    ExpectedEnd end;
+    const AllocRecord* record;
+};
+
+// Returns true if the reservation can count on the allocation having ended at its start.
+bool ends_before(const AllocRecord& record, const model::Forecast& reservation);
+// Returns true if the reservation's job is expected to run at `time`.
+bool runs_at(const model::Forecast& reservation, int64_t time);
+// Returns true for a reservation that begins so late that it must not shut out all jobs without a time limit.
+bool is_distant(const model::Forecast& reservation);
+QuotaUse reserved_use(const model::Forecast& reservation);
+// Returns the IDs of the reserved nodes. A job that waits only for its quota reserves none.
+std::set<std::string_view> reserved_nodes(const model::Forecast& reservation);
+
 // Returns the reservations whose jobs will not have ended by `time`.
 Reservations reservations_at(const model::QueueContext& queue, int64_t time);
 
@@ -36,6 +53,8 @@ struct RunWindow {
 };
 // Returns true if a job must leave the reservation's resources on this node alone.
 bool conflicts(const model::Forecast& reservation, const std::string& node_id, RunWindow window);
+// Returns true if a job of the same quota must leave the reserved part of the quota alone.
+bool conflicts_in_quota(const model::Forecast& reservation, RunWindow window);
 bool reserves_node(const model::Forecast& reservation, const std::string& node_id);
 
 // Raises each resource in `usage` to the most that is in use when one of the reservations begins. `vacated`

@@ -366,7 +366,9 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
     if (work.job && !eval.annotate_plan())
         if (auto reason = dependency_hold(work.state, *work.job); !reason.empty())
             return hold_for_dependencies(work, std::move(reason));
-    if (work.job && still_lacks_quota(*input.state, eval, *work.job) &&
+    const auto reservations = input.queue ? reservations_at(*input.queue, 0) : Reservations();
+    const bool forecasts = input.prepare || (input.queue && input.queue->wants_forecast());
+    if (work.job && !forecasts && still_lacks_quota(*input.state, eval, *work.job, reservations, input.now) &&
         !Fallback(work.state, work.job).withholds(*work.job)) {
         work.out.eval = eval;
         work.out.eval.set_snapshot_index(input.state->index);
@@ -385,7 +387,7 @@ std::optional<Decision> schedule_pass(const ScheduleInput& input, PrefetchGate& 
         const auto scheduler = scheduler_of(*work.job, input.schedulers);
         if (!scheduler) return failure(eval, scheduler.error().message());
         if (input.prepare) input.prepare(*work.placer);
-        if (input.queue) work.placer->respect(reservations_at(*input.queue, 0), input.now);
+        work.placer->respect(reservations, input.now);
         try {
             (*scheduler)->run(work);
         } catch (const std::exception& error) {

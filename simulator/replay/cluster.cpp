@@ -103,6 +103,10 @@ Status Cluster::start() {
     DROVER_CHECK(apply(command));
     *command.mutable_scheduler_config()->mutable_config() = setup_.config;
     DROVER_CHECK(apply(command));
+    for (const auto& quota : setup_.quotas) {
+        *command.mutable_namespace_change()->add_quotas() = quota;
+        DROVER_CHECK(apply(std::exchange(command, {})));
+    }
     for (const auto& spec : setup_.nodes) {
         *command.mutable_node_upsert()->mutable_node() = make_node(spec, seeded_.uuid());
         DROVER_CHECK(apply(command));
@@ -137,8 +141,10 @@ Status Cluster::apply(cmd::Command command) {
     for (const auto& change : changes) {
         if (const auto job = change.was<Jobs>(); job && !change.after)
             queue_.remove({job->namespace_(), job->id()});
-        if (const auto alloc = change.now<Allocs>(); alloc && !holds_resources(*alloc))
+        if (const auto alloc = change.now<Allocs>(); alloc && !holds_resources(*alloc)) {
             freed.emplace(alloc->brief.node_id);
+            queue_.quota_freed(std::string(quota_name_of(*state_, alloc->brief.ns)), state_->index);
+        }
         const auto eval = change.now<Evals>();
         if (!eval) continue;
         if (eval->status() == model::kEvalStatusPending) pending_.push_back(eval);
@@ -157,7 +163,13 @@ Status Cluster::ensure_namespace(const std::string& name) {
     auto& created = *command.mutable_namespace_change()->add_namespaces();
     created.set_name(name);
     if (setup_.weights.contains(name)) created.set_fair_share_weight(setup_.weights.at(name));
+    if (state_->quotas.get(name)) created.set_quota(name);
     return apply(std::move(command));
+}
+
+bool Cluster::is_running(const JobId& job) const {
+    return std::ranges::any_of(state_->job_allocs(job.first, job.second),
+                               [](const AllocPtr& record) { return !record->brief.terminal(); });
 }
 
 Status Cluster::run_scheduler() {
@@ -171,6 +183,10 @@ Status Cluster::run_scheduler() {
 }
 
 Status Cluster::evaluate(const EvalPtr& eval) {
+    if (model::eval_terminal(eval->status())) {
+        queue_.finished(eval->id());
+        return {};
+    }
     const auto context = queue_.context_for(*eval, *state_, now_);
     ScheduleInput input{state_, eval, now_, seeded_.next()};
     input.queue = &context;
@@ -187,9 +203,15 @@ Status Cluster::evaluate(const EvalPtr& eval) {
         return make_error(Code::Internal, "the scheduler made an invalid plan: {}",
                           checked.refused.front().second);
     const bool placed = !checked.accepted.placements().empty();
+    std::set<JobId> victims;
+    for (const auto& stop : checked.accepted.stops())
+        if (const auto record = state_->alloc(stop.alloc_id()); !stop.preempted_by().empty())
+            victims.emplace(record->brief.ns, record->brief.job_id);
     cmd::Command command;
     *command.mutable_plan() = std::move(checked.accepted);
     DROVER_CHECK(apply(std::move(command)));
+    for (const auto& victim : victims)
+        DROVER_CHECK(report(preempted_.emplace_back(victim), model::kAllocClientComplete));
     if (!placed) return {};
     return report(started_.emplace_back(eval->namespace_(), eval->job_id()), model::kAllocClientRunning);
 }
@@ -198,6 +220,7 @@ Status Cluster::report(const JobId& job, std::string_view client_status) {
     cmd::Command command;
     auto& updates = *command.mutable_alloc_client_update();
     for (const auto& record : state_->job_allocs(job.first, job.second)) {
+        if (record->brief.client_terminal) continue;
         auto& update = *updates.add_allocs();
         update.set_id(std::string(record->brief.id));
         update.set_client_status(std::string(client_status));

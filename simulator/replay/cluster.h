@@ -27,6 +27,13 @@ class Cluster {
 
     // Returns the jobs that were placed since the last call.
     std::vector<JobId> take_started() { return std::exchange(started_, {}); }
+    // Returns the jobs that were preempted since the last call. A job can be in both lists.
+    std::vector<JobId> take_preempted() { return std::exchange(preempted_, {}); }
+    bool is_running(const JobId& job) const;
+    // Applies a command without running the scheduler.
+    Status apply(cmd::Command command);
+    StatePtr state() const { return state_; }
+    BatchQueue& queue() { return queue_; }
     cluster::QueueStatus queue_status() const {
         return report_queue(state_, queue_.entries(*state_), {[](const auto&) { return true; }}, now_);
     }
@@ -34,10 +41,10 @@ class Cluster {
  private:
     static constexpr int64_t kEpoch = 1'609'459'200 * kSecond;  // 2021; the state treats time 0 as unset
 
-    Status apply(cmd::Command command);
     Status ensure_namespace(const std::string& name);
     Status run_scheduler();
     Status evaluate(const EvalPtr& eval);
+    // Sets the status of the job's allocations that have not ended.
     Status report(const JobId& job, std::string_view client_status);
     Status remove(const JobId& job);
 
@@ -47,7 +54,7 @@ class Cluster {
     std::shared_ptr<State> state_ = std::make_shared<State>();
     BatchQueue queue_;
     std::vector<EvalPtr> pending_;
-    std::vector<JobId> started_;
+    std::vector<JobId> started_, preempted_;
 };
 
 }  // namespace drover::server::replay

@@ -2,6 +2,7 @@
 #include "simulator/replay/csv.h"
 
 #include <algorithm>
+#include <chrono>
 #include <cmath>
 
 #include "base/clock.h"
@@ -152,6 +153,57 @@ std::optional<double> parse_localized(std::string_view text, char decimal_mark) 
     return value && std::isfinite(*value) ? value : std::nullopt;
 }
 
+// Parses [D-]HH:MM:SS, with any number of hours, into seconds.
+std::optional<double> parse_clock_duration(std::string_view text) {
+    const size_t dash = text.find('-');
+    const auto parts = split(text.substr(dash + 1), ':');  // npos + 1 is 0
+    if (parts.size() != 3) return std::nullopt;
+    const auto days = parse_uint(dash == std::string_view::npos ? "0" : text.substr(0, dash));
+    const auto hours = parse_uint(parts[0]), minutes = parse_uint(parts[1]);
+    const auto seconds = parse_double(replace_all(parts[2], ",", "."));
+    if (!days || !hours || !minutes || *minutes > 59 || !seconds || !(*seconds >= 0 && *seconds < 60))
+        return std::nullopt;
+    return (static_cast<double>(*days) * 24 + static_cast<double>(*hours)) * 3600 +
+           static_cast<double>(*minutes) * 60 + *seconds;
+}
+
+// Parses a time zone, which may be empty, into seconds ahead of UTC.
+std::optional<double> parse_utc_offset(std::string_view zone) {
+    if (zone.empty() || zone == "Z" || zone == "UTC") return 0;
+    auto digits = replace_all(std::string(zone.substr(1)), ":", "");
+    if (digits.size() == 2) digits += "00";
+    const auto value = parse_uint(digits);
+    if ((zone[0] != '+' && zone[0] != '-') || digits.size() != 4 || !value || *value > 1400)
+        return std::nullopt;
+    return (zone[0] == '-' ? -60.0 : 60.0) * static_cast<double>(*value / 100 * 60 + *value % 100);
+}
+
+// Parses YYYY-MM-DD[THH:MM[:SS]][ZONE] into Unix seconds. It also accepts slashes or dots in the date, and a
+// space before the time or the zone.
+std::optional<double> parse_date_time(std::string_view text) {
+    const auto date = text.substr(0, text.find_first_of("T "));
+    if (date.size() < 8 || date.find_first_of("-/.") != 4) return std::nullopt;
+    const auto parts = split(date, date[4]);
+    if (parts.size() != 3 || parts[1].size() > 2 || parts[2].size() > 2) return std::nullopt;
+    const auto year = parse_uint(parts[0]), month = parse_uint(parts[1]), day = parse_uint(parts[2]);
+    if (!year || !month || !day) return std::nullopt;
+    const auto calendar =
+        std::chrono::year(static_cast<int>(*year)) / static_cast<int>(*month) / static_cast<int>(*day);
+    const auto rest = trim(text.substr(std::min(text.size(), date.size() + 1)));
+    std::string clock(rest.substr(0, rest.find_first_of("Z+- ")));
+    const auto offset = parse_utc_offset(trim(rest.substr(clock.size())));
+    if (clock.empty()) clock = "0:00";
+    if (std::ranges::count(clock, ':') == 1) clock += ":00";
+    const auto seconds = parse_clock_duration(clock);
+    if (!calendar.ok() || !offset || !seconds || *seconds >= 86'400) return std::nullopt;
+    return static_cast<double>(std::chrono::sys_days(calendar).time_since_epoch().count()) * 86'400 +
+           *seconds - *offset;
+}
+
+int64_t whole_milliseconds_ns(double seconds) {
+    return static_cast<int64_t>(std::llround(seconds * 1000)) * kMillisecond;
+}
+
 }  // namespace
 
 size_t CsvRow::position(std::string_view column) const {
@@ -191,8 +243,28 @@ Result<int64_t> CsvRow::integer(std::string_view column, int64_t min, int64_t ma
 }
 
 Result<int64_t> CsvRow::duration(std::string_view column, int64_t seconds_max) const {
-    DROVER_TRY(const double seconds, number(column, 0, seconds_max));
-    return static_cast<int64_t>(std::llround(seconds * 1000)) * kMillisecond;
+    if (text(column).find(':') == std::string_view::npos) {
+        DROVER_TRY(const double seconds, number(column, 0, seconds_max));
+        return whole_milliseconds_ns(seconds);
+    }
+    const auto seconds = parse_clock_duration(text(column));
+    if (!seconds || *seconds > static_cast<double>(seconds_max))
+        return invalid(column, fmt::format("HH:MM:SS or D-HH:MM:SS, of at most {} seconds", seconds_max));
+    return whole_milliseconds_ns(*seconds);
+}
+
+Result<int64_t> CsvRow::time(std::string_view column, int64_t seconds_max) const {
+    const auto cell = text(column);
+    const auto date = parse_date_time(cell);
+    if (date && *date >= 0 && *date <= static_cast<double>(seconds_max)) return whole_milliseconds_ns(*date);
+    auto elapsed = duration(column, seconds_max);
+    const auto is_separator = [](char c) { return c == '-' || c == '/' || c == '.' || c == ' '; };
+    if (elapsed || std::ranges::count_if(cell, is_separator) < 2) return elapsed;
+    return invalid(column, "seconds, or a date with the year first, such as 2026-03-01 14:30:00");
+}
+
+bool has_csv_header(std::string_view bytes, const std::vector<std::string>& names) {
+    return find_header(normalized_text(bytes), names).missing.empty();
 }
 
 Status read_csv(std::string_view bytes, const CsvColumns& columns,

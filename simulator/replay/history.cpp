@@ -22,6 +22,7 @@ void summarize(HistoryResult& result) {
     std::vector<double> all, gangs;
     std::map<std::string, std::vector<double>> teams;
     for (const auto& run : result.runs) {
+        if (run.preempted) continue;
         all.push_back(run.wait_hours());
         if (run.gang) gangs.push_back(run.wait_hours());
         teams[run.team].push_back(run.wait_hours());
@@ -55,11 +56,12 @@ class HistoryReplay {
                 DROVER_CHECK(submit(jobs[next], std::to_string(next)));
                 ++next;
             } else {
-                DROVER_CHECK(cluster_.finish(ends_.extract(ends_.begin()).mapped()));
+                DROVER_CHECK(finish(ends_.extract(ends_.begin()).mapped()));
                 result_.length_ns = now;
             }
+            for (const auto& id : cluster_.take_preempted()) record_preemption(id, now);
             for (const auto& id : cluster_.take_started()) record_start(id, now);
-            setup_.progress(result_.runs.size(), jobs.size());
+            setup_.progress(result_.runs.size() - result_.preemptions, jobs.size());
         }
         result_.never_started = waiting_.size();
         summarize(result_);
@@ -67,34 +69,68 @@ class HistoryReplay {
     }
 
  private:
+    struct Waiting {
+        const JobRecord* job;
+        int64_t since_ns, earlier_wait_ns;
+    };
+    struct Running {
+        const JobRecord* job;
+        size_t run;  // in result_.runs
+    };
+
+    static bool times_out(const JobRecord& job) { return job.limit_ns > 0 && job.limit_ns < job.duration_ns; }
     int64_t members(const JobRecord& job) const {
         return std::max<int64_t>(1, (job.gpus + node_gpus_ - 1) / node_gpus_);
     }
     int64_t member_gpus(const JobRecord& job) const { return std::min(job.gpus, node_gpus_); }
 
+    int64_t gpu_milli(const JobRecord& job) const { return members(job) > 1 ? kWholeGpu : job.gpu_milli; }
+
     Status submit(const JobRecord& job, const std::string& name) {
         const JobId id(job.team, name);
-        waiting_[id] = &job;
+        waiting_[id] = {&job, job.submitted_ns, 0};
         result_.teams.try_emplace(job.team);
-        return cluster_.submit(make_job(id, {.gpus = member_gpus(job)}, members(job), job.limit_ns));
+        auto spec =
+            make_job(id, {.gpus = member_gpus(job), .gpu_milli = gpu_milli(job)}, members(job), job.limit_ns);
+        if (job.priority > 0) spec.set_priority(job.priority);
+        return cluster_.submit(std::move(spec));
+    }
+
+    Status finish(const std::vector<JobId>& ids) {
+        for (const auto& id : ids) result_.timed_out += times_out(*running_.extract(id).mapped().job);
+        return cluster_.finish(ids);
+    }
+
+    // Ignores an attempt that was preempted at the moment at which it started, as record_start() does.
+    void record_preemption(const JobId& id, int64_t now) {
+        const auto entry = running_.extract(id);
+        if (entry.empty()) return;
+        auto& run = result_.runs[entry.mapped().run];
+        std::erase(ends_[run.ended_ns], id);
+        if (ends_[run.ended_ns].empty()) ends_.erase(run.ended_ns);
+        run.ended_ns = now;
+        run.preempted = true;
+        ++result_.preemptions;
+        waiting_[id] = {entry.mapped().job, now, run.earlier_wait_ns + run.started_ns - run.submitted_ns};
     }
 
     void record_start(const JobId& id, int64_t now) {
-        const auto entry = waiting_.extract(id);
-        DROVER_ASSERT(!entry.empty());  // jobs are placed whole, and once
-        const JobRecord& job = *entry.mapped();
-        const bool times_out = job.limit_ns > 0 && job.limit_ns < job.duration_ns;
-        const int64_t end = now + (times_out ? job.limit_ns : job.duration_ns);
-        if (times_out) ++result_.timed_out;
+        if (!waiting_.contains(id) || !cluster_.is_running(id)) return;
+        const Waiting waited = waiting_.extract(id).mapped();
+        const JobRecord& job = *waited.job;
+        const int64_t end = now + (times_out(job) ? job.limit_ns : job.duration_ns);
         ends_[end].push_back(id);
+        running_[id] = {&job, result_.runs.size()};
+        const double gpus = static_cast<double>(members(job) * member_gpus(job) * gpu_milli(job)) / kWholeGpu;
         result_.runs.push_back(
-            {job.team, members(job) > 1, members(job) * member_gpus(job), job.submitted_ns, now, end});
+            {job.team, members(job) > 1, gpus, waited.since_ns, now, end, waited.earlier_wait_ns});
     }
 
     const Setup& setup_;
     Cluster cluster_;
     int64_t node_gpus_ = 0;  // of the largest node
-    std::map<JobId, const JobRecord*> waiting_;
+    std::map<JobId, Waiting> waiting_;
+    std::map<JobId, Running> running_;
     std::map<int64_t, std::vector<JobId>> ends_;  // the running jobs, by end time
     HistoryResult result_;
 };
@@ -102,13 +138,18 @@ class HistoryReplay {
 }  // namespace
 
 double JobRun::wait_hours() const {
-    return static_cast<double>(started_ns - submitted_ns) / static_cast<double>(kHour);
+    return static_cast<double>(earlier_wait_ns + started_ns - submitted_ns) / static_cast<double>(kHour);
 }
 
 Result<HistoryResult> replay_history(const Setup& setup, std::vector<JobRecord> jobs) {
     for (const auto& [team, weight] : setup.weights)
         if (std::ranges::find(jobs, team, &JobRecord::team) == jobs.end())
             return make_error(Code::InvalidArgument, "team {:?} has a weight, but no job in the trace", team);
+    for (const auto& quota : setup.quotas)
+        if (std::ranges::find(jobs, quota.name(), &JobRecord::team) == jobs.end())
+            return make_error(Code::InvalidArgument,
+                              "quota {:?} has no job in the trace: a quota applies to the team with its name",
+                              quota.name());
     std::ranges::stable_sort(jobs, {}, &JobRecord::submitted_ns);
     const int64_t first = jobs.empty() ? 0 : jobs.front().submitted_ns;
     for (auto& job : jobs) job.submitted_ns -= first;

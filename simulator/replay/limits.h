@@ -15,6 +15,7 @@ inline constexpr size_t kFillTasksMax = 1'000'000;
 inline constexpr int64_t kNodesMax = 100'000;
 inline constexpr int64_t kNodeGpusMax = 64;
 inline constexpr int64_t kJobGpusMax = 100'000;
+inline constexpr int64_t kPriorityMax = 32'766;
 inline constexpr int64_t kAmountMax = 1'000'000'000;         // of CPU or memory
 inline constexpr int64_t kSubmitSecondsMax = 4'000'000'000;  // allows Unix times
 inline constexpr int64_t kRunSecondsMax = 100'000'000;

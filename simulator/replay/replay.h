@@ -6,6 +6,7 @@
 #include <map>
 
 #include "proto/model/operator.pb.h"
+#include "proto/model/quota.pb.h"
 #include "simulator/replay/trace_files.h"
 
 namespace drover::server::replay {
@@ -14,6 +15,7 @@ struct Setup {
     std::vector<NodeSpec> nodes;
     model::SchedulerConfiguration config;
     std::map<std::string, double> weights;  // fair-share weights, by team
+    std::vector<model::QuotaSpec> quotas;   // each is for the team with its name, in the region `global`
     uint64_t seed = 1;
     std::function<void(size_t done, size_t total)> progress = [](size_t, size_t) {};
 
@@ -32,12 +34,15 @@ struct FillResult {
 // capacity. No task ends, and one that does not fit is dropped (Weng et al., USENIX ATC 2023).
 Result<FillResult> fill_cluster(const Setup& setup, const std::vector<TaskSpec>& tasks, int64_t percent);
 
-// Times count from the first submission.
+// One attempt of a job. Times count from the first submission.
 struct JobRun {
     std::string team;
     bool gang = false;
-    int64_t gpus = 0;  // as allocated
+    double gpus = 0;  // as allocated
+    // A preempted job is submitted again at once.
     int64_t submitted_ns = 0, started_ns = 0, ended_ns = 0;
+    int64_t earlier_wait_ns = 0;  // before the earlier attempts
+    bool preempted = false;
 
     double wait_hours() const;
 };
@@ -49,14 +54,14 @@ struct WaitStats {
 
 struct HistoryResult {
     std::vector<JobRun> runs;  // in order of start
-    size_t never_started = 0, timed_out = 0;
+    size_t never_started = 0, timed_out = 0, preemptions = 0;
     int64_t length_ns = 0;  // until the last job ended
     WaitStats all, gangs;
     std::map<std::string, WaitStats> teams;
 };
 
 // Submits each job at its time, in its team's namespace, and runs until all have ended. A job with more GPUs
-// than the largest node is a gang of whole nodes.
+// than the largest node is a gang of whole nodes. A preempted job starts again from the beginning.
 Result<HistoryResult> replay_history(const Setup& setup, std::vector<JobRecord> jobs);
 
 }  // namespace drover::server::replay

@@ -2,9 +2,7 @@
 #include "simulator/replay/trace_files.h"
 
 #include <algorithm>
-#include <set>
 
-#include "base/clock.h"
 #include "base/strings.h"
 #include "base/unicode.h"
 #include "simulator/replay/csv.h"
@@ -13,34 +11,17 @@
 namespace drover::server::replay {
 namespace {
 
-bool is_name(std::string_view text) {
-    return !text.empty() && text.size() <= kNameBytesMax && is_valid_utf8(text) &&
-           std::ranges::none_of(text, [](unsigned char c) { return c < ' '; });
-}
-
 // Excludes the characters that have a meaning in device names and constraints.
 bool is_model(std::string_view text) {
-    return is_name(text) && text.find_first_of("/,|$") == std::string_view::npos;
-}
-
-// Returns a time limit that a cautious user might have chosen, or 0 for a job that is too long for any.
-int64_t assumed_limit(int64_t duration_ns) {
-    for (const int64_t hours : {1, 4, 12, 24, 72, 168, 336, 720})
-        if (2 * hours * kHour >= 3 * duration_ns) return hours * kHour;
-    return 0;
-}
-
-Result<int64_t> time_limit(const CsvRow& row, int64_t duration_ns) {
-    for (const auto* column : {"limit_s", "time_limit_s"})
-        if (!row.text(column).empty()) return row.duration(column, kRunSecondsMax);
-    // Other unknown columns are ignored, but ignoring these would silently change the result.
-    for (const auto* column : {"limit", "time_limit", "timelimit", "limit_h", "max_run_duration"})
-        if (!row.text(column).empty())
-            return row.invalid(column, "time limits in seconds, in a column named limit_s");
-    return assumed_limit(duration_ns);
+    return is_trace_name(text) && text.find_first_of("/,|$") == std::string_view::npos;
 }
 
 }  // namespace
+
+bool is_trace_name(std::string_view text) {
+    return !text.empty() && text.size() <= kNameBytesMax && is_valid_utf8(text) &&
+           std::ranges::none_of(text, [](unsigned char c) { return c < ' '; });
+}
 
 Result<std::vector<NodeSpec>> parse_nodes(std::string_view csv) {
     std::vector<NodeSpec> nodes;
@@ -76,28 +57,6 @@ Result<std::vector<TaskSpec>> parse_tasks(std::string_view csv) {
     };
     DROVER_CHECK(read_csv(csv, {{"cpu_milli", "memory_mib", "num_gpu", "gpu_milli"}, {"gpu_spec"}}, add));
     return tasks;
-}
-
-Result<std::vector<JobRecord>> parse_jobs(std::string_view csv) {
-    std::vector<JobRecord> jobs;
-    std::set<std::string> teams;
-    const auto add = [&](const CsvRow& row) -> Status {
-        auto& job = jobs.emplace_back();
-        job.team = row.text("team");
-        if (!is_name(job.team))
-            return row.invalid(
-                "team", fmt::format("a name of up to {} bytes, on one line and in UTF-8", kNameBytesMax));
-        teams.insert(job.team);
-        if (teams.size() > kTeamsMax) return row.invalid("team", fmt::format("at most {} teams", kTeamsMax));
-        DROVER_TRY(job.submitted_ns, row.duration("submitted_s", kSubmitSecondsMax));
-        DROVER_TRY(job.duration_ns, row.duration("duration_s", kRunSecondsMax));
-        DROVER_TRY(job.gpus, row.integer("gpus", 0, kJobGpusMax));
-        DROVER_TRY(job.limit_ns, time_limit(row, job.duration_ns));
-        return {};
-    };
-    const CsvColumns columns{{"team", "submitted_s", "duration_s", "gpus"}, {"limit_s", "time_limit_s"}};
-    DROVER_CHECK(read_csv(csv, columns, add));
-    return jobs;
 }
 
 }  // namespace drover::server::replay

@@ -11,7 +11,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     if (const auto tasks = parse_tasks(csv))
         for (const auto& task : *tasks) DROVER_ASSERT(task.gpus == 0 || task.gpu_milli > 0);
     if (const auto jobs = parse_jobs(csv))
-        for (const auto& job : *jobs)
+        for (const auto& job : jobs->jobs)
             DROVER_ASSERT(job.submitted_ns >= 0 && job.duration_ns >= 0 && job.limit_ns >= 0);
     return 0;
 }

@@ -89,4 +89,5 @@ drover_python_test(NAME job_lifecycle LABEL e2e SCRIPT job_lifecycle_test.py TIM
 drover_python_test(NAME tasks_data LABEL e2e SCRIPT data_test.py TIMEOUT 600)
 drover_python_test(NAME job_dependencies LABEL e2e SCRIPT job_dependencies_test.py TIMEOUT 600)
 drover_python_test(NAME trace_replay LABEL e2e SCRIPT trace_replay_test.py TIMEOUT 600)
+drover_python_test(NAME limit_raise LABEL e2e SCRIPT limit_raise_test.py TIMEOUT 600)
 drover_python_test(NAME oneshot_plugins LABEL e2e SCRIPT oneshot_plugins_test.py TIMEOUT 600)

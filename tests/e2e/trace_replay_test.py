@@ -14,6 +14,15 @@ JOBS = "team,submitted_s,duration_s,gpus\n"
 LIMITED_JOBS = "team,submitted_s,duration_s,gpus,limit_s\n"
 NODES = "sn,cpu_milli,memory_mib,gpu,model\na,8000,8000,2,T4\nb,8000,8000,2,V100\nc,8000,8000,0,\n"
 TASKS = "cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec\n"
+RUNS = "job,team,submitter,status,exit_code,submitted_s,duration_s,gpus,limit_s,priority,count\n"
+SACCT = "JobID|Account|Submit|Elapsed|Timelimit|AllocTRES|State\n"
+QUOTA = '''name = "%s"
+limit {
+  region = "west"
+  %s {
+    device "nvidia/gpu" { count = 8 }
+  }
+}'''
 TWO_NODES = ("-nodes", "2", "-gpus", "8")
 
 
@@ -60,8 +69,47 @@ class Replay(unittest.TestCase):
                 self.assertEqual(self.longest_waits(csv), {"a": 0 if backfills else 3, "b": 3})
 
     def test_counts_jobs_that_time_out_or_never_fit(self) -> None:
-        result = self.trace(LIMITED_JOBS + "a,0,60,24,\nb,0,7200,1,3600\nb,0,0,0,\n", code=2)
+        result = self.trace(LIMITED_JOBS + "a,0,60,24,\nb,0,7200,1,3600\nb,0,0,1,\n", code=2)
         self.assertEqual([result[key] for key in ("Jobs", "NeverStarted", "TimedOut", "SimulatedHours")], [3, 1, 1, 1])
+
+    def test_priorities_go_first(self) -> None:
+        csv = "priority," + JOBS + ",a,0,3600,16\n,b,0,3600,16\n60,c,0,3600,16\n"
+        self.assertEqual(self.longest_waits(csv), {"a": 0, "b": 2, "c": 1})
+
+    def test_quotas_limit_and_guarantee(self) -> None:
+        (self.dir / "limit.hcl").write_text(QUOTA % ("a", "region_limit"))
+        (self.dir / "guarantee.hcl").write_text(QUOTA % ("b", "guaranteed"))
+        csv = JOBS + "a,0,14400,8\n" * 2 + "b,3600,3600,8\n"
+        self.assertEqual(self.longest_waits(csv), {"a": 0, "b": 3})
+        self.assertEqual(self.longest_waits(csv, "-quota", "limit.hcl"), {"a": 4, "b": 0})
+        # The preempted job waits for an hour, and then runs for all its four hours again.
+        self.assertEqual(self.longest_waits(csv, "-quota", "guarantee.hcl"), {"a": 1, "b": 0})
+        result = self.trace(csv, "-quota", "guarantee.hcl")
+        self.assertEqual([result[key] for key in ("Jobs", "Preemptions", "SimulatedHours")], [3, 1, 6])
+        self.assertIn('quota "b" has no job in the trace',
+                      self.sim(JOBS + "a,0,1,1", *TWO_NODES, "-trace", "in.csv", "-quota", "guarantee.hcl", code=1))
+
+    def test_reads_dates_its_own_history_and_slurms(self) -> None:
+        expected = self.trace(LIMITED_JOBS + "a,0,93600,16,0\n" + "b,1800,5400,12,3600\n" * 2)
+        for csv in (
+                LIMITED_JOBS + "a,2026-02-28 23:30,1-02:00:00,16,0\nb,2026/3/1,1:30:00,12,01:00:00\n"
+                "b,2026-03-01T01:00:00+01:00,5400,12,3600\n",
+                RUNS + "x,a,al,succeeded,0,0,93600,16,0,50,1\ny,b,bo,timed-out,,1800,5400,12,3600,50,2\n"
+                "cpu,c,,succeeded,0,0,60,0,0,50,1\nheld,c,,cancelled,,0,,1,0,50,1\n",
+                SACCT + "1|a|2026-02-28T23:30:00|1-02:00:00|UNLIMITED|cpu=2,gres/gpu:h100=16,gres/gpu=16|COMPLETED\n"
+                "1.batch|a|2026-02-28T23:30:00|1-02:00:00||cpu=2,gres/gpu=8|COMPLETED\n"
+                "2_0|b|2026-03-01T00:00:00|01:30:00|01:00:00|gres/gpu:a=8,gres/gpu:b=4,gres/gpumem=0|TIMEOUT\n"
+                "2_1|b|2026-03-01T00:00:00|01:30:00|01:00:00|gres/gpu=12|CANCELLED by 1000\n"
+                "3|c|2026-03-01T00:00:00|00:00:00|Partition_Limit||PENDING\n"
+                "4|c|2026-03-01T00:00:00|00:10:00|Partition_Limit|gres/gpu=1|RUNNING\n"):
+            with self.subTest(csv):
+                self.assertEqual(self.trace(csv), expected)
+        done = subprocess.run([DROVER, "sim", *TWO_NODES, "-trace", "in.csv"], cwd=self.dir, capture_output=True,
+                              text=True, check=True)
+        self.assertIn("Skipped 2 rows", done.stderr)
+
+    def test_fractions_share_a_gpu(self) -> None:
+        self.assertEqual(self.longest_waits("count," + JOBS + "32,a,0,3600,0.5\n1,b,0,60,0.5\n"), {"a": 0, "b": 1})
 
     def test_fill_is_bounded_by_shares_cpus_memory_and_models(self) -> None:
         for row, percent in (("0,0,1,250,", 100), ("1,10,1,600,", 60), ("5000,10,1,1000,", 50), ("1,5000,1,500,", 25),
@@ -101,7 +149,13 @@ class Replay(unittest.TestCase):
         for csv, message in (
                 (JOBS + "\na,0,soon,1", 'line 3, column 3 (duration_s): found "soon", expected a number from 0 to'),
                 (JOBS + "a,nan,1,1", 'line 2, column 2 (submitted_s): found "nan"'),
-                (JOBS + "a,0,1,1.5", 'line 2, column 4 (gpus): found "1.5", expected a whole number'),
+                ("count," + JOBS + "1.5,a,0,1,1", 'line 2, column 1 (count): found "1.5", expected a whole number'),
+                (JOBS + "a,0,1:30,1", 'line 2, column 3 (duration_s): found "1:30", expected HH:MM:SS'),
+                (JOBS + "a,01/02/2026,1,1", 'line 2, column 2 (submitted_s): found "01/02/2026", expected seconds, or'),
+                (JOBS + "a,2026-02-30,1,1", 'line 2, column 2 (submitted_s): found "2026-02-30"'),
+                (JOBS + "a,46082.4167,1,1", "the submission times look like a spreadsheet's day numbers"),
+                (JOBS + "a,0,1,0", "found no finished job with GPUs"),
+                ("JobID|Account|State\n1|a|COMPLETED", "line 1: found no column submit"),
                 (JOBS + "a,0,1", "line 2, column 4 (gpus): found no value"),
                 (JOBS + "a,0,1,200,1", "line 2, column 5: found a value"),
                 (JOBS + 'a,"0,1,1\n', "line 2, column 2: found an opening quote"),

@@ -15,6 +15,7 @@
 #include "server-lite/auth/gang_access.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/endpoints/job/limit_raise_check.h"
 #include "server-lite/endpoints/job/scaling_policies.h"
 #include "server-lite/leader/evaluations.h"
 #include "server-lite/scheduler/fallback.h"
@@ -110,7 +111,8 @@ bool keeps_source(const agentconfig::Server& config, const model::JobSubmission&
 }
 
 void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_configs,
-                  const cluster::JobRegisterRequest& request, Reply<JobRegisterResponse> done) {
+                  const DutyRef<Evaluations>& evaluations, const cluster::JobRegisterRequest& request,
+                  Reply<JobRegisterResponse> done) {
     const auto state = replica.store.snapshot();
     const auto caller = resolve_submitter(resolver, *state, request.write());
     if (!caller) return done(caller.error());
@@ -134,6 +136,8 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
             admission::enforce(*state, {job, **caller, "register", request.policy_override()}, warnings);
         !allowed)
         return done(std::move(allowed).error());
+    if (auto may = check_limit_raise(evaluations, *state, **caller, job, replica.runtime.unix_now()); !may)
+        return done(may.error());
     cmd::JobUpsert upsert;
     if (wants_eval(job)) {
         *upsert.mutable_eval() = new_eval(replica.runtime, job, model::kTriggerJobRegister);
@@ -208,8 +212,8 @@ void job_evaluate(Replica& replica, const cluster::JobEvaluateRequest& request,
     });
 }
 
-void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRevertRequest& request,
-                Reply<JobRegisterResponse> done) {
+void job_revert(Replica& replica, TokenResolver& resolver, const DutyRef<Evaluations>& evaluations,
+                const cluster::JobRevertRequest& request, Reply<JobRegisterResponse> done) {
     const auto state = replica.store.snapshot();
     const auto ns = namespace_of(request.write());
     const auto caller = resolve_submitter(resolver, *state, request.write());
@@ -240,6 +244,9 @@ void job_revert(Replica& replica, TokenResolver& resolver, const cluster::JobRev
             *state, {upsert.job(), **caller, "revert", request.policy_override()}, warnings);
         !allowed)
         return done(std::move(allowed).error());
+    if (auto may = check_limit_raise(evaluations, *state, **caller, upsert.job(), replica.runtime.unix_now());
+        !may)
+        return done(may.error());
     if (wants_eval(upsert.job()))
         *upsert.mutable_eval() = new_eval(replica.runtime, *wanted, model::kTriggerJobRegister);
     auto submission = state->submission(ns, request.job_id(), wanted->version());
@@ -390,12 +397,12 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
     register_job_plan_endpoints(e, driver_configs, current_evaluations);
     e.write<JobRegisterRequest, JobRegisterResponse>(
         {"Job.Register", RunOn::CallerIfSmall},
-        [&replica, &resolver, &driver_configs](auto r, auto done) {
+        [&replica, &resolver, &driver_configs, current_evaluations](auto r, auto done) {
             // The calling thread may be one that serves connections.
             if (!model::has_expressions(r->job()) && replica.store.snapshot()->admission_policies.size() == 0)
-                return job_register(replica, resolver, driver_configs, *r, done);
-            if (!replica.pool.post([&replica, &resolver, &driver_configs, r, done] {
-                    job_register(replica, resolver, driver_configs, *r, done);
+                return job_register(replica, resolver, driver_configs, current_evaluations, *r, done);
+            if (!replica.pool.post([&replica, &resolver, &driver_configs, current_evaluations, r, done] {
+                    job_register(replica, resolver, driver_configs, current_evaluations, *r, done);
                 }))
                 done(Error(Code::Cancelled, "the server is shutting down"));
         },
@@ -409,8 +416,9 @@ void register_job_endpoints(Endpoints& e, const DutyRef<Evaluations>& current_ev
         changed_before<JobDeregisterResponse, JobDeregisterRequest>);
     e.write<JobEvaluateRequest, JobRegisterResponse>("Job.Evaluate", bind_handler(job_evaluate, replica),
                                                      changed_before<JobRegisterResponse, JobEvaluateRequest>);
-    e.write<JobRevertRequest, JobRegisterResponse>("Job.Revert", bind_handler(job_revert, replica, resolver),
-                                                   changed_before<JobRegisterResponse, JobRevertRequest>);
+    e.write<JobRevertRequest, JobRegisterResponse>(
+        "Job.Revert", bind_handler(job_revert, replica, resolver, current_evaluations),
+        changed_before<JobRegisterResponse, JobRevertRequest>);
 
     e.read<JobGetRequest, JobGetResponse>(
         {"Job.Get", RunOn::CallerIfSmall},

@@ -13,6 +13,7 @@
 #include "server-lite/broker/queue_report.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/endpoints/job/limit_raise_check.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/evaluations.h"
 #include "server-lite/scheduler/multiregion.h"
@@ -71,6 +72,9 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
                                           *response.mutable_warnings());
         !allowed)
         return done(std::move(allowed).error());
+    if (auto may = check_limit_raise(current_evaluations, *copy, **caller, job, replica.runtime.unix_now());
+        !may)
+        return done(may.error());
     const auto existing = copy->job(job.namespace_(), job.id());
     if (existing) response.set_job_modify_index(existing->job_modify_index());
     response.set_index(response.job_modify_index());

@@ -8,10 +8,11 @@ drover_test(NAME cluster_sim LABEL sim PCH SERVER TIMEOUT 900 DEPS server-lite s
     follower_workers_test.cpp
     gang_checks.cpp
     gangs_test.cpp
+    queue_properties_test.cpp
     quota_sharing_test.cpp
     reservations_test.cpp
     restores_test.cpp
     simulation_test.cpp
 )
 drover_test_entry(NAME cluster_sim_long LABEL long COMMAND $<TARGET_FILE:cluster_sim_test> PROCESSORS 2 TIMEOUT 7200
-  ENV DROVER_SIM_SEED=2 DROVER_SIM_SEEDS=2 DROVER_SIM_HOURS=72)
+  ENV DROVER_SIM_SEED=2 DROVER_SIM_SEEDS=2 DROVER_SIM_HOURS=72 DROVER_QUEUE_SEEDS=100)

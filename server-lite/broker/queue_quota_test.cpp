@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tests how reservations interact with quota limits, guarantees and raised time limits.
+#include "server-lite/broker/queue_scenario_fixture.h"
+#include "server-lite/scheduler/limit_raise.h"
+
+namespace drover::server::replay {
+namespace {
+
+// 0 omits the amount.
+model::QuotaSpec team_gpu_quota(const std::string& team, uint64_t guaranteed, uint64_t limit = 0) {
+    model::QuotaSpec quota;
+    quota.set_name(team);
+    auto& region = *quota.add_limits();
+    region.set_region("global");
+    const auto add = [](model::QuotaResources& to, uint64_t count) {
+        auto& device = *to.add_devices();
+        device.set_name("nvidia/gpu");
+        device.set_count(count);
+    };
+    if (guaranteed > 0) add(*region.mutable_guaranteed(), guaranteed);
+    if (limit > 0) add(*region.mutable_region_limit(), limit);
+    return quota;
+}
+
+model::Job at_priority(model::Job job, int64_t priority) {
+    job.set_priority(priority);
+    return job;
+}
+
+TEST(QuotaReservation, TheFirstJobReservesItsQuotaAndShortJobsBackfill) {
+    QueueScenario s(2, "", {}, {team_gpu_quota("a", 0, 4)});
+    s.submit("one", 1, 2);
+    s.submit("three", 3, 4);
+    EXPECT_EQ(s.submit("large", 4, 1), "");
+    EXPECT_EQ(s.entry("large").reason(), "quota");
+    EXPECT_EQ(s.expected_wait("large"), 4 * kHour);
+    EXPECT_EQ(s.submit("long", 1, 5), "");
+    EXPECT_EQ(s.finish("one"), "");
+    EXPECT_NE(s.entry("long").description().find("reserved for a job ahead"), std::string::npos);
+    EXPECT_EQ(s.expected_wait("long"), 5 * kHour);
+    EXPECT_EQ(s.submit("no-gpu", 0, 0), "no-gpu");
+    EXPECT_EQ(s.submit("short", 1, 4), "short");
+    EXPECT_EQ(s.finish("short"), "");
+    EXPECT_EQ(s.finish("three"), "large");
+    EXPECT_EQ(s.finish("large"), "long");
+}
+
+TEST(QuotaReservation, ItLeavesNodesToOtherTeamsAndEndsWithItsJob) {
+    QueueScenario s(2, "", {}, {team_gpu_quota("a", 0, 4)});
+    s.submit("running", 3, 4);
+    s.submit("large", 4, 1);
+    EXPECT_EQ(s.entry("large").reserved_nodes(), 0);
+    EXPECT_EQ(s.submit("other", 4, 0, "b"), "other");
+    EXPECT_EQ(s.submit("small", 1, 0), "");
+    EXPECT_EQ(s.finish("large"), "small");
+}
+
+TEST(QuotaReservation, AJobThatWaitsForServicesReservesNothing) {
+    QueueScenario s(2, "", {}, {team_gpu_quota("a", 0, 4)});
+    auto service = s.job("service", 1, 0);
+    service.set_type("service");
+    s.submit(service);
+    s.submit("large", 4, 1);
+    EXPECT_EQ(s.entry("large").reason(), "quota");
+    EXPECT_EQ(s.entry("large").expected_start(), 0);
+    EXPECT_EQ(s.submit("small", 1, 0), "small");
+}
+
+TEST(GuaranteedWork, ATeamsBorrowingGangDoesNotSuspendItsGuarantee) {
+    for (const uint64_t limit : {0u, 8u}) {
+        QueueScenario s(2, "", {}, {team_gpu_quota("vision", 4), team_gpu_quota("speech", 4, limit)});
+        for (const auto* id : {"v1", "v2", "v3", "v4"}) s.submit(id, 2, 8, "vision");
+        s.submit("gang", 8, 2, "speech");
+        EXPECT_EQ(s.entry("gang").reserved_nodes(), 2);
+        EXPECT_EQ(s.submit("first", 2, 24, "speech"), "first");
+        s.at_hour(1);
+        EXPECT_EQ(s.submit("second", 2, 48, "speech"), "second");
+        EXPECT_EQ(s.submit("borrower", 2, 48, "speech"), "");
+    }
+}
+
+TEST(GuaranteedWork, AGangThatFitsBesideTheGuaranteesClaimsItsOwnOnlyWhenOthersHaveLeft) {
+    QueueScenario s(2, "", {}, {team_gpu_quota("a", 4)});
+    s.submit("older", 4, 8, "b");
+    s.submit("gang", 8, 2);
+    EXPECT_EQ(s.submit("first", 1, 24), "first");
+    s.at_hour(1);
+    EXPECT_EQ(s.submit("second", 1, 24), "second");
+    s.finish("older");
+    s.at_hour(2);
+    EXPECT_EQ(s.submit("third", 1, 24), "");
+    EXPECT_EQ(s.finish("first"), "");
+    EXPECT_EQ(s.finish("second"), "gang");
+}
+
+TEST(GuaranteedWork, SmallJobsDoNotStarveALargerOneWithinTheGuarantee) {
+    QueueScenario s(2, "", {}, {team_gpu_quota("a", 4)});
+    s.submit("own", 1, 2);
+    s.submit("borrower-1", 3, 100, "b");
+    s.submit("borrower-2", 3, 100, "b");
+    EXPECT_EQ(s.submit("large", 4, 1), "");
+    EXPECT_EQ(s.expected_wait("large"), 2 * kHour);
+    EXPECT_EQ(s.submit("long", 1, 3), "");
+    EXPECT_EQ(s.submit("short", 1, 1), "short");
+    s.finish("short");
+    EXPECT_TRUE(s.finish("own").starts_with("large"));
+}
+
+TEST(GuaranteedWork, ItReclaimsElsewhereBeforeItOverridesAReservation) {
+    QueueScenario s(2, "", {}, {team_gpu_quota("owner", 4)});
+    s.submit("endless", 4, 100, "b");
+    s.submit("ending", 2, 2, "b");
+    s.submit(at_priority(s.job("large", 4, 1), 60));
+    EXPECT_EQ(s.submit("guaranteed", 1, 50, "owner"), "guaranteed");
+    EXPECT_EQ(s.cluster().take_preempted(), std::vector{JobId("b", "endless")});
+    EXPECT_EQ(s.finish("ending"), "large");
+}
+
+TEST(GuaranteedWork, AReservationThatItKeepsOverridingLapses) {
+    QueueScenario s(2, "", {}, {team_gpu_quota("vision", 4), team_gpu_quota("speech", 4)});
+    s.submit("0", 1, 2, "speech");
+    s.submit(at_priority(s.job("gang", 8, 1, "vision"), 60));
+    EXPECT_EQ(s.submit("third", 1, 10, "other"), "");
+    const auto override_at = [&](int hour) {
+        s.at_hour(hour);
+        EXPECT_EQ(s.submit(std::to_string(hour), 1, 2, "speech"), std::to_string(hour));
+        s.finish(std::to_string(hour - 1));
+        s.cluster().set_elapsed(hour * kHour + kMinute);
+        return s.submit("no-gpu-" + std::to_string(hour), 0, 1, "other");
+    };
+    EXPECT_EQ(override_at(1), "no-gpu-1");
+    EXPECT_EQ(override_at(2), "no-gpu-2");
+    EXPECT_EQ(s.entry("gang").reserved_nodes(), 2);
+    EXPECT_NE(override_at(3).find("third"), std::string::npos);
+    EXPECT_EQ(s.entry("gang").reserved_nodes(), 0);
+    EXPECT_EQ(s.entry("gang").expected_start(), 0);
+    EXPECT_NE(s.entry("gang").description().find("lapsed"), std::string::npos);
+    s.finish("3");
+    s.at_hour(4);
+    EXPECT_EQ(s.entry("gang").reserved_nodes(), 2) << "the guarantee is idle again";
+    EXPECT_EQ(s.finish("third"), "gang");
+}
+
+bool raise_delays_reservation(QueueScenario& s, const model::Job& job) {
+    Reservations all;
+    for (const auto& one : s.cluster().queue().reservations()) all.push_back(one.get());
+    return reservation_delayed_by(*s.cluster().state(), job, all, all.at(0)->made_at()) != nullptr;
+}
+
+TEST(LimitRaise, OnlyARaiseIntoReservedResourcesDelaysAReservation) {
+    QueueScenario s(1);
+    s.submit("running", 1, 4);
+    s.submit("spare", 1, 1);
+    s.submit("backfilled", 2, 1);
+    s.submit("large", 3, 1);
+    EXPECT_FALSE(raise_delays_reservation(s, s.job("backfilled", 2, 1)));
+    EXPECT_TRUE(raise_delays_reservation(s, s.job("backfilled", 2, 2)));
+    EXPECT_TRUE(raise_delays_reservation(s, s.job("backfilled", 2, 0)));
+    EXPECT_FALSE(raise_delays_reservation(s, s.job("running", 1, 240))) << "it already runs beside the job";
+    s.finish("running");
+    EXPECT_FALSE(raise_delays_reservation(s, s.job("spare", 1, 240))) << "one GPU is left over";
+}
+
+TEST(LimitRaise, ReservedQuotaCountsToo) {
+    QueueScenario s(3, "", {}, {team_gpu_quota("a", 0, 4)});
+    s.submit("running", 3, 4);
+    s.submit("large", 4, 1);
+    s.submit("backfilled", 1, 1);
+    s.submit("other", 1, 1, "b");
+    EXPECT_FALSE(raise_delays_reservation(s, s.job("backfilled", 1, 4)));
+    EXPECT_TRUE(raise_delays_reservation(s, s.job("backfilled", 1, 5)));
+    EXPECT_FALSE(raise_delays_reservation(s, s.job("other", 1, 5, "b")));
+}
+
+TEST(QueueReport, ListsGpusSubmittersAndHolds) {
+    QueueScenario s(2);
+    s.submit("running", 1, 4);
+    auto gang = s.job("gang", 8, 1);
+    gang.set_submitter("alice");
+    s.submit(gang);
+    s.submit(make_job({"a", "share"}, {100, 100, 1, 250}));
+    EXPECT_EQ(s.entry("gang").gpus(), 8);
+    EXPECT_EQ(s.entry("gang").submitter(), "alice");
+    EXPECT_EQ(s.entry("share").gpus(), 0.25);
+
+    const auto report_with = [&](const model::RunControls& controls) {
+        const auto state = std::make_shared<State>(*s.cluster().state());
+        auto summary = *state->summary("a", "gang");
+        *summary.mutable_controls() = controls;
+        state->summaries.put(std::make_shared<const model::JobSummary>(summary));
+        const auto report = report_queue(state, {}, {[](const auto&) { return true; }}, 0);
+        return report.jobs().empty() ? ""
+                                     : fmt::format("{} {}", report.jobs(0).reason(), report.jobs(0).gpus());
+    };
+    model::RunControls controls;
+    (*controls.mutable_groups())["work"].add_cancelled(0);
+    EXPECT_EQ(report_with(controls), "");
+    (*controls.mutable_groups())["work"].add_held(1);
+    EXPECT_EQ(report_with(controls), "held 4");
+    controls.clear_groups();
+    controls.set_held(true);
+    EXPECT_EQ(report_with(controls), "held 8");
+}
+
+}  // namespace
+}  // namespace drover::server::replay
