@@ -208,8 +208,14 @@ constexpr Route kClusterRoutes[] = {
     {"GET", "/v1/queue", batch_queue},
     {"GET", "/v1/runs", rpc<cluster::RunListRequest>("Runs.List").param("mine").returns("runs")},
     {"GET", "/v1/run/**",
-     rpc<cluster::RunGetRequest>("Runs.Get").path("job_id").param("brief").returns("run").or_404("run not found").on_error(fail_run_request)},
-    {"PUT", "/v1/run/**", rpc<cluster::RunControlRequest>("Runs.Control").body().path("job_id").on_error(fail_run_request)},
+     rpc<cluster::RunGetRequest>("Runs.Get")
+         .path("job_id")
+         .param("brief")
+         .returns("run")
+         .or_404("run not found")
+         .on_error(fail_run_request)},
+    {"PUT", "/v1/run/**",
+     rpc<cluster::RunControlRequest>("Runs.Control").body().path("job_id").on_error(fail_run_request)},
     {"PUT", "/v1/search", search},
     {"GET", "/.well-known/jwks.json", signing_keys},
     {"GET", "/.well-known/openid-configuration", openid_configuration},

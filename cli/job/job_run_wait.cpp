@@ -50,10 +50,12 @@ Progress progress_of(const model::Run& run) {
     out.running = count(model::kRunRunning);
     out.failed = count(model::kRunFailed);
     for (const auto status : model::kRunOutcomes)
-        if (status != model::kRunSucceeded && status != model::kRunFailed) out.others.emplace_back(status, count(status));
+        if (status != model::kRunSucceeded && status != model::kRunFailed)
+            out.others.emplace_back(status, count(status));
     out.others.emplace_back(model::kRunHeld, count(model::kRunHeld));
     for (const auto& index : run.indexes()) {
-        if (index.status() == model::kRunFailed && !index.alloc_id().empty()) out.last_failed = index.alloc_id();
+        if (index.status() == model::kRunFailed && !index.alloc_id().empty())
+            out.last_failed = index.alloc_id();
         if (index.status() == model::kRunWaiting && !index.alloc_id().empty()) ++out.retrying;
     }
     return out;
@@ -141,7 +143,8 @@ int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uin
             std::this_thread::sleep_for(std::chrono::milliseconds(200));  // limits the polling rate
             continue;
         }
-        if (run ? run->status() == model::kRunSucceeded : progress.complete == progress.wanted) return kExitOk;
+        if (run ? run->status() == model::kRunSucceeded : progress.complete == progress.wanted)
+            return kExitOk;
         if (!progress.last_failed.empty())
             in.io.error_line(fmt::format(
                 "{} of {} allocations failed permanently. For the last one, see: drover alloc status {}",

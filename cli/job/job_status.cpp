@@ -246,7 +246,8 @@ void JobStatus::show_summary(const JobFacts& facts) {
 void JobStatus::show_run(const model::Job& job) {
     model::Run run;
     if (!model::runs_to_completion(job.type()) ||
-        !client_.get_message("/v1/run/" + api::escape_segment(job.id()), run, {{"namespace", job.namespace_()}}))
+        !client_.get_message("/v1/run/" + api::escape_segment(job.id()), run,
+                             {{"namespace", job.namespace_()}}))
         return;
     title("Run");
     in_.io.line(key_values(run_facts(run)));

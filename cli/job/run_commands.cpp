@@ -59,14 +59,16 @@ int list_runs(Invocation& in) {
     constexpr int64_t kExportedRunsMax = 100'000;
     if (in.on("csv") && (wants_data(in) || !in.args.empty()))
         return usage_error(in, "-csv cannot be combined with -json, -t or a run");
-    if (in.number("n") < 1) return usage_error(in, fmt::format("-n is {}, expected at least 1", in.number("n")));
+    if (in.number("n") < 1)
+        return usage_error(in, fmt::format("-n is {}, expected at least 1", in.number("n")));
     auto client = make_client(in);
     if (!client) return kExitError;
     if (!in.args.empty()) return show_run(in, *client);
     const int64_t limit = in.on("csv") && !in.given("n") ? kExportedRunsMax : in.number("n");
-    const auto reply =
-        client->get("/v1/runs", {{"mine", true_or_false(in.on("mine"))}, {"per_page", std::to_string(limit)}});
-    const auto runs = reply ? read_list<model::Run>(reply->body) : Result<std::vector<model::Run>>(reply.error());
+    const auto reply = client->get(
+        "/v1/runs", {{"mine", true_or_false(in.on("mine"))}, {"per_page", std::to_string(limit)}});
+    const auto runs =
+        reply ? read_list<model::Run>(reply->body) : Result<std::vector<model::Run>>(reply.error());
     if (!runs) return fail(in, "Error listing runs: {}", runs.error().message());
     if (wants_data(in)) return print_data(in, reply->body);
     if (in.on("csv"))
@@ -74,7 +76,8 @@ int list_runs(Invocation& in) {
     else
         in.io.line(runs->empty() ? "No runs"
                                  : runs_table(*runs, client->options().namespace_name == "*", in.io.clock()));
-    if (std::ssize(*runs) == limit) in.io.warn_line(fmt::format("These are the latest {}; -n lists more.", limit));
+    if (std::ssize(*runs) == limit)
+        in.io.warn_line(fmt::format("These are the latest {}; -n lists more.", limit));
     return kExitOk;
 }
 
@@ -91,7 +94,8 @@ int job_wait(Invocation& in) {
         if (const auto counts = describe_counts(*run); std::exchange(shown, counts) != counts)
             printer.print(fmt::format("{}: {}", format_time(in.io.clock()), counts));
         if (!run->ended()) continue;
-        in.io.line(fmt::format("Run {} {}", quoted(ref.indexes.empty() ? ref.job_id : in.args[0]), describe_run(*run)));
+        in.io.line(fmt::format("Run {} {}", quoted(ref.indexes.empty() ? ref.job_id : in.args[0]),
+                               describe_run(*run)));
         return exit_code_of(*run);
     }
 }
@@ -114,10 +118,13 @@ int control_run(Invocation& in) {
     request.mutable_indexes()->Assign(ref.indexes.begin(), ref.indexes.end());
     request.set_all(action == "retry" && in.on("all"));
     cluster::RunControlResponse response;
-    if (const auto sent = client->put_message("/v1/run/" + api::escape_segment(ref.job_id), request, response); !sent)
+    if (const auto sent =
+            client->put_message("/v1/run/" + api::escape_segment(ref.job_id), request, response);
+        !sent)
         return fail(in, "Cannot {} {}: {}", action, quoted(in.args[0]), sent.error().message());
     in.io.line(fmt::format("{} {}", kDone.at(action), quoted(ref.indexes.empty() ? ref.job_id : in.args[0])));
-    if (action == "hold" && run->counts().contains("running")) in.io.line("Indexes that have started keep running.");
+    if (action == "hold" && run->counts().contains("running"))
+        in.io.line("Indexes that have started keep running.");
     return kExitOk;
 }
 
@@ -140,7 +147,8 @@ std::vector<Command> run_commands() {
         {.name = "runs",
          .synopsis = "Lists waiting, running and finished batch jobs, or shows one",
          .usage = "[options] [<job>]",
-         .description = "Shows each run's submitter, outcome and exit code, also after its job was collected.",
+         .description =
+             "Shows each run's submitter, outcome and exit code, also after its job was collected.",
          .flags = {{"mine", kBool, "List only the runs that your token submitted."},
                    {"n", kInt, "How many of the latest runs to list; with -csv, all by default.", "100"},
                    {"csv", kBool, "Print the list as CSV, which \"drover sim -trace\" can replay."},
@@ -152,13 +160,15 @@ std::vector<Command> run_commands() {
         {.name = "job wait",
          .synopsis = "Waits for a batch job, or for some of its indexes",
          .usage = "[options] <job>[[<indexes>]]",
-         .description = "Name indexes as in sweep[3] or sweep[0-9,12].\n\nExits with 0 on success, with the "
-                        "command's exit code if it failed, with 124 at the time limit, and otherwise with 125.",
+         .description =
+             "Name indexes as in sweep[3] or sweep[0-9,12].\n\nExits with 0 on success, with the "
+             "command's exit code if it failed, with 124 at the time limit, and otherwise with 125.",
          .args = one_argument("<job>"),
          .run = job_wait,
          .client_error_exit = kExitNoResult},
-        control_command("job hold", "Keeps a batch job, or some of its indexes, from starting",
-                        "Name indexes as in sweep[3] or sweep[0-9,12]. Indexes that have started keep running."),
+        control_command(
+            "job hold", "Keeps a batch job, or some of its indexes, from starting",
+            "Name indexes as in sweep[3] or sweep[0-9,12]. Indexes that have started keep running."),
         control_command("job release", "Lets a held batch job, or some of its indexes, start",
                         "Name indexes as in sweep[3] or sweep[0-9,12]."),
         control_command("job retry", "Runs a batch job, or some of its indexes, again",

@@ -15,8 +15,8 @@ Result<RunRef> parse_run_ref(std::string_view text) {
     RunRef ref{std::string(text.substr(0, open)), {}};
     const auto invalid = [&] {
         return make_error(Code::InvalidArgument,
-                          "invalid run {:?}: expected RUN, RUN[3] or RUN[0-9,12], with at most {} indexes", text,
-                          kIndexesMax);
+                          "invalid run {:?}: expected RUN, RUN[3] or RUN[0-9,12], with at most {} indexes",
+                          text, kIndexesMax);
     };
     for (const auto& part : split(text.substr(open + 1, text.size() - open - 2), ',')) {
         const std::string_view range = part;
@@ -26,7 +26,8 @@ Result<RunRef> parse_run_ref(std::string_view text) {
         if (!first || !last || *last < *first || *last > INT32_MAX ||
             *last - *first + ref.indexes.size() >= kIndexesMax)
             return invalid();
-        for (uint64_t index = *first; index <= *last; ++index) ref.indexes.push_back(static_cast<int64_t>(index));
+        for (uint64_t index = *first; index <= *last; ++index)
+            ref.indexes.push_back(static_cast<int64_t>(index));
     }
     if (ref.job_id.empty() || ref.indexes.empty()) return invalid();
     std::ranges::sort(ref.indexes);
@@ -42,8 +43,9 @@ Result<model::Run> get_run(api::Client& client, const std::string& job_id, bool 
         query.emplace_back("index", std::to_string(*index));
         query.emplace_back("wait", fmt::format("{}ms", wait_ms));
     }
-    DROVER_TRY(const auto reply, retry_while_unavailable(
-                                     [&] { return client.get("/v1/run/" + api::escape_segment(job_id), query); }));
+    DROVER_TRY(const auto reply, retry_while_unavailable([&] {
+                   return client.get("/v1/run/" + api::escape_segment(job_id), query);
+               }));
     model::Run run;
     DROVER_CHECK(model::json::decode(reply.body, run));
     if (index) *index = reply.index();
@@ -57,8 +59,8 @@ Result<model::Run> select_indexes(model::Run run, const std::vector<int64_t>& in
     run.clear_counts();
     std::vector<bool> found(indexes.size());
     for (const auto& range : all)
-        for (auto at = std::ranges::lower_bound(indexes, range.first()); at != indexes.end() && *at <= range.last();
-             ++at) {
+        for (auto at = std::ranges::lower_bound(indexes, range.first());
+             at != indexes.end() && *at <= range.last(); ++at) {
             auto& one = *run.add_indexes() = range;
             one.set_first(*at);
             one.set_last(*at);
@@ -89,7 +91,8 @@ int exit_code_of(const model::Run& run) {
     constexpr int64_t kExitCodeMax = 255;
     if (run.status() == model::kRunSucceeded) return 0;
     if (run.status() == model::kRunTimedOut) return kExitTimedOut;
-    const bool usable = run.status() == model::kRunFailed && run.exit_code() > 0 && run.exit_code() <= kExitCodeMax;
+    const bool usable =
+        run.status() == model::kRunFailed && run.exit_code() > 0 && run.exit_code() <= kExitCodeMax;
     return usable ? static_cast<int>(run.exit_code()) : kExitNoResult;
 }
 

@@ -9,8 +9,9 @@
 
 namespace drover::cli {
 
-inline constexpr int kExitTimedOut = 124;   // as in timeout(1)
-inline constexpr int kExitNoResult = 125;   // the run did not succeed, and its command has no exit code for that
+inline constexpr int kExitTimedOut = 124;  // as in timeout(1)
+inline constexpr int kExitNoResult =
+    125;  // the run did not succeed, and its command has no exit code for that
 
 struct RunRef {
     std::string job_id;
@@ -20,8 +21,8 @@ struct RunRef {
 // Parses "RUN", "RUN[3]" or "RUN[0-9,12]".
 Result<RunRef> parse_run_ref(std::string_view text);
 
-// Reads a run, and retries while the servers are unavailable. `brief` omits its indexes. With `index`, waits up
-// to `wait_ms` for a change after that index, and updates it.
+// Reads a run, and retries while the servers are unavailable. `brief` omits its indexes. With `index`, waits
+// up to `wait_ms` for a change after that index, and updates it.
 Result<model::Run> get_run(api::Client& client, const std::string& job_id, bool brief,
                            uint64_t* index = nullptr, int64_t wait_ms = 60'000);
 

@@ -16,7 +16,9 @@ std::string exit_code_cell(const Message& of) {
 }
 
 std::string elapsed_cell(int64_t start_ns, int64_t finish_ns) {
-    return start_ns == 0 || finish_ns < start_ns ? "-" : format_duration((finish_ns - start_ns) / kSecond * kSecond);
+    return start_ns == 0 || finish_ns < start_ns
+               ? "-"
+               : format_duration((finish_ns - start_ns) / kSecond * kSecond);
 }
 
 int64_t index_count(const model::Run& run) {
@@ -57,7 +59,8 @@ std::string indexes_table(const model::Run& run, bool verbose) {
     for (const auto& range : ranges)
         rows.push_back({range.first() == range.last() ? std::to_string(range.first())
                                                       : fmt::format("{}-{}", range.first(), range.last()),
-                        range.group(), range.status(), exit_code_cell(range), std::to_string(range.attempts()),
+                        range.group(), range.status(), exit_code_cell(range),
+                        std::to_string(range.attempts()),
                         or_dash(limit_id(range.alloc_id(), verbose ? kFullId : kShortId)),
                         or_dash(range.node_name()), elapsed_cell(range.start_time(), range.finish_time())});
     return table(rows) + (omitted > 0 ? fmt::format("\n{} more rows; -verbose shows all", omitted) : "");
@@ -83,12 +86,13 @@ std::vector<std::string> runs_csv(const std::vector<model::Run>& runs) {
     for (const auto& run : runs) {
         const int64_t count = run.gang() ? 1 : std::max<int64_t>(1, index_count(run));
         const bool ran = run.ended() && run.start_time() != 0;
-        lines.push_back(fmt::format(
-            "{},{},{},{},{},{},{},{:g},{},{},{}", csv_field(run.job_id()), csv_field(run.namespace_()),
-            csv_field(run.submitter()), csv_field(run.status()), run.has_exit_code() ? exit_code_cell(run) : "",
-            run.submit_time() / kSecond, ran ? std::to_string((run.mean_run_time() + kSecond - 1) / kSecond) : "",
-            run.gpus() / static_cast<double>(count), (run.time_limit() + kSecond - 1) / kSecond, run.priority(),
-            count));
+        lines.push_back(fmt::format("{},{},{},{},{},{},{},{:g},{},{},{}", csv_field(run.job_id()),
+                                    csv_field(run.namespace_()), csv_field(run.submitter()),
+                                    csv_field(run.status()), run.has_exit_code() ? exit_code_cell(run) : "",
+                                    run.submit_time() / kSecond,
+                                    ran ? std::to_string((run.mean_run_time() + kSecond - 1) / kSecond) : "",
+                                    run.gpus() / static_cast<double>(count),
+                                    (run.time_limit() + kSecond - 1) / kSecond, run.priority(), count));
     }
     return lines;
 }

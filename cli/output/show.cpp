@@ -81,9 +81,10 @@ std::string allocs_table(const std::vector<model::AllocationListStub>& allocs, c
     }
     for (const char* title : {"Task Group", "Version", "Desired", "Status", "Created", "Modified"})
         rows[0].push_back(title);
-    const bool indexed = options.with_index && std::ranges::any_of(allocs, [](const auto& alloc) {
-        return alloc.job_type() == model::kJobTypeBatch && model::alloc_index(alloc.name()) > 0;
-    });
+    const bool indexed =
+        options.with_index && std::ranges::any_of(allocs, [](const auto& alloc) {
+            return alloc.job_type() == model::kJobTypeBatch && model::alloc_index(alloc.name()) > 0;
+        });
     if (indexed) rows[0].emplace_back("Index");
     for (const auto* alloc : sorted) {
         Row row;

@@ -178,7 +178,8 @@ void check_run_settings(const Job& job, Findings& findings) {
     if (job.has_retention() && !runs_to_completion(job.type()))
         findings.add("retention is for batch and sysbatch jobs, this is a {} job", job.type());
     if (job.has_retention() && (job.retention() <= 0 || job.retention() > kRetentionMaxNs))
-        findings.add("retention is {}, expected more than 0 and at most 720h", format_duration(job.retention()));
+        findings.add("retention is {}, expected more than 0 and at most 720h",
+                     format_duration(job.retention()));
     for (const auto& group : job.task_groups())
         if (group.has_requeue() && job.type() != kJobTypeBatch)
             findings.add("group {:?}: requeue is for batch jobs, this is a {} job", group.name(), job.type());

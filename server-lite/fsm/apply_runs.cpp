@@ -43,8 +43,8 @@ void move_to_version(StateWriter& w, const AllocRecord& record, const JobPtr& jo
         const auto outcome = attempt_outcome(record.alloc.without(kAllocMetrics | kAllocResources));
         if (outcome == model::kRunSucceeded || outcome == model::kRunTimedOut) {
             patch.set_desired_status(std::string(model::kAllocDesiredRun));
-            replaced |=
-                alloc_fields({Allocation::kDesiredStatusFieldNumber, Allocation::kDesiredDescriptionFieldNumber});
+            replaced |= alloc_fields(
+                {Allocation::kDesiredStatusFieldNumber, Allocation::kDesiredDescriptionFieldNumber});
         } else if (outcome == model::kRunCancelled) {
             return;  // the scheduler would take it for finished work
         }
@@ -210,8 +210,9 @@ void keep_run_progress(StateWriter& w, const model::Job& before) {
         if (move_all && record->job->job_modify_index() == before.job_modify_index()) {
             model::Allocation patch;
             patch.set_modify_index(w.index());
-            w.put_alloc(patch, job, record->handed_over,
-                        record->alloc.bytes_without(alloc_fields({model::Allocation::kModifyIndexFieldNumber})));
+            w.put_alloc(
+                patch, job, record->handed_over,
+                record->alloc.bytes_without(alloc_fields({model::Allocation::kModifyIndexFieldNumber})));
         } else if (const auto group = record->alloc.task_group();
                    continued.contains(group) && is_of_run(before, *record) &&
                    (record->brief.client_terminal || (record->brief.server_terminal && !before.stop())) &&

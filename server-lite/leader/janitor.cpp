@@ -43,8 +43,8 @@ bool alloc_collectible(const AllocRecord& record, const JobPtr& job, int64_t cut
     return !events.empty() && events.rbegin()->reschedule_time() + policy.interval() < cutoff;
 }
 
-// Returns the dead jobs that their `retention` protects. If a namespace's have too many allocations, those that
-// ended last are preferred.
+// Returns the dead jobs that their `retention` protects. If a namespace's have too many allocations, those
+// that ended last are preferred.
 std::set<JobPtr> retained_jobs(const State& state, int64_t now) {
     constexpr size_t kRetainedAllocsMax = 20'000;
     std::multimap<int64_t, JobPtr, std::greater<>> by_end;
@@ -72,7 +72,8 @@ struct Collector {
     std::map<std::string, uint64_t> kept_from =
         {};  // per periodic job: create index of the oldest child to keep
     std::map<const model::VolumeRequest*, StaticClaims> claims = {};
-    std::set<JobPtr> retained = cutoffs.retention > 0 ? retained_jobs(state, cutoffs.retention) : std::set<JobPtr>();
+    std::set<JobPtr> retained = cutoffs.retention > 0 ? retained_jobs(state, cutoffs.retention)
+                                                      : std::set<JobPtr>();
 
     // Returns true if the allocation records which node has a sticky volume's data. Such an allocation is
     // kept as long as its job.
@@ -250,11 +251,11 @@ void Janitor::begin(const State& /*state*/) {
     collect_expired_tokens();
     const auto& config = replica_.config;  // outlives the timers
     schedule(kInterval, [&config](int64_t now) {
-        return GcCutoffs{now - config.eval_gc_threshold(), now - config.batch_eval_gc_threshold(), 0, 0, 0, now};
+        return GcCutoffs{
+            now - config.eval_gc_threshold(), now - config.batch_eval_gc_threshold(), 0, 0, 0, now};
     });
-    schedule(config.job_gc_interval(), [&config](int64_t now) {
-        return GcCutoffs{0, 0, now - config.job_gc_threshold(), 0, 0, now};
-    });
+    schedule(config.job_gc_interval(),
+             [&config](int64_t now) { return GcCutoffs{0, 0, now - config.job_gc_threshold(), 0, 0, now}; });
     schedule(kInterval, [&config](int64_t now) {
         return GcCutoffs{0, 0, 0, now - config.node_gc_threshold(), 0};
     });

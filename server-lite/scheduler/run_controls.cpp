@@ -45,8 +45,9 @@ void hold_placements(Work& work, Reconciled& wanted) {
         // A running allocation is still updated. A gang's members are placed together or not at all.
         if (wish.stop && !wish.stop->alloc->brief.terminal() && wish.group->gang().empty()) return false;
         const auto indexes = controls.groups().find(wish.group->name());
-        if (!controls.held() && (indexes == controls.groups().end() ||
-                                 !std::ranges::binary_search(indexes->second.held(), model::alloc_index(wish.name))))
+        if (!controls.held() &&
+            (indexes == controls.groups().end() ||
+             !std::ranges::binary_search(indexes->second.held(), model::alloc_index(wish.name))))
             return false;
         uncount_placement(wanted, wish);
         ++wanted.held[wish.group->name()];

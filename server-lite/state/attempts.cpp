@@ -39,19 +39,21 @@ bool timed_out(const AllocRecord& record) {
 
 bool tasks_ran_to_end(const model::Allocation& alloc) {
     const auto& tasks = alloc.task_states();
-    return !tasks.empty() &&
-           std::all_of(tasks.begin(), tasks.end(), [](const auto& task) { return task_ran_to_end(task.second); });
+    return !tasks.empty() && std::all_of(tasks.begin(), tasks.end(),
+                                         [](const auto& task) { return task_ran_to_end(task.second); });
 }
 
 std::string_view attempt_outcome(const model::Allocation& alloc) {
-    if (alloc.client_description() == model::kTimeLimitExceeded || alloc.desired_description() == model::kGangTimedOut)
+    if (alloc.client_description() == model::kTimeLimitExceeded ||
+        alloc.desired_description() == model::kGangTimedOut)
         return model::kRunTimedOut;
     // A preempted task may save its work and exit with any code before it is killed.
     if (alloc.desired_status() == model::kAllocDesiredEvict) return model::kRunPreempted;
     if (alloc.client_status() == model::kAllocClientFailed)
         return model::ended_by_interruption(alloc) ? model::kRunInterrupted : model::kRunFailed;
     if (!model::server_terminal(alloc))
-        return alloc.client_status() == model::kAllocClientLost ? model::kRunInterrupted : model::kRunSucceeded;
+        return alloc.client_status() == model::kAllocClientLost ? model::kRunInterrupted
+                                                                : model::kRunSucceeded;
     for (const auto reason : {why::kMigrating, why::kLost, why::kNodeTainted, why::kGangRequeued,
                               why::kGangRestarted, kStoppedSinceSnapshot, kReplacedSinceSnapshot})
         if (alloc.desired_description() == reason) return model::kRunInterrupted;

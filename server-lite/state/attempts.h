@@ -8,8 +8,8 @@ namespace drover::server {
 // Returns true if the allocation was stopped at its time limit. Clients report it as complete. Does not parse
 // the allocation unless it probably was.
 bool timed_out(const AllocRecord& record);
-// Returns true if all tasks ended without being told to. The status does not tell, because clients also report
-// an allocation that they stopped as complete.
+// Returns true if all tasks ended without being told to. The status does not tell, because clients also
+// report an allocation that they stopped as complete.
 bool tasks_ran_to_end(const model::Allocation& alloc);
 
 // Returns the outcome (model/runs.h) of an allocation that its client has finished with. These two need the

@@ -83,7 +83,8 @@ Result<model::DependencyStatus> evaluate_dependency(const State& state, const mo
     status.set_job_id(id);
     status.set_after(dependency.after());
     status.set_status(std::string(model::kDependencyWaiting));
-    if (const auto outcome = job_outcome(state, {job.namespace_(), id}, state.summary(job.namespace_(), id).get());
+    if (const auto outcome =
+            job_outcome(state, {job.namespace_(), id}, state.summary(job.namespace_(), id).get());
         !outcome.empty())
         model::resolve_dependency(status, outcome, now);
     return status;
@@ -130,8 +131,8 @@ std::string_view job_outcome(const State& state, const JobId& id, const model::J
     if (!std::ranges::all_of(allocs, [](const AllocPtr& record) { return record->brief.client_terminal; }))
         return {};
     if (job && is_run(*job) && state::feature_level(state) >= kRunsLevel) {
-        const auto outcome =
-            summary && !summary->outcome().empty() ? summary->outcome() : run_of(state, *job, summary).status();
+        const auto outcome = summary && !summary->outcome().empty() ? summary->outcome()
+                                                                    : run_of(state, *job, summary).status();
         if (outcome == model::kRunSucceeded) return model::kOutcomeSucceeded;
         if (outcome == model::kRunSkipped) return model::kOutcomeSkipped;
         return outcome == model::kRunCancelled ? model::kOutcomeStopped : model::kOutcomeFailed;

@@ -125,8 +125,9 @@ Diagnosis diagnose_own_health(const State& state, const model::Job& job, const m
     // The scheduler may have stopped the allocation that failed, as it does in a gang.
     found = diagnose_latest(state, key, [](const AllocRecord& record) {
         return record.brief.client_terminal &&
-               (!record.brief.over || (record.brief.server_terminal && record.alloc->next_allocation().empty() &&
-                                       record.alloc->desired_status() == model::kAllocDesiredEvict));
+               (!record.brief.over ||
+                (record.brief.server_terminal && record.alloc->next_allocation().empty() &&
+                 record.alloc->desired_status() == model::kAllocDesiredEvict));
     });
     if (!found.description.empty()) return found;
     return {Diagnosis::Cause::Allocation,
@@ -148,10 +149,12 @@ Diagnosis diagnose_alloc(const AllocRecord& record) {
     Diagnosis found{Diagnosis::Cause::Allocation,
                     fmt::format("Allocation {:.8} is {}", alloc.id(), alloc.client_status()),
                     alloc.modify_time(), alloc.id()};
-    if (timed_out(record)) found.description = fmt::format("Allocation {:.8} reached its time limit", alloc.id());
+    if (timed_out(record))
+        found.description = fmt::format("Allocation {:.8} reached its time limit", alloc.id());
     else if (alloc.desired_status() == model::kAllocDesiredEvict)
         found.description = fmt::format("Allocation {:.8} was preempted", alloc.id());
-    else if (!alloc.client_description().empty()) found.description += ": " + alloc.client_description();
+    else if (!alloc.client_description().empty())
+        found.description += ": " + alloc.client_description();
     for (const auto& [name, task] : alloc.task_states()) {
         const auto* event = task.failed() || awaits_restart(task) ? failure_event(task) : nullptr;
         if (!event || (!found.task.empty() && event->time() >= found.time)) continue;

@@ -31,7 +31,8 @@ void count_alloc(const State& state, const model::Job& job, const AllocRecord& r
         if (status == model::kAllocClientComplete) ++counts.complete_earlier;
         return;
     }
-    if (batch && status == model::kAllocClientComplete) ++(timed_out(record) ? counts.failed : counts.complete);
+    if (batch && status == model::kAllocClientComplete)
+        ++(timed_out(record) ? counts.failed : counts.complete);
     if (status != model::kAllocClientFailed || !record.alloc->next_allocation().empty()) return;
     if (job.type() != model::kJobTypeSystem || !is_gone(state, record.alloc->node_id())) ++counts.failed;
 }
@@ -183,7 +184,8 @@ std::vector<ServicePtr> failing_services(const State& state, const model::Job& j
 
 model::JobHealth job_health(const State& state, const model::Job& job) {
     auto health = own_health(state, job);
-    if (const auto summary = state.summary(job.namespace_(), job.id())) health.set_outcome(summary->outcome());
+    if (const auto summary = state.summary(job.namespace_(), job.id()))
+        health.set_outcome(summary->outcome());
     if (job.stop() || (!model::is_periodic(job) && !model::is_parameterized(job))) return health;
     JobPtr last;
     for (const auto& run : state.job_children(job.namespace_(), job.id()))

@@ -59,7 +59,8 @@ class RunBuilder {
         if (ended_) judge_gangs();
         describe_job();
         for (const auto& group : job_.task_groups()) add_indexes(group);
-        if (finished_ > 0) run_.set_mean_run_time(static_cast<int64_t>(run_time_ / static_cast<double>(finished_)));
+        if (finished_ > 0)
+            run_.set_mean_run_time(static_cast<int64_t>(run_time_ / static_cast<double>(finished_)));
         decide_status();
         return std::move(run_);
     }
@@ -86,7 +87,8 @@ class RunBuilder {
             ++slot.attempts;
             const bool duplicate =
                 brief.server_terminal && record->alloc->desired_description() == why::kReconnected;
-            if (current && !duplicate && (!slot.latest || slot.latest->brief.create_index < brief.create_index))
+            if (current && !duplicate &&
+                (!slot.latest || slot.latest->brief.create_index < brief.create_index))
                 slot.latest = record;
         });
     }
@@ -94,15 +96,18 @@ class RunBuilder {
     bool is_listed(const model::TaskGroup& group, int64_t index, bool cancelled) const {
         const auto found = summary_.controls().groups().find(group.name());
         return found != summary_.controls().groups().end() &&
-               std::ranges::binary_search(cancelled ? found->second.cancelled() : found->second.held(), index);
+               std::ranges::binary_search(cancelled ? found->second.cancelled() : found->second.held(),
+                                          index);
     }
 
     // Returns the status of an index that neither runs nor has finished.
     std::string_view idle_status(const model::TaskGroup& group, int64_t index) const {
-        if (model::dependencies_status(&summary_) == model::kDependencyUnsatisfiable) return model::kRunSkipped;
+        if (model::dependencies_status(&summary_) == model::kDependencyUnsatisfiable)
+            return model::kRunSkipped;
         if (stopped_ || is_listed(group, index, true)) return model::kRunCancelled;
         if (ended_) return model::kRunFailed;
-        return summary_.controls().held() || is_listed(group, index, false) ? model::kRunHeld : model::kRunWaiting;
+        return summary_.controls().held() || is_listed(group, index, false) ? model::kRunHeld
+                                                                            : model::kRunWaiting;
     }
 
     void judge(const model::TaskGroup& group, int64_t index, RunSlot& slot) const {
@@ -110,8 +115,8 @@ class RunBuilder {
         if (!slot.latest) return;
         const auto& brief = slot.latest->brief;
         if (brief.client_terminal) slot.finish_time = brief.modify_time;
-        if (!options_.details && brief.client_status == model::kAllocClientComplete && !brief.server_terminal &&
-            !timed_out(*slot.latest)) {  // the usual case needs no parsing
+        if (!options_.details && brief.client_status == model::kAllocClientComplete &&
+            !brief.server_terminal && !timed_out(*slot.latest)) {  // the usual case needs no parsing
             slot.status = model::kRunSucceeded;
             slot.exit_code = 0;
             return;
@@ -156,8 +161,10 @@ class RunBuilder {
         }
     }
 
-    static std::string_view gang_cause(const model::GangPolicy& policy, const std::vector<RunSlot*>& members) {
-        if (policy.completion() == model::kCompletionLeader && members.front()->status == model::kRunSucceeded)
+    static std::string_view gang_cause(const model::GangPolicy& policy,
+                                       const std::vector<RunSlot*>& members) {
+        if (policy.completion() == model::kCompletionLeader &&
+            members.front()->status == model::kRunSucceeded)
             return model::kRunSucceeded;
         for (const auto cause : {model::kRunTimedOut, model::kRunPreempted, model::kRunInterrupted})
             if (std::ranges::count(members, cause, &RunSlot::status) > 0) return cause;
@@ -181,7 +188,8 @@ class RunBuilder {
             limited = limited && group.max_run_duration() > 0;
             all_in_gangs = all_in_gangs && !group.gang().empty();
             run_.set_time_limit(limited ? std::max(run_.time_limit(), group.max_run_duration()) : 0);
-            run_.set_gpus(run_.gpus() + requested_gpus(group) * static_cast<double>(slots_[group.name()].size()));
+            run_.set_gpus(run_.gpus() +
+                          requested_gpus(group) * static_cast<double>(slots_[group.name()].size()));
         }
         run_.set_gang(all_in_gangs);
     }
@@ -194,7 +202,8 @@ class RunBuilder {
             add_times(slot);
             const bool alone = options_.details && slot.latest;
             if (alone || !range || range->status() != slot.status || range->attempts() != slot.attempts ||
-                (range->has_exit_code() ? std::optional(range->exit_code()) : std::nullopt) != slot.exit_code) {
+                (range->has_exit_code() ? std::optional(range->exit_code()) : std::nullopt) !=
+                    slot.exit_code) {
                 range = run_.add_indexes();
                 range->set_group(group.name());
                 range->set_first(index);
@@ -227,7 +236,8 @@ class RunBuilder {
     bool has(std::string_view status) const { return run_.counts().contains(std::string(status)); }
 
     std::string_view outcome() const {
-        if (model::dependencies_status(&summary_) == model::kDependencyUnsatisfiable) return model::kRunSkipped;
+        if (model::dependencies_status(&summary_) == model::kDependencyUnsatisfiable)
+            return model::kRunSkipped;
         if (stopped_ && (has(model::kRunCancelled) || run_.counts().empty())) return model::kRunCancelled;
         for (const auto one : model::kRunOutcomes)
             if (has(one)) return one;
@@ -322,7 +332,8 @@ model::Run run_of(const State& state, const model::Job& job, const model::JobSum
 
 RowPtr<Runs> latest_run_record(const State& state, std::string_view ns, std::string_view job_id) {
     RowPtr<Runs> latest;
-    state.runs.each_in(Runs::ByJob, job_key(ns, job_id), [&](const RowPtr<Runs>& record) { latest = record; });
+    state.runs.each_in(Runs::ByJob, job_key(ns, job_id),
+                       [&](const RowPtr<Runs>& record) { latest = record; });
     return latest;
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs: the progress and the outcome of batch and sysbatch jobs. They are computed from the allocations. When a
-// run ends, fsm/apply_runs.cpp stores its outcome in the job's summary, and a record in the table Runs. Pure.
+// Runs: the progress and the outcome of batch and sysbatch jobs. They are computed from the allocations. When
+// a run ends, fsm/apply_runs.cpp stores its outcome in the job's summary, and a record in the table Runs.
+// Pure.
 #pragma once
 #include <functional>
 

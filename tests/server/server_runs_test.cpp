@@ -47,7 +47,8 @@ class RunsTest : public ::testing::Test {
                 text += fmt::format(" {}/{}", range.status(), range.attempts());
         return text;
     }
-    std::string control(const std::string& action, const std::vector<int64_t>& indexes = {}, bool all = false) {
+    std::string control(const std::string& action, const std::vector<int64_t>& indexes = {},
+                        bool all = false) {
         RunControlRequest request;
         request.set_job_id("j");
         request.set_action(action);
@@ -304,7 +305,8 @@ TEST_F(RunsTest, PreemptedGangIsNotComplete) {
         run(*server_, job);
         run(*server_, urgent);
         end(0, 0), end(1, 0);
-        EXPECT_EQ(statuses(), requeue ? "waiting: waiting/1 waiting/1" : "preempted: preempted/1 preempted/1");
+        EXPECT_EQ(statuses(),
+                  requeue ? "waiting: waiting/1 waiting/1" : "preempted: preempted/1 preempted/1");
         purge();
         model::Allocation done;
         done.set_id(allocs_of(*server_, urgent.id()).at(0).id());

@@ -58,7 +58,8 @@ class ProblemSubject {
     const model::Node* node_ = nullptr;
 };
 
-void add_health_problem(const State& state, const model::Job& job, int64_t now, const ProblemSubject& subject) {
+void add_health_problem(const State& state, const model::Job& job, int64_t now,
+                        const ProblemSubject& subject) {
     // A job with a retention stays for days after its end, and its failure is the submitter's concern.
     constexpr int64_t kRetainedFailureShownNs = kHour;
     const auto record = job.has_retention() && job.status() == model::kJobStatusDead

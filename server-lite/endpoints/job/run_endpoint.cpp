@@ -23,8 +23,9 @@ model::Run current_run(const State& state, const model::Job& job, bool details, 
         return reschedule_time(alloc, group, now).has_value();
     };
     auto run = run_of(state, job, summary.get(), {details, is_rescheduled});
-    const auto record =
-        summary && !summary->outcome().empty() ? latest_run_record(state, job.namespace_(), job.id()) : nullptr;
+    const auto record = summary && !summary->outcome().empty()
+                            ? latest_run_record(state, job.namespace_(), job.id())
+                            : nullptr;
     if (!record) return run;
     // The record stands, even if the job is being evaluated or has lost allocations to garbage collection.
     auto recorded = *record;
@@ -41,9 +42,10 @@ model::Run current_run(const State& state, const model::Job& job, bool details, 
 Status check_is_run(const model::Job& job) {
     if (is_run(job)) return {};
     if (model::runs_to_completion(job.type()))
-        return make_error(Code::InvalidArgument, "job {:?} only launches child jobs: name one of them", job.id());
-    return make_error(Code::InvalidArgument, "job {:?} is a {} job: expected a batch or sysbatch job", job.id(),
-                      job.type());
+        return make_error(Code::InvalidArgument, "job {:?} only launches child jobs: name one of them",
+                          job.id());
+    return make_error(Code::InvalidArgument, "job {:?} is a {} job: expected a batch or sysbatch job",
+                      job.id(), job.type());
 }
 
 Result<uint64_t> run_get(const cluster::RunGetRequest& request, const State& state, int64_t now,
@@ -55,8 +57,9 @@ Result<uint64_t> run_get(const cluster::RunGetRequest& request, const State& sta
         *response.mutable_run() = current_run(state, *job, !request.brief(), now);
         const auto summary = state.summary(ns, job->id());
         index = std::max(job->modify_index(), summary ? summary->modify_index() : 0);
-        state.allocs.each_in(Allocs::ByJob, Jobs::key(*job),
-                             [&](const AllocPtr& record) { index = std::max(index, record->brief.modify_index); });
+        state.allocs.each_in(Allocs::ByJob, Jobs::key(*job), [&](const AllocPtr& record) {
+            index = std::max(index, record->brief.modify_index);
+        });
     } else if (const auto record = latest_run_record(state, ns, request.job_id())) {
         *response.mutable_run() = *record;
         response.mutable_run()->set_archived(true);
@@ -65,11 +68,12 @@ Result<uint64_t> run_get(const cluster::RunGetRequest& request, const State& sta
     return index;
 }
 
-Status run_list(const cluster::RunListRequest& request, const State& state, const ListFilter& scope, int64_t now,
-                cluster::RunListResponse& response) {
+Status run_list(const cluster::RunListRequest& request, const State& state, const ListFilter& scope,
+                int64_t now, cluster::RunListResponse& response) {
     constexpr int64_t kRunsListedByDefault = 100, kRunsListedMax = 100'000;
     const int64_t asked = request.query().per_page();
-    const auto limit = static_cast<size_t>(asked > 0 ? std::min(asked, kRunsListedMax) : kRunsListedByDefault);
+    const auto limit =
+        static_cast<size_t>(asked > 0 ? std::min(asked, kRunsListedMax) : kRunsListedByDefault);
     const auto caller = submitter_of(state, scope.caller());
     struct Entry {
         int64_t submit_time;
@@ -106,15 +110,18 @@ Result<const model::TaskGroup*> indexed_group(const model::Job& job, const RunCo
     if (request.group().empty() && job.task_groups_size() != 1)
         return make_error(Code::InvalidArgument, "job {:?} has several groups: name the group of the indexes",
                           job.id());
-    const auto* group = request.group().empty() ? &job.task_groups(0) : model::find_group(job, request.group());
-    if (!group) return make_error(Code::InvalidArgument, "job {:?} has no group {:?}", job.id(), request.group());
+    const auto* group =
+        request.group().empty() ? &job.task_groups(0) : model::find_group(job, request.group());
+    if (!group)
+        return make_error(Code::InvalidArgument, "job {:?} has no group {:?}", job.id(), request.group());
     if (!group->gang().empty() || model::runs_on_every_node(job.type()))
-        return make_error(Code::InvalidArgument, "the indexes of a {} cannot be controlled one by one: name the run",
+        return make_error(Code::InvalidArgument,
+                          "the indexes of a {} cannot be controlled one by one: name the run",
                           group->gang().empty() ? "sysbatch job" : "gang");
     for (const int64_t index : request.indexes())
         if (index < 0 || index >= group->count())
-            return make_error(Code::InvalidArgument, "run {:?} has no index {}: expected 0 to {}", job.id(), index,
-                              group->count() - 1);
+            return make_error(Code::InvalidArgument, "run {:?} has no index {}: expected 0 to {}", job.id(),
+                              index, group->count() - 1);
     return group;
 }
 
@@ -135,18 +142,23 @@ Status select_targets(const model::Job& job, const model::Run& run, const RunCon
         for (auto at = named.lower_bound(range.first()); at != named.end() && *at <= range.last(); ++at)
             control.add_indexes(*at);
     }
-    const bool in_gang = std::ranges::any_of(job.task_groups(), [](const auto& of) { return !of.gang().empty(); });
-    if (retries && !run.ended() && (job.stop() || (whole && in_gang) || model::runs_on_every_node(job.type())))
-        return make_error(Code::InvalidArgument, "run {:?} has not ended: wait for it, or cancel it", job.id());
+    const bool in_gang =
+        std::ranges::any_of(job.task_groups(), [](const auto& of) { return !of.gang().empty(); });
+    if (retries && !run.ended() &&
+        (job.stop() || (whole && in_gang) || model::runs_on_every_node(job.type())))
+        return make_error(Code::InvalidArgument, "run {:?} has not ended: wait for it, or cancel it",
+                          job.id());
     if (!retries && (job.stop() || run.ended()))
         return make_error(Code::InvalidArgument, "run {0:?} has {1}. To run it again: drover job retry {0}",
                           job.id(), run.ended() ? "already ended" : "been cancelled");
-    if (applies || !control.indexes().empty() || (whole && run.ended() && run.status() != model::kRunSucceeded))
+    if (applies || !control.indexes().empty() ||
+        (whole && run.ended() && run.status() != model::kRunSucceeded))
         return {};
-    if (!retries) return make_error(Code::InvalidArgument, "nothing to {}: it has already ended", request.action());
+    if (!retries)
+        return make_error(Code::InvalidArgument, "nothing to {}: it has already ended", request.action());
     if (run.ended())
-        return make_error(Code::InvalidArgument, "run {0:?} succeeded. To run it again: drover job retry -all {0}",
-                          job.id());
+        return make_error(Code::InvalidArgument,
+                          "run {0:?} succeeded. To run it again: drover job retry -all {0}", job.id());
     return make_error(Code::InvalidArgument, "nothing to retry: {} of run {:?} has {}",
                       whole ? "no index" : "none of these indexes", job.id(), whole ? "failed yet" : "ended");
 }
@@ -154,20 +166,23 @@ Status select_targets(const model::Job& job, const model::Run& run, const RunCon
 Status authorize_control(const State& state, const Caller& caller, const model::Job& job) {
     static const auto kSubmit = acl::RequiredCapability::parse("submit-job").value();
     if (caller.rights.may(kSubmit, job.namespace_())) return {};
-    if (job.dispatched() && !job.submitter().empty() && job.submitter() == submitter_of(state, caller)) return {};
-    return make_error(Code::PermissionDenied,
-                      "Permission denied: without submit-job, a token can control only the jobs that it dispatched");
+    if (job.dispatched() && !job.submitter().empty() && job.submitter() == submitter_of(state, caller))
+        return {};
+    return make_error(
+        Code::PermissionDenied,
+        "Permission denied: without submit-job, a token can control only the jobs that it dispatched");
 }
 
-Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver, const RunControlRequest& request) {
+Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
+                                     const RunControlRequest& request) {
     static const std::map<std::string_view, RunControl::Action> kActions = {{"hold", RunControl::HOLD},
                                                                             {"release", RunControl::RELEASE},
                                                                             {"retry", RunControl::RETRY},
                                                                             {"cancel", RunControl::CANCEL}};
     const auto action = kActions.find(request.action());
     if (action == kActions.end())
-        return make_error(Code::InvalidArgument, "unknown action {:?}: expected hold, release, retry or cancel",
-                          request.action());
+        return make_error(Code::InvalidArgument,
+                          "unknown action {:?}: expected hold, release, retry or cancel", request.action());
     const auto state = replica.store.snapshot();
     const auto ns = namespace_of(request.write());
     const auto job = state->job(ns, request.job_id());
@@ -189,13 +204,15 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver, 
         return command;
     }
     if (!retries && model::runs_on_every_node(job->type()))
-        return make_error(Code::InvalidArgument, "a sysbatch job can only be cancelled or retried as a whole");
+        return make_error(Code::InvalidArgument,
+                          "a sysbatch job can only be cancelled or retried as a whole");
     auto& control = *command.mutable_run_control();
     control.set_action(action->second);
     control.set_all(request.all());
     control.set_job_modify_index(job->job_modify_index());
     control.set_versions_kept(static_cast<uint32_t>(replica.config.job_tracked_versions()));
-    DROVER_CHECK(select_targets(*job, current_run(*state, *job, true, replica.runtime.unix_now()), request, control));
+    DROVER_CHECK(
+        select_targets(*job, current_run(*state, *job, true, replica.runtime.unix_now()), request, control));
     if (retries) {
         auto again = *job;
         again.set_stop(false);
@@ -239,8 +256,8 @@ void register_run_endpoints(Endpoints& e) {
         [&replica](const auto& request, const State& state, const ListFilter& scope, auto& out) {
             return run_list(request, state, scope, replica.runtime.unix_now(), out);
         });
-    e.write<RunControlRequest, RunControlResponse>("Runs.Control", bind_handler(control_run, replica, e.resolver()),
-                                                   controlled_at);
+    e.write<RunControlRequest, RunControlResponse>(
+        "Runs.Control", bind_handler(control_run, replica, e.resolver()), controlled_at);
 }
 
 }  // namespace drover::server

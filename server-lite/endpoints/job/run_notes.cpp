@@ -14,21 +14,24 @@ std::vector<std::string> run_notes(const State& state, const model::Job& existin
     const bool changed = model::spec_changed(existing, job);
     if (const auto& outcome = summary->outcome(); !outcome.empty()) {
         const bool adds_work = changed && !std::ranges::all_of(job.task_groups(), [&](const auto& group) {
-            return keeps_progress(existing, job, group.name()) &&
-                   group.count() <= model::find_group(existing, group.name())->count();
-        });
+                                   return keeps_progress(existing, job, group.name()) &&
+                                          group.count() <= model::find_group(existing, group.name())->count();
+                               });
         // A sysbatch job also runs on the nodes that have joined since.
         if (adds_work || outcome == model::kRunSkipped || model::runs_on_every_node(job.type())) return {};
-        return {fmt::format("job {0:?} has already ended ({1}), so nothing is started. To run it again: drover job "
-                            "retry {2}{0}",
-                            job.id(), outcome, outcome == model::kRunSucceeded ? "-all " : "")};
+        return {fmt::format(
+            "job {0:?} has already ended ({1}), so nothing is started. To run it again: drover job "
+            "retry {2}{0}",
+            job.id(), outcome, outcome == model::kRunSucceeded ? "-all " : "")};
     }
     if (!changed) return {};
     int64_t replaced = 0, repeated = 0;
     const auto run = run_of(state, existing, summary.get());
     for (const auto& group : existing.task_groups()) {
-        const bool replaces = model::group_update(existing, job, group.name()) == model::GroupUpdate::Destructive;
-        const bool repeats = model::find_group(job, group.name()) && !keeps_progress(existing, job, group.name());
+        const bool replaces =
+            model::group_update(existing, job, group.name()) == model::GroupUpdate::Destructive;
+        const bool repeats =
+            model::find_group(job, group.name()) && !keeps_progress(existing, job, group.name());
         for (const auto& range : run.indexes()) {
             const int64_t count = range.group() == group.name() ? range.last() - range.first() + 1 : 0;
             if (replaces && range.status() == model::kRunRunning) replaced += count;
@@ -41,11 +44,13 @@ std::vector<std::string> run_notes(const State& state, const model::Job& existin
     std::vector<std::string> notes;
     if (replaced > 0)
         notes.push_back(fmt::format(
-            "this update stops {} of batch job {:?}{}. To run beside it instead, use another job ID or `drover "
+            "this update stops {} of batch job {:?}{}. To run beside it instead, use another job ID or "
+            "`drover "
             "submit`",
             allocations(replaced, "running"), job.id(),
             existing.submitter().empty() ? "" : fmt::format(", which {:?} submitted", existing.submitter())));
-    if (repeated > 0) notes.push_back(fmt::format("this update runs {} again", allocations(repeated, "finished")));
+    if (repeated > 0)
+        notes.push_back(fmt::format("this update runs {} again", allocations(repeated, "finished")));
     return notes;
 }
 
