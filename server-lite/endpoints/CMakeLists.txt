@@ -20,6 +20,7 @@ drover_server_module(
     job/eval_endpoint.cpp
     job/job_admission.cpp
     job/job_endpoint.cpp
+    job/job_list_endpoint.cpp
     job/job_plan_endpoint.cpp
     job/job_status_endpoint.cpp
     job/job_version_endpoint.cpp

@@ -26,6 +26,7 @@ void register_federation_endpoints(Endpoints&, const Membership&);
 void register_health_endpoints(Endpoints&, ServerReporter&, const DutyRef<Leader>&);
 void register_identity_endpoints(Endpoints&, const DutyRef<Signer>&);
 void register_job_endpoints(Endpoints&, const DutyRef<Evaluations>&);
+void register_job_list_endpoints(Endpoints&);
 void register_job_status_endpoints(Endpoints&);
 void register_job_version_endpoints(Endpoints&);
 void register_keyring_endpoints(Endpoints&, Keyring&, const DutyRef<KeyRotator>&);
@@ -75,6 +76,7 @@ void register_endpoints(Endpoints& e, const EndpointDependencies& deps) {
     register_health_endpoints(e, reporter, deps.leader);
     register_identity_endpoints(e, duty(&Leader::signer));
     register_job_endpoints(e, duty(&Leader::evaluations));
+    register_job_list_endpoints(e);
     register_job_status_endpoints(e);
     register_job_version_endpoints(e);
     register_keyring_endpoints(e, deps.keyring, duty(&Leader::keys));

@@ -53,7 +53,8 @@ class Runs(unittest.TestCase):
         self.assertRegex(shown, r"\n1 +\w+ +failed +7 +2 .*\n2 +\w+ +cancelled ")
         self.assertIn("have been collected", shown)
         rows = csv.DictReader(io.StringIO(self.team.cli("runs", "-mine", "-csv").stdout))
-        self.assertIn(("sweep", "vision", "failed", "4"), [(r["job"], r["team"], r["status"], r["count"]) for r in rows])
+        exported = [(row["job"], row["team"], row["status"], row["count"]) for row in rows]
+        self.assertIn(("sweep", "vision", "failed", "4"), exported)
         self.assertNotIn("sweep", Team(self.node.agent, "speech").cli("runs", "-namespace", "*").stdout)
 
     def test_time_limit_is_not_a_success(self) -> None:
