@@ -51,8 +51,7 @@ Status preserve(const agentconfig::Server& config, Job& job, const Job* existing
         .context("with the preserved counts and resources");
 }
 
-// What is answered when the log entry of this index has changed the job, just now or, to a request that
-// is repeated, before.
+// Builds the response to a request, or its retry, whose log entry at `index` changed the job.
 template <class Response>
 Response changed_at(uint64_t index, const State& state, const std::string& ns, const std::string& id,
                     const std::string& eval_id) {
