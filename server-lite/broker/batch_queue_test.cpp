@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests the batch queue together with the real scheduler, on simulated time.
-#include "server-lite/testing/queue_fixture.h"
+#include "simulator/replay/queue_fixture.h"
 
 namespace drover::server::replay {
 namespace {

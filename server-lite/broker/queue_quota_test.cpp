@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests how reservations interact with quota limits, guarantees and raised time limits.
 #include "server-lite/scheduler/limit_raise.h"
-#include "server-lite/testing/queue_fixture.h"
+#include "simulator/replay/queue_fixture.h"
 
 namespace drover::server::replay {
 namespace {
