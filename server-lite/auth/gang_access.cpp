@@ -41,7 +41,10 @@ bool may_exec_in_gang(const State& state, const Caller& caller, const std::strin
     const auto claims = verify_cluster_token(state, secret, now, kMinute);
     const auto* from = claims ? find_main_task(*own, claims->value("nomad_task", "")) : nullptr;
     const auto* to = find_main_task(target, task);
-    return from && to && (to->driver() != "raw_exec" || from->driver() == "raw_exec");
+    if (!from || !to) return false;
+    // Another version of the job may have been submitted by another user.
+    if (own->job->version() != target.job->version() && from->user() != to->user()) return false;
+    return to->driver() != "raw_exec" || from->driver() == "raw_exec";
 }
 
 model::Allocation gang_outline(const AllocRecord& member) {

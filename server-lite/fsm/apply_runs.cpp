@@ -32,6 +32,20 @@ void edit_index_list(IndexList& list, const IndexList& indexes, bool add) {
     list.Assign(all.begin(), all.end());
 }
 
+std::map<std::string, IndexList> unsuccessful_indexes(const model::Run& run) {
+    std::map<std::string, IndexList> indexes;  // by group
+    for (const auto& range : run.indexes())
+        for (int64_t index = range.first(); range.status() != model::kRunSucceeded && index <= range.last(); ++index)
+            indexes[range.group()].Add(index);
+    return indexes;
+}
+
+// Returns true if the allocation's index is skipped when its stopped job starts again.
+bool stays_finished(const AllocRecord& record) {
+    const auto outcome = attempt_outcome(record.alloc.without(kAllocMetrics | kAllocResources));
+    return outcome == model::kRunSucceeded || outcome == model::kRunTimedOut;
+}
+
 // Assigns an allocation to another version of its job, without notifying its client.
 void move_to_version(StateWriter& w, const AllocRecord& record, const JobPtr& job) {
     using model::Allocation;
@@ -89,17 +103,12 @@ Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& co
     const auto run = run_of(w.state(), *before, w.summary(id));
     auto controls = w.summary(id)->controls();
     auto retried = retried_indexes(*before, run, command);
-    for (const auto& range : run.indexes()) {
-        IndexList again, others;
-        for (int64_t index = range.first(); index <= range.last(); ++index)
-            (retried[range.group()].contains(index) ? again : others).Add(index);
-        // The other indexes of a stopped job must not start either.
-        const bool closes = before->stop() && range.status() != model::kRunSucceeded && !others.empty();
-        if (!closes && (again.empty() || !controls.groups().contains(range.group()))) continue;
-        auto& cancelled = *(*controls.mutable_groups())[range.group()].mutable_cancelled();
-        if (closes) cancelled.MergeFrom(others);
-        edit_index_list(cancelled, again, false);
-    }
+    if (before->stop())  // its other indexes must not start either
+        for (const auto& [group, indexes] : unsuccessful_indexes(run))
+            edit_index_list(*(*controls.mutable_groups())[group].mutable_cancelled(), indexes, true);
+    for (const auto& [group, indexes] : retried)
+        edit_index_list(*(*controls.mutable_groups())[group].mutable_cancelled(),
+                        IndexList(indexes.begin(), indexes.end()), false);
     if (before->stop()) controls.clear_held();
 
     cmd::JobUpsert upsert;
@@ -195,12 +204,16 @@ void keep_run_progress(StateWriter& w, const model::Job& before) {
         const bool resumable =
             !before.stop() || summary->outcome().empty() || summary->outcome() == model::kRunCancelled;
         model::RunControls controls;
-        controls.set_held(summary->controls().held() && !before.stop() && summary->outcome().empty());
+        const bool keeps_holds = !before.stop() && summary->outcome().empty();
+        controls.set_held(keeps_holds && summary->controls().held());
         for (const auto& group : job->task_groups()) {
-            if (!resumable || !keeps_progress(before, *job, group.name())) continue;
-            continued.insert(group.name());
-            if (const auto& groups = summary->controls().groups(); groups.contains(group.name()))
-                (*controls.mutable_groups())[group.name()] = groups.at(group.name());
+            const bool continues = resumable && keeps_progress(before, *job, group.name());
+            if (continues) continued.insert(group.name());
+            const auto earlier = summary->controls().groups().find(group.name());
+            if (earlier == summary->controls().groups().end()) continue;
+            auto& indexes = (*controls.mutable_groups())[group.name()];
+            if (keeps_holds) *indexes.mutable_held() = earlier->second.held();
+            if (continues) *indexes.mutable_cancelled() = earlier->second.cancelled();
         }
         w.put_run_controls(id, std::move(controls));
         w.reopen_run(id, !continued.empty());
@@ -215,7 +228,7 @@ void keep_run_progress(StateWriter& w, const model::Job& before) {
                 record->alloc.bytes_without(alloc_fields({model::Allocation::kModifyIndexFieldNumber})));
         } else if (const auto group = record->alloc.task_group();
                    continued.contains(group) && is_of_run(before, *record) &&
-                   (record->brief.client_terminal || (record->brief.server_terminal && !before.stop())) &&
+                   (before.stop() ? record->brief.client_terminal && stays_finished(*record) : record->brief.terminal()) &&
                    model::alloc_index(record->brief.name) < model::find_group(*job, group)->count()) {
             move_to_version(w, *record, job);  // the scheduler updates the running ones
         }
@@ -252,11 +265,8 @@ Status run_control(StateWriter& w, const cmd::RunControl& command) {
     } else {
         if (controls.held() && command.action() == cmd::RunControl::RELEASE) {  // all others stay held
             controls.clear_held();
-            const auto run = run_of(w.state(), *job, w.summary(id));
-            for (const auto& range : run.indexes())
-                for (int64_t index = range.first(); index <= range.last(); ++index)
-                    if (range.status() == model::kRunHeld)
-                        (*controls.mutable_groups())[range.group()].add_held(index);
+            for (const auto& [group, others] : unsuccessful_indexes(run_of(w.state(), *job, w.summary(id))))
+                edit_index_list(*(*controls.mutable_groups())[group].mutable_held(), others, true);
         }
         auto& indexes = (*controls.mutable_groups())[command.group()];
         edit_index_list(*indexes.mutable_held(), command.indexes(), holds);

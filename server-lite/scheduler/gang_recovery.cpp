@@ -410,7 +410,9 @@ std::vector<IncompleteGang> recover_gangs(Work& work, Reconciled& wanted) {
 
 void follow_up_gang(Work& work, const IncompleteGang& gang) {
     const bool blocked = std::ranges::any_of(work.job->task_groups(), [&](const auto& group) {
-        return group.gang() == gang.name && work.failed.contains(group.name());
+        const auto queued = work.queued.find(group.name());  // includes held placements
+        return group.gang() == gang.name &&
+               (work.failed.contains(group.name()) || (queued != work.queued.end() && queued->second > 0));
     });
     if (!blocked && gang.replace_at == 0) {
         work.notes.push_back(fmt::format(

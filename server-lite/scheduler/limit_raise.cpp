@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/limit_raise.h"
 
+#include "model/gang_lifecycle.h"
 #include "model/status.h"
 #include "server-lite/scheduler/amounts.h"
 #include "server-lite/scheduler/quota_dimension.h"
@@ -16,8 +17,14 @@ std::set<AllocPtr> extended_past(const State& state, const model::Job& updated,
         if (record->brief.terminal()) return;
         const auto* before = model::find_group(*record->job, record->alloc.task_group());
         const auto* after = model::find_group(updated, record->alloc.task_group());
-        if (!before || !after || group_time_limit(*before) == 0 || !ends_before(*record, reservation)) return;
-        const int64_t limit = group_time_limit(*after), raise = limit - group_time_limit(*before);
+        if (!before || !after) return;
+        const bool shares_deadline = !before->gang().empty() && record->alloc->gang().deadline() != 0;
+        const auto limit_in = [&](const model::Job& job, const model::TaskGroup& group) {
+            return shares_deadline ? model::gang_time_limit(job, group.gang()) : group_time_limit(group);
+        };
+        const int64_t old_limit = limit_in(*record->job, *before);
+        if (old_limit == 0 || !ends_before(*record, reservation)) return;
+        const int64_t limit = limit_in(updated, *after), raise = limit - old_limit;
         if (limit == 0 || (raise > 0 && expected_end(*record, now).time + raise > reservation.start()))
             out.insert(record);
     });

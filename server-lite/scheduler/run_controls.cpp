@@ -86,7 +86,8 @@ void set_aside_indexes(const ReconcileInput& in, const model::TaskGroup& group, 
     });
     skipped.insert(skipped.end(), indexes.cancelled().begin(), indexes.cancelled().end());
     for (const int64_t index : indexes.held()) {
-        if (index >= group.count() || placed.contains(index)) continue;
+        if (index >= group.count() || placed.contains(index) || std::ranges::binary_search(indexes.cancelled(), index))
+            continue;
         skipped.push_back(index);
         ++out.held[group.name()];
     }

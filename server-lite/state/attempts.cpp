@@ -44,8 +44,9 @@ bool tasks_ran_to_end(const model::Allocation& alloc) {
 }
 
 std::string_view attempt_outcome(const model::Allocation& alloc) {
+    const bool finished = alloc.client_status() == model::kAllocClientComplete && tasks_ran_to_end(alloc);
     if (alloc.client_description() == model::kTimeLimitExceeded ||
-        alloc.desired_description() == model::kGangTimedOut)
+        (alloc.desired_description() == model::kGangTimedOut && !finished))
         return model::kRunTimedOut;
     // A preempted task may save its work and exit with any code before it is killed.
     if (alloc.desired_status() == model::kAllocDesiredEvict) return model::kRunPreempted;
@@ -57,7 +58,6 @@ std::string_view attempt_outcome(const model::Allocation& alloc) {
     for (const auto reason : {why::kMigrating, why::kLost, why::kNodeTainted, why::kGangRequeued,
                               why::kGangRestarted, kStoppedSinceSnapshot, kReplacedSinceSnapshot})
         if (alloc.desired_description() == reason) return model::kRunInterrupted;
-    const bool finished = alloc.client_status() == model::kAllocClientComplete && tasks_ran_to_end(alloc);
     return finished ? model::kRunSucceeded : model::kRunCancelled;
 }
 

@@ -157,7 +157,9 @@ Diagnosis diagnose_alloc(const AllocRecord& record) {
         found.description += ": " + alloc.client_description();
     for (const auto& [name, task] : alloc.task_states()) {
         const auto* event = task.failed() || awaits_restart(task) ? failure_event(task) : nullptr;
-        if (!event || (!found.task.empty() && event->time() >= found.time)) continue;
+        // The name breaks ties, because the order of a map differs between servers.
+        if (!event || (!found.task.empty() && std::pair(event->time(), name) > std::pair(found.time, found.task)))
+            continue;
         found.task = name;
         found.time = event->time();
         found.description = fmt::format("Task {:?} {}", name, failure_text(*event));

@@ -130,12 +130,18 @@ class RunBuilder {
         const auto outcome = attempt_outcome(alloc);
         slot.exit_code = outcome == model::kRunSucceeded ? 0 : attempt_exit_code(alloc, group);
         if (brief.server_terminal) slot.finish_time = task_finish_time(alloc);
-        const bool displaced = outcome == model::kRunPreempted || outcome == model::kRunInterrupted;
-        const bool runs_again =
-            displaced ? model::allows_requeue(group) && (stopped_ || !ended_)
-                      : outcome == model::kRunFailed && !ended_ && slot.status != model::kRunCancelled &&
-                            options_.is_rescheduled && options_.is_rescheduled(alloc, group);
-        if (!runs_again) slot.status = outcome;
+        if (!awaited_another_attempt(alloc, group, outcome, slot.status == model::kRunCancelled))
+            slot.status = outcome;
+    }
+
+    // Returns true if the index will run again, or would have if it had not been cancelled.
+    bool awaited_another_attempt(const model::Allocation& alloc, const model::TaskGroup& group,
+                                 std::string_view outcome, bool cancelled) const {
+        if (outcome == model::kRunPreempted || outcome == model::kRunInterrupted)
+            return model::allows_requeue(group) && (cancelled || !ended_);
+        if (outcome != model::kRunFailed) return false;
+        if (cancelled) return !alloc.followup_eval_id().empty();
+        return !ended_ && options_.is_rescheduled && options_.is_rescheduled(alloc, group);
     }
 
     // Stopping a job also modifies the allocations that finished long before.

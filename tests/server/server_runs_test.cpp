@@ -212,6 +212,28 @@ TEST_F(RunsTest, StoppedArrayResumesButAFinishedOneStartsOver) {
     EXPECT_EQ(statuses(), "running: running/2 waiting/2 waiting/1");
 }
 
+TEST_F(RunsTest, RunThatIsStoppedBetweenAttemptsIsCancelledAndResumes) {
+    auto job = batch_job("j", 2);
+    job.mutable_task_groups(0)->set_max_concurrent(2);
+    run(*server_, job);
+    end(0, 0), end(1, 7);
+    EXPECT_EQ(control("cancel"), "");
+    advance(kMinute / 6);
+    EXPECT_EQ(statuses(), "cancelled: succeeded/1 cancelled/1");
+    run(*server_, job);
+    EXPECT_EQ(statuses(), "running: succeeded/1 running/2");
+}
+
+TEST_F(RunsTest, HoldOfAnIndexSurvivesAnUpdateOfTheTask) {
+    auto job = array(2, 1);
+    run(*server_, job);
+    EXPECT_EQ(control("hold", {1}), "");
+    (*job.mutable_task_groups(0)->mutable_tasks(0)->mutable_env())["RATE"] = "2";
+    run(*server_, job);
+    end(0, 0);
+    EXPECT_THAT(statuses(), HasSubstr("held/0"));
+}
+
 TEST_F(RunsTest, ResubmittingAFinishedJobSaysThatNothingStarts) {
     run(*server_, array(1, 0));
     end(0, 0);
