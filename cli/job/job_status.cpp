@@ -401,8 +401,12 @@ int job_status(Invocation& in) {
     JobStatus view(in, *client);
     if (in.args.empty()) return view.list();
     auto name = resolve_job(in, *client, in.args[0], "Error querying job");
-    if (!name) return kExitError;
-    return view.show(*name);
+    if (name) return view.show(*name);
+    if (model::Run run;
+        client->get_message("/v1/run/" + api::escape_segment(in.args[0]), run) && run.archived())
+        in.io.error_line("The job was collected. For its outcome, run: drover runs " +
+                         shell_word(in.args[0]));
+    return kExitError;
 }
 
 }  // namespace

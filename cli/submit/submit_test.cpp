@@ -179,9 +179,9 @@ class Workspace : public ::testing::Test {
 };
 
 TEST_F(Workspace, ASharedDirectoryIsKept) {
-    EXPECT_EQ(choose("/nfs/me", "python train.py"), "ROOT/home/me|python train.py|");
+    EXPECT_EQ(choose("/nfs/me", "python train.py"), "ROOT/home/me|/usr/bin/env python train.py|");
     EXPECT_EQ(choose("/nfs/me", "train.py"), "ROOT/home/me|./train.py|");
-    EXPECT_EQ(choose("/nfs", "ls"), "ROOT/home|ls|");
+    EXPECT_EQ(choose("/nfs", "ls"), "ROOT/home|/usr/bin/env ls|");
 }
 
 TEST_F(Workspace, ElsewhereOnlyAScriptIsSent) {

@@ -117,7 +117,8 @@ Result<std::string> choose_workspace(const model::Namespace& ns, const std::stri
                                      RunSpec& spec) {
     DROVER_CHECK(resolve_output(ns, directory, spec));
     auto& program = spec.command[0];
-    if (program.find('/') == std::string::npos && is_script_file(fs::path(directory) / program))
+    if (program.find('/') == std::string::npos && has_script_extension(program) &&
+        is_script_file(fs::path(directory) / program))
         program.insert(0, "./");
     if (const auto shared = find_shared_path(ns, directory)) {
         DROVER_CHECK(check_utf8("the current directory", shared->path));
@@ -125,6 +126,10 @@ Result<std::string> choose_workspace(const model::Namespace& ns, const std::stri
         // The exec driver refuses a relative command outside the working directory.
         if (!program.starts_with('/') && leaves_directory(program))
             program = join_path(spec.work_dir, program);
+        // It also searches that directory before PATH, where a teammate's file could shadow the program.
+        if (spec.image.empty() && program.find_first_of("/=") == std::string::npos &&
+            !program.starts_with('-'))
+            spec.command.insert(spec.command.begin(), "/usr/bin/env");
         return std::string();
     }
     DROVER_CHECK(attach_script(ns, directory, spec));

@@ -8,6 +8,7 @@
 #include "server-lite/state/attempts.h"
 #include "server-lite/state/feature_level.h"
 #include "server-lite/state/runs.h"
+#include "server-lite/state/stop_reasons.h"
 
 namespace drover::server {
 namespace {
@@ -35,7 +36,8 @@ void edit_index_list(IndexList& list, const IndexList& indexes, bool add) {
 std::map<std::string, IndexList> unsuccessful_indexes(const model::Run& run) {
     std::map<std::string, IndexList> indexes;  // by group
     for (const auto& range : run.indexes())
-        for (int64_t index = range.first(); range.status() != model::kRunSucceeded && index <= range.last(); ++index)
+        for (int64_t index = range.first(); range.status() != model::kRunSucceeded && index <= range.last();
+             ++index)
             indexes[range.group()].Add(index);
     return indexes;
 }
@@ -54,12 +56,13 @@ void move_to_version(StateWriter& w, const AllocRecord& record, const JobPtr& jo
     AllocFields replaced = alloc_fields({Allocation::kModifyIndexFieldNumber});
     if (record.brief.client_terminal && record.brief.server_terminal) {
         // Stopping a job also marks its finished allocations as stopped.
-        const auto outcome = attempt_outcome(record.alloc.without(kAllocMetrics | kAllocResources));
+        const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
+        const auto outcome = attempt_outcome(alloc);
         if (outcome == model::kRunSucceeded || outcome == model::kRunTimedOut) {
             patch.set_desired_status(std::string(model::kAllocDesiredRun));
             replaced |= alloc_fields(
                 {Allocation::kDesiredStatusFieldNumber, Allocation::kDesiredDescriptionFieldNumber});
-        } else if (outcome == model::kRunCancelled) {
+        } else if (outcome == model::kRunCancelled && alloc.desired_description() != why::kCancelled) {
             return;  // the scheduler would take it for finished work
         }
     }
@@ -121,16 +124,14 @@ Status retry_run(StateWriter& w, const JobPtr& before, const cmd::RunControl& co
         *upsert.mutable_submission() = *source;
     DROVER_CHECK(job_upsert(w, std::move(upsert), true));
 
-    bool continues = false;
     const auto job = w.state().job(id.first, id.second);
     for (const auto& record : w.state().job_allocs(id.first, id.second)) {
         if (model::runs_on_every_node(job->type()) || !is_of_run(*before, *record) ||
             retried[std::string(record->alloc.task_group())].contains(model::alloc_index(record->brief.name)))
             continue;
         move_to_version(w, *record, job);
-        continues = true;
     }
-    w.reopen_run(id, continues);
+    w.reopen_run(id, !command.all());
     w.put_run_controls(id, std::move(controls));
     return {};
 }
@@ -228,7 +229,8 @@ void keep_run_progress(StateWriter& w, const model::Job& before) {
                 record->alloc.bytes_without(alloc_fields({model::Allocation::kModifyIndexFieldNumber})));
         } else if (const auto group = record->alloc.task_group();
                    continued.contains(group) && is_of_run(before, *record) &&
-                   (before.stop() ? record->brief.client_terminal && stays_finished(*record) : record->brief.terminal()) &&
+                   (before.stop() ? record->brief.client_terminal && stays_finished(*record)
+                                  : record->brief.terminal()) &&
                    model::alloc_index(record->brief.name) < model::find_group(*job, group)->count()) {
             move_to_version(w, *record, job);  // the scheduler updates the running ones
         }

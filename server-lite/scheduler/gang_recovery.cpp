@@ -185,7 +185,7 @@ class GangRecovery {
             const auto& alloc = *member.record->alloc;
             if (alloc.desired_status() == model::kAllocDesiredEvict || alloc.desired_transition().migrate() ||
                 alloc.client_status() == model::kAllocClientLost || is_unreachable(*member.record) ||
-                model::ended_by_interruption(alloc))
+                alloc.desired_description() == why::kLost || model::ended_by_interruption(alloc))
                 return &member;
         }
         return nullptr;

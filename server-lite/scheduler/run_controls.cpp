@@ -17,6 +17,8 @@ bool requeues(const Work& work, const PlaceWish& wish) {
     if (alloc.client_status() == model::kAllocClientFailed) return model::ended_by_interruption(alloc);
     return alloc.desired_status() == model::kAllocDesiredEvict || alloc.desired_transition().migrate() ||
            alloc.client_status() == model::kAllocClientLost || ended_since_snapshot(alloc) ||
+           alloc.desired_description() == why::kLost ||  // its client reports it as complete when it returns
+
            (!model::client_terminal(alloc) && is_cut_off(work.state.node(alloc.node_id()).get()));
 }
 
@@ -86,7 +88,8 @@ void set_aside_indexes(const ReconcileInput& in, const model::TaskGroup& group, 
     });
     skipped.insert(skipped.end(), indexes.cancelled().begin(), indexes.cancelled().end());
     for (const int64_t index : indexes.held()) {
-        if (index >= group.count() || placed.contains(index) || std::ranges::binary_search(indexes.cancelled(), index))
+        if (index >= group.count() || placed.contains(index) ||
+            std::ranges::binary_search(indexes.cancelled(), index))
             continue;
         skipped.push_back(index);
         ++out.held[group.name()];

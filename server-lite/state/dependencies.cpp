@@ -45,6 +45,13 @@ bool completed_all_work(const model::Job& job, const std::vector<AllocPtr>& allo
     return missing <= 0 || (per_node && !latest.empty());
 }
 
+// Translates the outcome of a run for DependencyStatus.
+std::string_view dependency_outcome(std::string_view outcome) {
+    if (outcome == model::kRunSucceeded) return model::kOutcomeSucceeded;
+    if (outcome == model::kRunSkipped) return model::kOutcomeSkipped;
+    return outcome == model::kRunCancelled ? model::kOutcomeStopped : model::kOutcomeFailed;
+}
+
 // Searches breadth-first for a path from the job's dependencies back to the job.
 Status check_acyclic(const State& state, const model::Job& job) {
     std::map<std::string_view, std::string_view> reached_from;
@@ -66,6 +73,13 @@ Result<model::DependencyStatus> evaluate_dependency(const State& state, const mo
                                                     const model::JobDependency& dependency, int64_t now) {
     const auto& id = dependency.job_id();
     const auto other = state.job(job.namespace_(), id);
+    model::DependencyStatus status;
+    status.set_job_id(id);
+    status.set_after(dependency.after());
+    if (const auto record = other ? nullptr : latest_run_record(state, job.namespace_(), id)) {
+        model::resolve_dependency(status, dependency_outcome(record->status()), now);
+        return status;
+    }
     if (!other)
         return make_error(
             Code::InvalidArgument,
@@ -79,9 +93,6 @@ Result<model::DependencyStatus> evaluate_dependency(const State& state, const mo
         return make_error(Code::InvalidArgument,
                           "job {:?} depends on {} job {:?}, which never ends: name one of its child jobs",
                           job.id(), model::is_periodic(*other) ? "periodic" : "parameterized", id);
-    model::DependencyStatus status;
-    status.set_job_id(id);
-    status.set_after(dependency.after());
     status.set_status(std::string(model::kDependencyWaiting));
     if (const auto outcome =
             job_outcome(state, {job.namespace_(), id}, state.summary(job.namespace_(), id).get());
@@ -133,9 +144,7 @@ std::string_view job_outcome(const State& state, const JobId& id, const model::J
     if (job && is_run(*job) && state::feature_level(state) >= kRunsLevel) {
         const auto outcome = summary && !summary->outcome().empty() ? summary->outcome()
                                                                     : run_of(state, *job, summary).status();
-        if (outcome == model::kRunSucceeded) return model::kOutcomeSucceeded;
-        if (outcome == model::kRunSkipped) return model::kOutcomeSkipped;
-        return outcome == model::kRunCancelled ? model::kOutcomeStopped : model::kOutcomeFailed;
+        return dependency_outcome(outcome);
     }
     if (!job || job->stop()) return model::kOutcomeStopped;
     if (!dependency_hold(state, *job).empty()) return model::kOutcomeSkipped;

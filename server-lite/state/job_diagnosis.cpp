@@ -158,7 +158,8 @@ Diagnosis diagnose_alloc(const AllocRecord& record) {
     for (const auto& [name, task] : alloc.task_states()) {
         const auto* event = task.failed() || awaits_restart(task) ? failure_event(task) : nullptr;
         // The name breaks ties, because the order of a map differs between servers.
-        if (!event || (!found.task.empty() && std::pair(event->time(), name) > std::pair(found.time, found.task)))
+        if (!event ||
+            (!found.task.empty() && std::pair(event->time(), name) > std::pair(found.time, found.task)))
             continue;
         found.task = name;
         found.time = event->time();

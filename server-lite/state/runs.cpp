@@ -271,7 +271,9 @@ class RunBuilder {
             for (const auto& slot : slots_[group.name()]) {
                 if (slot.status != status) continue;
                 if (slot.exit_code) run_.set_exit_code(*slot.exit_code);
-                if (status == model::kRunFailed || status == model::kRunInterrupted) explain(slot);
+                if (status == model::kRunFailed || status == model::kRunInterrupted ||
+                    status == model::kRunPreempted)
+                    explain(slot);
                 return;
             }
     }
@@ -281,8 +283,12 @@ class RunBuilder {
             run_.set_description("it ended before all of its allocations ran");
         else if (slot.latest->brief.client_status == model::kAllocClientFailed)
             run_.set_description(diagnose_alloc(*slot.latest).description);
-        else
+        else if (slot.status != model::kRunPreempted)
             run_.set_description(summary_line(slot.latest->alloc->desired_description()));
+        else if (slot.latest->alloc->desired_description().ends_with("guaranteed quota"))
+            run_.set_description("another namespace reclaimed its guaranteed quota");
+        else
+            run_.set_description("a job of higher priority needed its resources");
     }
 
     const State& state_;

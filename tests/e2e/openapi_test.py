@@ -135,7 +135,7 @@ class Responses(unittest.TestCase):
             self.ids["job_id"] = "run"
             self.call("PUT /v1/jobs", {"Job": job("run", [task()], "batch")})
             self.call("PUT /v1/run/{job_id}", {"Action": "hold"})
-            self.get("/v1/run", "s?mine=true&per_page=10", "/{job_id}", "/{job_id}?brief=true")
+            self.get("/v1/run", "s?mine=false&per_page=10", "/{job_id}", "/{job_id}?brief=true")
             self.ids["job_id"] = "periodic"
             self.agent.run_job(job("periodic", [task()], "batch", 0) | {"Periodic": {"Specs": ["@yearly"]}})
             self.call("PUT /v1/job/{job_id}/periodic/force")

@@ -142,6 +142,10 @@ class RunSettings(unittest.TestCase):
             done = self.agent.cli("submit", "../where.sh", token=self.tokens["alice"])
         self.assertEqual(done.stdout, f"{self.home}/project\n2001\n")
         self.assertNotIn("shared volume", done.stderr)
+        script.rename(self.home / "project/echo")
+        with contextlib.chdir(self.home / "project"):
+            done = self.agent.cli("submit", "echo", "from PATH", token=self.tokens["alice"])
+        self.assertEqual(done.stdout, "from PATH\n")
 
 
 if __name__ == "__main__":

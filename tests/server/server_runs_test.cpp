@@ -148,6 +148,10 @@ TEST_F(RunsTest, OutcomeOutlivesAStopAndGarbageCollection) {
     EXPECT_EQ(read().indexes_size(), 2);
     EXPECT_EQ(list().runs_size(), 1);
     EXPECT_THAT(control("retry"), HasSubstr("was collected"));
+    auto next = batch_job("next", 1);
+    next.add_dependencies()->set_job_id("j");
+    run(*server_, next);
+    EXPECT_EQ(read("next").status(), "skipped");
 }
 
 TEST_F(RunsTest, RetentionKeepsTheJobButNotItsProblem) {
@@ -273,6 +277,7 @@ TEST_F(RunsTest, CancelledIndexesFreeTheirSlotsAndCanBeRetried) {
     EXPECT_EQ(control("retry", {1}), "");
     end(1, 0);
     EXPECT_EQ(statuses(), "cancelled: cancelled/1 succeeded/1 succeeded/1 succeeded/1");
+    EXPECT_EQ(read().indexes(0).alloc_id(), latest(0).id());
     EXPECT_EQ(control("retry"), "");
     end(0, 0);
     EXPECT_EQ(statuses(), "succeeded: succeeded/2 succeeded/1 succeeded/1 succeeded/1");
@@ -312,6 +317,18 @@ TEST_F(RunsTest, InterruptedIndexRunsAgainOnlyWithRequeue) {
     run(*server_, job);
     stop_alloc(0);
     EXPECT_EQ(statuses(), "running: running/3 succeeded/1");
+}
+
+TEST_F(RunsTest, LostIndexIsNotRequeuedWhenItsNodeReturns) {
+    auto job = array(1, 1);
+    job.mutable_task_groups(0)->set_requeue(false);
+    run(*server_, job);
+    advance(5 * kMinute);  // the node sends no heartbeats
+    EXPECT_EQ(statuses(), "interrupted: interrupted/1");
+    ASSERT_TRUE(client_.register_node());
+    end(0, 0);
+    run(*server_, job);
+    EXPECT_EQ(statuses(), "interrupted: interrupted/1");
 }
 
 TEST_F(RunsTest, PreemptedGangIsNotComplete) {

@@ -32,7 +32,7 @@ FIELDS: Overrides = {
             **omit("Multiregion", "Periodic", "ParameterizedJob", "Update", "Reschedule", "Migrate", "Payload",
                    "Scheduler", "Dependencies", "Gangs", "Retention")},
     "JobUILink": {"URL": "https://docs.example"},
-    "LogConfig": omit("Enabled"),
+    "LogConfig": omit("Enabled", "Output"),
     "MigrateStrategy": {"HealthCheck": "task_states", "HealthyDeadline": MINUTE},
     "NetworkResource": {"Mode": "bridge", "ReservedPorts": [{"Label": "static", "Value": 8080, "To": 80}],
                         **omit("Device", "CIDR", "IP", "MBits")},

@@ -216,7 +216,8 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
     if (retries) {
         auto again = *job;
         again.set_stop(false);
-        if (!job->dispatched()) DROVER_CHECK(may_mount(resolver, *state, request.write().auth_token(), again));
+        if (!job->dispatched())
+            DROVER_CHECK(may_mount(resolver, *state, request.write().auth_token(), again));
         std::string warnings;
         DROVER_CHECK(admission::enforce(*state, {again, *caller, "register"}, warnings));
     }
