@@ -59,7 +59,7 @@ std::vector<Hook> task_hooks(const AgentComponents& agent) {
          .awaits = "the task's templates"},
         {.name = "logs", .run = inject(logs_hook, std::ref(agent.logs)), .awaits = "the log collector"},
         {.name = "log_output",
-         .make = inject(make_log_output_hook, std::ref(agent.pool), agent.logd_binary),
+         .make = inject(make_log_output_hook, std::ref(agent.pool), agent.node, agent.logd_binary),
          .awaits = "the volume of logs.output"},
         {.name = "device_health", .make = inject(make_device_health_hook, agent.device_fault)},
         {.name = "services", .make = inject(make_services_hook, std::ref(agent.services), agent.tokens)},

@@ -7,6 +7,7 @@ import http.server
 import os
 import re
 import shutil
+import tempfile
 import threading
 import unittest
 from typing import Any, Callable, Optional
@@ -27,6 +28,10 @@ job "all" {
     ephemeral_disk {
       sticky = true
     }
+    volume "results" {
+      type   = "host"
+      source = "results"
+    }
     network {
       mode = "none"
     }
@@ -46,6 +51,13 @@ job "all" {
     task "t" {
       driver       = "exec"
       kill_timeout = "30s"
+      volume_mount {
+        volume      = "results"
+        destination = "/results"
+      }
+      logs {
+        output = "/results/$${NOMAD_ALLOC_ID}"
+      }
       identity {
         file = true
       }
@@ -108,7 +120,14 @@ class Hooks(unittest.TestCase):
         self.job = JOB.replace("ADDRESS", f"http://127.0.0.1:{server.server_port}")
         self.vault, self.proxy = Vault(self), FakeConsulProxy(self, Consul(self))
         self.vault.put("/v1/secret/data/api", {"data": {"key": "k-4711"}})
+        self.results = self.enterContext(tempfile.TemporaryDirectory())
+        os.chmod(self.results, 0o777)
         self.agent = Agent(f"""
+client {{
+  host_volume "results" {{
+    path = "{self.results}"
+  }}
+}}
 vault {{
   enabled = true
   address = "http://127.0.0.1:{self.vault.port}"
@@ -212,6 +231,8 @@ plugin "mock" {{
             with open(path, "rb") as f:
                 text += f.read()
         self.assertEqual(text.decode(), "begun with hello k-4711\nended\n")
+        with open(os.path.join(self.results, alloc["ID"]), "rb") as f:
+            self.assertEqual(f.read(), text)
         self.agent.delete("/v1/job/all?purge=true")
         self.agent.wait_nothing_left()
         wait_for("its tokens are no good", lambda: not self.vault.token_accessors() and not self.proxy.logins)

@@ -20,12 +20,16 @@ constexpr int64_t kOutputTimeoutNs = 15 * kSecond;  // for the check, and for th
 constexpr int64_t kOutputAwaitPollNs = 25 * kMillisecond;
 constexpr int64_t kOutputWatchPollNs = kSecond;
 
+bool has_driver_attributes(const model::Node& node, const TaskContext& context) {
+    return node.attributes().contains("driver." + context.task->driver());
+}
+
 // Fails unless the task's processes have the IDs of `context.owner` on the host.
-Status check_output_user(const TaskContext& context) {
-    const auto& attributes = context.node->attributes();
+Status check_output_user(const TaskContext& context, const model::Node& node) {
+    const auto& attributes = node.attributes();
     const auto& config = context.task->config().fields();
     const auto driver = "driver." + context.task->driver();
-    if (!attributes.contains(driver))
+    if (!has_driver_attributes(node, context))
         return Error(Code::Unavailable, "the driver has not reported its settings yet", Retry::Yes);
     const bool has_image =
         context.capabilities.fs_isolation == sdk::FsIsolation::Image && !is_host_container(*context.task);
@@ -44,10 +48,11 @@ Status check_output_user(const TaskContext& context) {
                       "the ID of user {:?} is unknown on the host; use a numeric ID", user);
 }
 
-Result<OutputTarget> output_target(const TaskContext& context, const std::string& output) {
+Result<OutputTarget> output_target(const TaskContext& context, const model::Node& node,
+                                   const std::string& output) {
     if (context.logs_disabled())
         return Error(Code::FailedPrecondition, "the driver does not collect logs on this node");
-    DROVER_CHECK(check_output_user(context));
+    DROVER_CHECK(check_output_user(context, node));
     std::vector<model::OutputMount> mounts;
     for (const auto& mount : context.config.mounts)
         mounts.push_back({mount.task_path, !mount.read_only && !mount.request_name.empty()});
@@ -66,8 +71,12 @@ Result<OutputTarget> output_target(const TaskContext& context, const std::string
 
 class LogOutputHook final : public LifecycleHook, public std::enable_shared_from_this<LogOutputHook> {
  public:
-    LogOutputHook(TaskControl& control, boost::asio::thread_pool& pool, OutputCopier copier)
-        : control_(control), pool_(pool), copier_(std::move(copier)), timer_(control.strand()) {}
+    LogOutputHook(TaskControl& control, boost::asio::thread_pool& pool, NodeSource node, OutputCopier copier)
+        : control_(control),
+          pool_(pool),
+          node_(std::move(node)),
+          copier_(std::move(copier)),
+          timer_(control.strand()) {}
 
     void prestart(Done done) override {
         if (!has_started()) return begin(Command::Check, std::move(done));
@@ -119,7 +128,12 @@ class LogOutputHook final : public LifecycleHook, public std::enable_shared_from
 
     // One call runs at a time, so that commands reach the state file in order.
     void poll() {
-        if (command_ == Command::None || std::exchange(polling_, true)) return;
+        if (command_ == Command::None || polling_) return;
+        // After a restart of the agent, a task can get here before its driver's first fingerprint.
+        const auto node = node_();
+        if (!configured_ && !has_driver_attributes(*node, *control_.context()) && mono_now() < deadline_ns_)
+            return poll_after(kOutputAwaitPollNs);
+        polling_ = true;
         auto polled =
             callback_on(control_.strand(), weak_from_this(),
                         [serial = serial_](LogOutputHook& self, const Result<OutputProgress>& progress) {
@@ -129,10 +143,11 @@ class LogOutputHook final : public LifecycleHook, public std::enable_shared_from
                         });
         std::shared_ptr<const TaskContext> context;
         if (!std::exchange(configured_, true)) context = std::make_shared<TaskContext>(*control_.context());
-        run_on(pool_, [copier = copier_, command = command_, context, path = output(), polled]() mutable {
+        const auto path = output();
+        run_on(pool_, [copier = copier_, command = command_, context, node, path, polled]() mutable {
             polled([&]() -> Result<OutputProgress> {
                 if (context) {
-                    DROVER_TRY(const auto target, output_target(*context, path));
+                    DROVER_TRY(const auto target, output_target(*context, *node, path));
                     DROVER_CHECK(copier.configure(target));
                 }
                 return copier.drive(command);
@@ -183,6 +198,7 @@ class LogOutputHook final : public LifecycleHook, public std::enable_shared_from
 
     TaskControl& control_;
     boost::asio::thread_pool& pool_;
+    const NodeSource node_;
     const OutputCopier copier_;
     boost::asio::steady_timer timer_;
     Command command_ = Command::None;
@@ -196,11 +212,11 @@ class LogOutputHook final : public LifecycleHook, public std::enable_shared_from
 }  // namespace
 
 std::shared_ptr<LifecycleHook> make_log_output_hook(TaskControl& control, boost::asio::thread_pool& pool,
-                                                    const std::string& logd_binary) {
+                                                    const NodeSource& node, const std::string& logd_binary) {
     const auto& context = *control.context();
     if (context.task->log_config().output().empty()) return nullptr;
     return std::make_shared<LogOutputHook>(
-        control, pool,
+        control, pool, node,
         OutputCopier{.state_path = fmt::format("{}/{}.output", context.fifo_dir, context.task->name()),
                      .binary = logd_binary,
                      .cgroup = context.cgroup_parent.empty() ? "" : context.cgroup_parent + "/relays"});

@@ -3,12 +3,13 @@
 #pragma once
 #include <boost/asio/thread_pool.hpp>
 
+#include "agent/common/lifecycle_hook.h"
 #include "agent/task/hooks/hook.h"
 
 namespace drover::agent {
 
 // Returns null if the task has no `logs.output`.
 std::shared_ptr<LifecycleHook> make_log_output_hook(TaskControl& control, boost::asio::thread_pool& pool,
-                                                    const std::string& logd_binary);
+                                                    const NodeSource& node, const std::string& logd_binary);
 
 }  // namespace drover::agent
