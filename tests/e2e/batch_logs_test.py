@@ -80,7 +80,7 @@ class Retention(unittest.TestCase):
         spec = job("small", [shell("echo x", "exec")], "batch", Networks=[{"Mode": "none"}])
         [alloc] = self.run_until_collected({**spec, "Namespace": "team"})
         self.assertEqual(self.logs(alloc), "x\n")
-        self.assertEqual(os.listdir(Path(self.agent.data_dir, "alloc", ".disks")), [])
+        wait_for("the disk's removal", lambda: not os.listdir(Path(self.agent.data_dir, "alloc", ".disks")))
 
         self.agent.kill9()
         config = Path(self.agent.config)
