@@ -39,7 +39,7 @@ class SharedResources(TeamTest):
 
         def emptied() -> bool:
             agent.put(f"/v1/client/gc?node_id={node_id}", {})
-            return not self.node.client.machine.ok("find /var/lib/drover/alloc -mindepth 1 -maxdepth 1").strip()
+            return not self.node.client.machine.ok("ls /var/lib/drover/alloc").strip()
         wait_for("an empty disk", emptied, every=0.2)
 
     def team_with_quota(self, name: str, **limit: Any) -> Team:
