@@ -15,6 +15,8 @@ drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
     lookup.cpp
     proxy.cpp
     response_reader.cpp
+    retry.cpp
+    service_error.cpp
     stream.cpp
     tls.cpp
     tls_server.cpp
@@ -32,6 +34,7 @@ drover_test(NAME http DEPS http_testing
     download_test.cpp
     proxy_test.cpp
     response_reader_test.cpp
+    retry_test.cpp
     tls_test.cpp
     url_test.cpp
 )

@@ -191,7 +191,8 @@ Step Dialer::read_proxy() {
     if (!*complete) return Step();
     if (proxy_response_.status() < 200 || proxy_response_.status() > 299)
         return make_error(Code::Unavailable, "{}: status {} to CONNECT {}", proxy_name(),
-                          proxy_response_.status(), route_.to.authority());
+                          proxy_response_.status(), route_.to.authority())
+            .with_retry(Retry{proxy_response_.status() == 429 || proxy_response_.status() >= 500});
     return secure();
 }
 

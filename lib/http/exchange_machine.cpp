@@ -210,7 +210,7 @@ Step ExchangeMachine::read_headers() {
         if (send_error_ && (io || io.error().code() == Code::Unavailable)) return std::move(*send_error_);
         if (!io) return std::move(io).error();
         DROVER_CHECK(reader_.end());
-        return make_error(Code::Unavailable, "unexpected EOF");
+        return Error(Code::Unavailable, "unexpected EOF", Retry::Yes);
     }
     reader_.add(io->bytes);
     DROVER_TRY(const bool complete, reader_.read_head());
@@ -234,7 +234,8 @@ Status ExchangeMachine::follow(std::string_view location) {
     if (++redirects_ > request_.redirects_max)
         return make_error(Code::Unavailable, "more than {} times", request_.redirects_max);
     DROVER_TRY(const Url next, resolve_url(url_, location));
-    if (!may_forward_credentials(url_, next))
+    const bool trusted = may_forward_credentials(url_, next);
+    if (!trusted)
         std::erase_if(request_.headers, [](const auto& header) {
             return !is_one_of(to_lower(header.first), {"accept", "accept-language", "connection",
                                                        "content-type", "if-range", "range", "user-agent"});
@@ -245,6 +246,11 @@ Status ExchangeMachine::follow(std::string_view location) {
         request_.body_path.clear();
         file_.reset();
     }
+    // OAuth and AWS send credentials in forms.
+    if (!trusted && !request_.body.empty() &&
+        find_header(request_.headers, "content-type").starts_with("application/x-www-form-urlencoded"))
+        return make_error(Code::FailedPrecondition, "a form is not sent to another origin ({})",
+                          next.origin());
     request_.url = next.text();
     finish();
     return {};
