@@ -33,7 +33,9 @@ Result<Record> Catalog::read_record(const std::string& key) const {
     Record record{.repository = text_at(file, "repository"),
                   .identity = text_at(file, "identity"),
                   .configuration = text_at(file, "configuration"),
-                  .blobs = strings_at(file, "blobs")};
+                  .blobs = strings_at(file, "blobs"),
+                  .name = text_at(file, "name"),
+                  .digest = text_at(file, "digest")};
     auto parsed = parse_configuration(record.configuration);
     if (!parsed || parsed->diff_ids.size() != record.blobs.size())
         return make_error(Code::DataLoss, "{} is damaged", record_path(key));
@@ -45,7 +47,9 @@ Status Catalog::write_record(const std::string& key, const Record& record) const
     return write_file_durable(record_path(key), dump_json({{"repository", record.repository},
                                                            {"identity", record.identity},
                                                            {"configuration", record.configuration},
-                                                           {"blobs", record.blobs}}));
+                                                           {"blobs", record.blobs},
+                                                           {"name", record.name},
+                                                           {"digest", record.digest}}));
 }
 
 Result<Hold> Catalog::read_hold(const std::string& name) const {

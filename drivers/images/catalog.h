@@ -18,6 +18,9 @@ struct Record {
     std::string configuration;       // JSON, as the registry sent it
     std::vector<std::string> blobs;  // each is verified to decompress to the diff ID at the same index
     Configuration parsed;            // not stored
+    // Records that were written by version 0.2 lack the next two.
+    std::string name;    // fully qualified, with the tag or digest
+    std::string digest;  // of the manifest or index that the name referred to, in hexadecimal
 };
 
 // Protects layers from collection.

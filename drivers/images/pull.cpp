@@ -46,6 +46,8 @@ class Puller {
             progress_ = "unpacking " + layer;
             DROVER_CHECK(add_layer(index).context(layer));
         }
+        record_.name = copy_.name;
+        record_.digest = digest_;
         DROVER_TRY(const auto lock, catalog_.lock(LOCK_SH));
         DROVER_CHECK(catalog_.write_record(pull_.key, record_));
         return digest_;
