@@ -7,6 +7,7 @@
 #include <linux/capability.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -114,7 +115,9 @@ int run_command(char** command, const char* work_dir) {
     const pid_t child = ::fork();
     require(child >= 0, "fork");
     if (child == 0) {
-        for (char** entry = environ; *entry; ++entry) ++*entry;
+        if (::getenv("+TERM")) ::unsetenv("TERM");  // the job's value replaces a terminal's default
+        for (char** entry = environ; *entry; ++entry)
+            if (**entry == '+') ++*entry;
         require(::chdir(work_dir) == 0, work_dir);
         ::execvp(command[0], command);
         ::err(errno == ENOENT ? kCommandNotFound : kCannotRun, "failed to start command: %s", command[0]);

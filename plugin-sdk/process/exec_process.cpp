@@ -11,6 +11,7 @@
 #include <sys/wait.h>
 #include <termios.h>
 
+#include <algorithm>
 #include <condition_variable>
 #include <mutex>
 #include <thread>
@@ -260,6 +261,14 @@ class Capture final : public ExecStream {
     ExecOutput output_;  // of the caller's thread
 };
 
+// Full-screen programs need TERM. The protocol does not carry the user's, so this is Docker's default.
+ExecProgram with_terminal_type(ExecProgram program) {
+    if (std::ranges::none_of(program.env,
+                             [](const std::string& entry) { return entry.starts_with("TERM="); }))
+        program.env.emplace_back("TERM=xterm");
+    return program;
+}
+
 }  // namespace
 
 Result<ExitResult> run_exec(const ExecProgram& program, const ExecRequest& request, ExecStream& stream) {
@@ -269,7 +278,8 @@ Result<ExitResult> run_exec(const ExecProgram& program, const ExecRequest& reque
     // Before the program: what was typed ahead waits in the pipe or the terminal.
     InputPump input(stream, std::move(ends.in), request.tty, std::move(cancelled), std::move(end));
     if (request.tty) input.await_first_size();
-    DROVER_TRY(ExecChild child, spawn_exec(program, request.tty, ends));
+    DROVER_TRY(ExecChild child,
+               spawn_exec(request.tty ? with_terminal_type(program) : program, request.tty, ends));
     Session session(stream, program, std::move(ends), std::move(child), input.cancelled_fd());
     return session.run();
 }

@@ -15,6 +15,7 @@ import sys
 import termios
 import time
 import unittest
+from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import DEADLINE, DROVER, Agent, job, task, wait_for  # noqa: E402
@@ -74,7 +75,9 @@ class Terminal:
 class Exec(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.agent = Agent().start()
+        cls.agent = Agent()
+        cls.agent.env.pop("TERM", None)  # tasks would inherit it
+        cls.agent.start()
         try:
             cls.allocs = {}
             for driver in DRIVERS:
@@ -143,6 +146,14 @@ class Exec(unittest.TestCase):
                 if terminal.process.poll() is None and not re.search("interrupted", terminal.text):
                     terminal.process.kill()
             self.assertEqual(terminal.close(), (9, True))
+
+    def test_a_terminal_has_a_type(self) -> None:
+        self.agent.run_job(job("own", [task("main", "exec", Env={"TERM": "vt100"})]))
+        own = self.agent.wait_running("own", 1)[0]["ID"]
+        for alloc, expected in [*((alloc, "xterm") for alloc in self.allocs.values()), (own, "vt100")]:
+            terminal: Any = Terminal(self.agent, "alloc", "exec", alloc, "/bin/sh", "-c", "echo type=$TERM.")
+            self.assertIn(f"type={expected}.", terminal.until(r"type=.*\."))
+            terminal.close()
 
     def test_escape(self):
         alloc = self.allocs["raw_exec"]
