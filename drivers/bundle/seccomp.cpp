@@ -16,7 +16,7 @@ namespace {
 using nlohmann::json;
 
 struct DeniedGroup {
-    const char* unless;  // the capability that allows them; empty: none does
+    std::vector<const char*> unless;  // each of these capabilities allows the calls
     int error_number;
     std::vector<const char*> calls;
 };
@@ -25,25 +25,30 @@ struct DeniedGroup {
 const std::vector<DeniedGroup>& denied_groups() {
     static const std::vector<DeniedGroup> groups = {
         // Keyrings belong to users, not to namespaces.
-        {"", EPERM, {"add_key", "keyctl", "request_key"}},
-        {"", EPERM, {"kexec_file_load", "kexec_load", "userfaultfd"}},
+        {{}, EPERM, {"add_key", "keyctl", "request_key"}},
+        {{}, EPERM, {"kexec_file_load", "kexec_load", "userfaultfd"}},
         // Left from other times.
-        {"", ENOSYS, {"_sysctl", "create_module", "get_kernel_syms", "nfsservctl", "query_module", "sysfs", "uselib",
-                      "ustat", "vm86", "vm86old"}},
-        {"", ENOSYS, {"io_uring_enter", "io_uring_register", "io_uring_setup"}},
-        {"CAP_BPF", EPERM, {"bpf"}},
-        {"CAP_DAC_READ_SEARCH", EPERM, {"open_by_handle_at"}},
-        {"CAP_PERFMON", EPERM, {"perf_event_open"}},
-        {"CAP_SYS_ADMIN", EPERM, {"fanotify_init", "fsconfig", "fsmount", "fsopen", "fspick", "lookup_dcookie", "mount",
-                                  "mount_setattr", "move_mount", "open_tree", "pivot_root", "quotactl", "quotactl_fd",
-                                  "setns", "swapoff", "swapon", "umount", "umount2"}},
-        {"CAP_SYS_BOOT", EPERM, {"reboot"}},
-        {"CAP_SYS_MODULE", EPERM, {"delete_module", "finit_module", "init_module"}},
-        {"CAP_SYS_PACCT", EPERM, {"acct"}},
-        {"CAP_SYS_PTRACE", EPERM, {"kcmp", "process_vm_readv", "process_vm_writev"}},
-        {"CAP_SYS_RAWIO", EPERM, {"ioperm", "iopl"}},
-        {"CAP_SYS_TIME", EPERM, {"clock_settime", "clock_settime64", "settimeofday", "stime"}},
-        {"CAP_SYSLOG", EPERM, {"syslog"}},
+        {{},
+         ENOSYS,
+         {"_sysctl", "create_module", "get_kernel_syms", "nfsservctl", "query_module", "sysfs", "uselib",
+          "ustat", "vm86", "vm86old"}},
+        {{}, ENOSYS, {"io_uring_enter", "io_uring_register", "io_uring_setup"}},
+        {{"CAP_BPF", "CAP_SYS_ADMIN"}, EPERM, {"bpf"}},
+        {{"CAP_DAC_READ_SEARCH"}, EPERM, {"open_by_handle_at"}},
+        {{"CAP_PERFMON", "CAP_SYS_ADMIN"}, EPERM, {"perf_event_open"}},
+        {{"CAP_SYS_ADMIN"},
+         EPERM,
+         {"fanotify_init", "fsconfig", "fsmount", "fsopen", "fspick", "lookup_dcookie", "mount",
+          "mount_setattr", "move_mount", "open_tree", "pivot_root", "quotactl", "quotactl_fd", "setns",
+          "swapoff", "swapon", "umount", "umount2"}},
+        {{"CAP_SYS_BOOT"}, EPERM, {"reboot"}},
+        {{"CAP_SYS_MODULE"}, EPERM, {"delete_module", "finit_module", "init_module"}},
+        {{"CAP_SYS_PACCT"}, EPERM, {"acct"}},
+        // process_vm_readv and process_vm_writev are allowed: the kernel checks them like ptrace.
+        {{"CAP_SYS_PTRACE"}, EPERM, {"kcmp"}},
+        {{"CAP_SYS_RAWIO"}, EPERM, {"ioperm", "iopl"}},
+        {{"CAP_SYS_TIME"}, EPERM, {"clock_settime", "clock_settime64", "settimeofday", "stime"}},
+        {{"CAP_SYSLOG", "CAP_SYS_ADMIN"}, EPERM, {"syslog"}},
     };
     return groups;
 }
@@ -81,7 +86,7 @@ std::string default_seccomp_profile(const std::vector<std::string>& capabilities
     };
     json rules = json::array();
     for (const DeniedGroup& group : denied_groups())
-        if (!*group.unless || !has(group.unless)) rules.push_back(rule(group.calls, group.error_number));
+        if (std::ranges::none_of(group.unless, has)) rules.push_back(rule(group.calls, group.error_number));
     if (!has("CAP_SYS_ADMIN")) {
         // A user namespace of its own would give a task every capability over what is in it, and so most of the
         // kernel's attack surface back. clone3's flags are in memory, where no filter sees them: libcs fall back.
