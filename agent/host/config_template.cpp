@@ -5,12 +5,14 @@
 #include "agent/host/config_template.h"
 
 #include <algorithm>
+#include <cctype>
 #include <utility>
 
 #include "agent/host/limits.h"
 #include "base/strings.h"
 #include "hcl/convert.h"
 #include "hcl/functions.h"
+#include "hcl/operations.h"
 #include "hcl/parser.h"
 
 namespace drover::agent {
@@ -58,6 +60,22 @@ bool is_reserved(const hcl::Traversal& name) {
     return name.steps.size() > 1 &&
            (name.root() == "env" ||
             std::find(std::begin(kObjects), std::end(kObjects), name.root()) != std::end(kObjects));
+}
+
+// Reports a missing attribute or metadata key by its whole name. HCL would describe only one step of it.
+bool report_missing_key(const std::string& name, const std::map<std::string, std::string>& known,
+                        hcl::Diagnostics& diagnostics) {
+    const auto is_plain = [](unsigned char c) { return std::isalnum(c) || c == '.' || c == '_' || c == '-'; };
+    const bool is_attribute = name.starts_with("attr.");
+    if ((!is_attribute && !name.starts_with("meta.")) || !std::ranges::all_of(name, is_plain)) return false;
+    std::vector<std::string> names;
+    for (const auto& [other, value] : known)
+        if (other.starts_with(name.substr(0, 5))) names.push_back(other);
+    diagnostics.error(is_attribute ? "Unknown node attribute" : "Unknown node metadata",
+                      fmt::format("This node has no {}; `drover node status -verbose` lists what it has.{}",
+                                  hcl::quote(name), hcl::suggestion(name, names)),
+                      {});
+    return true;
 }
 
 hcl::Value evaluate_all(const std::string& text, const hcl::EvalContext& context,
@@ -165,7 +183,8 @@ std::optional<std::string> ConfigTemplates::evaluate_one(const std::string& text
     const auto names = expression->variables();
     if (!context_.budget().exhausted() && std::none_of(names.begin(), names.end(), is_reserved))
         return std::nullopt;
-    diagnostics.append(std::move(problems));
+    if (context_.budget().exhausted() || !report_missing_key(name, by_name_, diagnostics))
+        diagnostics.append(std::move(problems));
     return "";
 }
 
