@@ -34,6 +34,7 @@ drover_room(NAME drivers_container ROOM drivers DEPS base cdi cgroup plugin-sdk 
     container/container_network.cpp
     container/container_spec.cpp
     container/docker_config.cpp
+    container/permissions.cpp
 )
 add_subdirectory(images)
 add_subdirectory(mock)

@@ -417,7 +417,7 @@ Error ContainerDriver::explain(Error error, const std::string& task_id) {
 
 Result<sdk::ExecProgram> ContainerDriver::exec_program(const sdk::ProcessTask& task,
                                                        const sdk::ExecRequest& request) {
-    return runtime_exec(config().runtime, bundle_dir(task.id()), task, request);
+    return runtime_exec(config().runtime, bundle_dir(task.id()), task, request, CommandLookup::TaskFirst);
 }
 
 Status ContainerDriver::cleanup(const std::string& task_id) {

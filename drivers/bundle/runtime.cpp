@@ -54,6 +54,28 @@ Status check_room_for_exec(const sdk::ProcessTask& task) {
                       *limit, kNeeded);
 }
 
+// Checks that the runtime will find the command. Returns it unchanged, because it is also argv[0].
+Result<std::string> find_on_path(const std::string& command, const std::string& cwd, const std::string& path,
+                                 const std::vector<ViewEntry>& view) {
+    if (command.empty()) return make_error(Code::InvalidArgument, "command: must not be empty");
+    const auto find = [&](const std::string& file) {
+        return find_command(file.starts_with('/') ? file : join_path(cwd, file), "", "", "", view);
+    };
+    if (command.find('/') != std::string::npos) {
+        DROVER_CHECK(find(command));
+        return command;
+    }
+    std::optional<Error> unusable;
+    for (const std::string& dir : split(path, ':')) {
+        const auto found = find(dir.empty() ? command : join_path(dir, command));
+        if (found) return command;
+        if (!unusable && found.error().code() != Code::NotFound) unusable = found.error();
+    }
+    if (unusable) return *unusable;
+    return make_error(Code::NotFound, "command \"{}\": not found (looked in {})", command,
+                      replace_all(path, ":", ", "));
+}
+
 }  // namespace
 
 Result<std::string> find_runtime(const std::string& name) {
@@ -120,7 +142,8 @@ Error explain_launch(Error error, const std::string& dir) {
 }
 
 Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::string& dir,
-                                      const sdk::ProcessTask& task, const sdk::ExecRequest& request) {
+                                      const sdk::ProcessTask& task, const sdk::ExecRequest& request,
+                                      CommandLookup lookup) {
     if (task.status().phase != sdk::ProcessPhase::Running)
         return make_error(Code::FailedPrecondition, "task {} is not running", task.id());
     if (request.command.empty()) return make_error(Code::InvalidArgument, "command: must not be empty");
@@ -132,14 +155,19 @@ Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::str
         return make_error(Code::DataLoss, "{}/config.json: has no process", dir);
     const nlohmann::json& process = bundle["process"];
     std::string path = kDefaultPath, cwd = "/";
+    bool has_term = false;
     if (process.contains("cwd") && process["cwd"].is_string()) cwd = process["cwd"];
     for (const auto& entry : process.contains("env") ? process["env"] : nlohmann::json::array()) {
         const std::string text = entry.is_string() ? entry.get<std::string>() : "";
         if (starts_with(text, "PATH=")) path = text.substr(5);
+        if (starts_with(text, "TERM=")) has_term = true;
     }
     // Looked for in the task's root, so that a wrong name is a clear error and no exit code.
-    DROVER_TRY(auto command, find_command(request.command.front(), "/local", cwd, path,
-                                          {{"/", fmt::format("/proc/{}/root", task.pid())}}));
+    const std::vector<ViewEntry> view{{"/", fmt::format("/proc/{}/root", task.pid())}};
+    const std::string& name = request.command.front();
+    DROVER_TRY(auto command, lookup == CommandLookup::PathOnly
+                                 ? find_on_path(name, cwd, path, view)
+                                 : find_command(name, "/local", cwd, path, view));
     DROVER_TRY(std::string runtime_path, find_runtime(runtime));
     sdk::ExecProgram program;
     program.command = runtime_path;
@@ -149,6 +177,7 @@ Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::str
         join_path(is_disk_nearly_full(dir) ? "/run" : dir, "drover-exec-" + short_id(new_uuid()));
     program.args = {"--root", join_path(dir, "state"), "exec", "--pid-file", program.pid_file};
     if (request.tty) program.args.push_back("--tty");
+    if (request.tty && !has_term) program.args.push_back("--env=TERM=xterm");
     program.args.push_back(container_id(task.id()));
     program.args.push_back(command);
     program.args.insert(program.args.end(), request.command.begin() + 1, request.command.end());

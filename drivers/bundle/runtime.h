@@ -30,9 +30,15 @@ cgroup::Limits container_cgroup_limits(cgroup::Limits limits);
 // Replaces the exit code of a failed launch with the error in the runtime's log.
 Error explain_launch(Error error, const std::string& dir);
 
+enum class CommandLookup {
+    TaskFirst,  // /local and the working directory, then PATH
+    PathOnly,   // as a shell does
+};
+
 // Returns the command that runs a program with the task's user, environment and working directory.
 Result<sdk::ExecProgram> runtime_exec(const std::string& runtime, const std::string& dir,
-                                      const sdk::ProcessTask& task, const sdk::ExecRequest& request);
+                                      const sdk::ProcessTask& task, const sdk::ExecRequest& request,
+                                      CommandLookup lookup);
 
 // Removes what remains of the container outside `dir`, and runs its poststop hooks. Idempotent.
 Status delete_container(const std::string& runtime, const std::string& dir, const std::string& task_id,

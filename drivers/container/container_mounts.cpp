@@ -45,8 +45,9 @@ Result<std::string> propagation(const std::string& mode) {
         fmt::format("propagation_mode: expected private, host-to-task or bidirectional, found \"{}\"", mode));
 }
 
-// Where a host path of the job leads; paths out of the allocation are for agents that enable volumes. So are the
-// allocation's directory and a task's as a whole: who has those can put links in the place of what later tasks mount.
+// Where a host path of the job leads; paths out of the allocation are for agents that enable volumes. So are
+// the allocation's directory and a task's as a whole: who has those can put links in the place of what later
+// tasks mount.
 Result<std::string> host_path(const sdk::TaskConfig& task, const std::string& path,
                               const DockerPluginConfig& plugin, std::string_view field) {
     if (path.empty()) return invalid(fmt::format("{}: the path on the host is empty", field));
@@ -108,7 +109,9 @@ Status add_volume(const sdk::TaskConfig& task, const std::string& text, const Do
     const std::string options = labelled(parts.size() == 3 ? parts[2] : "", plugin);
     DROVER_CHECK(check_propagation(parts[1], options, config, plugin));
     if (!config.volume_driver.empty()) {
-        if (!plugin.volumes_enabled())
+        if (facts.namespaced_volumes && parts[0][0] != '/')
+            DROVER_CHECK(check_volume_name(parts[0]).context("volumes"));
+        else if (!plugin.volumes_enabled())
             return Error(Code::PermissionDenied,
                          "volume_driver: volumes are not enabled on this agent; only its directories can be "
                          "mounted (volumes.enabled)");
@@ -144,10 +147,16 @@ Result<DockerMount> job_mount(const sdk::TaskConfig& task, const DockerMount& mo
     if (mount.type != "volume")
         return invalid(fmt::format("mount {}: type: expected bind, volume or tmpfs, found \"{}\"",
                                    mount.target, mount.type));
+    if (facts.namespaced_volumes) {
+        if (!mount.source.empty())
+            DROVER_CHECK(check_volume_name(mount.source).context("mount " + mount.target));
+        return mount;
+    }
     if (mount.source.find('/') != std::string::npos)
         return invalid(
             fmt::format("mount {}: source: \"{}\" is no volume's name", mount.target, mount.source));
-    // Any name is that of another job's volume, and a volume driver's options can name any path of the machine.
+    // Any name is that of another job's volume, and a volume driver's options can name any path of the
+    // machine.
     if (!plugin.volumes_enabled())
         return Error(Code::PermissionDenied, fmt::format("mount {}: volumes are not enabled on this agent; "
                                                          "cannot mount volume \"{}\" (volumes.enabled)",
@@ -182,6 +191,15 @@ bool is_volume_name(const std::string& name) {
 }
 
 }  // namespace
+
+Status check_volume_name(const std::string& name) {
+    constexpr size_t kVolumeNameBytesMax = 240;
+    if (is_volume_name(name) && name.size() <= kVolumeNameBytesMax) return {};
+    return invalid(
+        fmt::format("expected a volume name of at most {} letters, digits, \"_\", \".\" and \"-\" that "
+                    "begins with a letter or digit, found {:?}",
+                    kVolumeNameBytesMax, name.substr(0, kVolumeNameBytesMax + 1)));
+}
 
 std::vector<std::string> named_volumes(const ContainerSpec& spec) {
     std::vector<std::string> out;

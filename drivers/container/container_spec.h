@@ -36,6 +36,8 @@ struct ContainerFacts {
     // If set, receives the bind sources that tasks could replace; missing ones are created as directories.
     PinnedFiles* pins = nullptr;
     bool daemon_supports_cdi = false;
+    // Named volumes are plain directories of the job's namespace, and so need no volumes.enabled.
+    bool namespaced_volumes = false;
     cdi::Edits cdi_edits = {};  // for the driver to apply if the daemon does not support CDI
 };
 
@@ -92,6 +94,8 @@ Result<ContainerSpec> container_spec(const sdk::TaskConfig& task, const DockerTa
 Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
                   const DockerPluginConfig& plugin, const ContainerFacts& facts, ContainerSpec& spec);
 
+// Accepts the names that are valid for Docker and safe as a file name.
+Status check_volume_name(const std::string& name);
 // Returns the names of the volumes that the container uses; the daemon creates missing ones.
 std::vector<std::string> named_volumes(const ContainerSpec& spec);
 

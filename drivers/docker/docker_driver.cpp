@@ -16,6 +16,7 @@
 #include "drivers/common/isolation.h"
 #include "drivers/common/limits.h"
 #include "drivers/container/container_spec.h"
+#include "drivers/container/permissions.h"
 #include "drivers/docker/docker_adopted.h"
 #include "drover/process_task.h"
 #include "drover/signals.h"
@@ -147,8 +148,7 @@ sdk::Fingerprint DockerDriver::fingerprint() {
         {"driver.docker.version", {info->version, ""}},
         {"driver.docker.os_type", {info->os_type, ""}},
         {"driver.docker.runtimes", {join(info->runtimes, ","), ""}}};
-    if (plugin.volumes_enabled()) attributes["driver.docker.volumes.enabled"] = {true, ""};
-    if (plugin.allow_privileged) attributes["driver.docker.privileged.enabled"] = {true, ""};
+    report_permissions(plugin, info->runtimes, attributes);
     report_unpatched_runc(name(), info->runc_version, attributes);
     if (info->maps_users) attributes["driver.docker.userns"] = {true, ""};
     if (!info->bridge_ip.empty()) attributes["driver.docker.bridge_ip"] = {info->bridge_ip, ""};

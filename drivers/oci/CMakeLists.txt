@@ -6,6 +6,7 @@ drover_room(NAME drivers_oci ROOM drivers DEPS base cdi cgroup net plugin-sdk
     image_mounts.cpp
     image_process.cpp
     image_user.cpp
+    image_volumes.cpp
     isolation.cpp
     network.cpp
     oci_config.cpp

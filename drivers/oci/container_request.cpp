@@ -34,7 +34,8 @@ Result<ContainerRequest> container_request(const sdk::TaskConfig& task, const Do
     DROVER_TRY(request.config, decode_task_config(task.msgpack_driver_config));
     ContainerFacts facts;
     facts.cores = cores;
-    facts.runtimes = {"nvidia", "runc"};
+    facts.runtimes = {kTaskRuntimes.begin(), kTaskRuntimes.end()};
+    facts.namespaced_volumes = true;
     facts.pins = pins;
     facts.daemon_supports_cdi = true;
     DROVER_CHECK(request_gpus_through_cdi(facts, request));

@@ -2,12 +2,17 @@
 // The steps from a task to an OCI bundle. container_spec() checks the task's permissions; the
 // functions here do the part of Docker's daemon.
 #pragma once
+#include <array>
+
 #include "drivers/bundle/bundle.h"
 #include "drivers/container/container_spec.h"
 #include "drivers/images/image.h"
+#include "drivers/oci/image_volumes.h"
 #include "drivers/oci/oci_config.h"
 
 namespace drover::drivers::oci {
+
+inline constexpr std::array kTaskRuntimes{"nvidia", "runc"};  // the values of a task's `runtime`
 
 struct ContainerRequest {
     sdk::TaskConfig task;
@@ -25,6 +30,8 @@ Result<ContainerRequest> container_request(const sdk::TaskConfig& task, const Do
 cgroup::Limits container_limits(const ContainerRequest& request);
 Result<cdi::Edits> device_edits(const ContainerRequest& request);
 std::string node_hostname();
+// Returns the path of the program for `init = true`.
+std::optional<std::string> find_init_program();
 
 // Call the following in this order. `dir` is the bundle's directory.
 
@@ -39,8 +46,8 @@ Status set_process(const ContainerRequest& request, const images::ImageConfig& i
 // address if it has a network of its own.
 Result<std::string> set_network(const ContainerRequest& request, const OciPluginConfig& plugin,
                                 const std::string& dir, Bundle& bundle);
-// Adds the task's mounts, and the image's volumes in the writable directory.
+// Adds the task's mounts, and the image's volumes. Anonymous volumes go into the writable directory.
 Status set_mounts(const ContainerRequest& request, const images::ImageConfig& image, const std::string& dir,
-                  PinnedFiles& pins, Bundle& bundle);
+                  const VolumeStore& store, const PinnedFiles& pins, Bundle& bundle);
 
 }  // namespace drover::drivers::oci

@@ -41,8 +41,16 @@ Result<BindMount> checked_bind(const std::string& source, const std::string& tar
     return mount;
 }
 
+// A mount whose source does not exist yet.
+struct VolumeMount {
+    size_t index = 0;  // among the task's mounts
+    std::string name;  // empty: anonymous
+    bool copy = true;
+};
+
 Result<BindMount> requested_mount(const DockerMount& mount) {
     const std::string access = mount.readonly ? "ro" : "rw";
+    if (mount.type == "volume") return checked_bind("", mount.target, {access});
     if (mount.type == "bind")
         return checked_bind(mount.source, mount.target,
                             {access, mount.bind_options ? mount.bind_options->propagation : ""});
@@ -53,36 +61,40 @@ Result<BindMount> requested_mount(const DockerMount& mount) {
     return tmpfs;
 }
 
-Result<std::vector<BindMount>> requested_mounts(const ContainerSpec& spec) {
+// Leaves the sources of volumes empty, and adds them to `volumes`.
+Result<std::vector<BindMount>> requested_mounts(const ContainerRequest& request,
+                                                std::vector<VolumeMount>& volumes) {
     std::vector<BindMount> mounts;
-    for (const auto& bind : spec.binds) {
-        DROVER_TRY(auto mount, checked_bind(bind.source, bind.target, split(bind.options, ',')));
+    for (const auto& bind : request.spec.binds) {
+        auto options = split(bind.options, ',');
+        const bool is_volume = !request.config.volume_driver.empty() && !bind.source.starts_with('/');
+        if (is_volume) volumes.push_back({mounts.size(), bind.source, std::erase(options, "nocopy") == 0});
+        DROVER_TRY(auto mount, checked_bind(is_volume ? "" : bind.source, bind.target, options));
         mounts.push_back(std::move(mount));
     }
-    for (const auto& entry : spec.mounts) {
+    for (const auto& entry : request.spec.mounts) {
+        if (entry.type == "volume")
+            volumes.push_back(
+                {mounts.size(), entry.source, !entry.volume_options || !entry.volume_options->no_copy});
         DROVER_TRY(auto mount, requested_mount(entry));
         mounts.push_back(std::move(mount));
     }
     return mounts;
 }
 
-// Returns the source of an image's volume. Like Docker's anonymous volumes, it is writable even in a
-// read-only root, and is removed with the task. If the image has files there, the volume stays in the
-// overlay, which saves copying them. Otherwise it is the plain directory `name` in `dir`.
-Result<std::string> volume_source(const std::string& root, const std::string& target, const std::string& dir,
-                                  const std::string& name, PinnedFiles& pins) {
-    Permissions permissions{.mode = 0755};
-    if (auto found = find_in_view(target, {{"/", root}})) {
-        permissions = {found->mode & 07777, found->owner};
-        DROVER_TRY(const auto content, Directory::from(std::move(*found)));
-        DROVER_TRY(const auto names, content.list());
-        DROVER_TRY(auto self, content.find(""));
-        // Pinned, because an earlier mount may cover this path with a directory that tasks control.
-        if (!names.empty()) return pins.add(std::move(self));
+// Creates the volume for `target`, and returns its path. An anonymous one is removed with the task.
+Result<std::string> volume_source(const ContainerRequest& request, const VolumeMount& volume,
+                                  const std::string& root, const std::string& target, const std::string& dir,
+                                  const VolumeStore& store) {
+    std::optional<Directory> content;
+    if (auto found = find_in_view(target, {{"/", root}}); found && volume.copy) {
+        DROVER_TRY(content, Directory::from(std::move(*found)));
     }
-    DROVER_TRY(const auto bundle_dir, Directory::open(dir));
-    DROVER_CHECK(bundle_dir.ensure_dir(name, permissions));
-    return join_path(dir, name);
+    if (!volume.name.empty()) return store.open_named(request.task.namespace_name, volume.name, content);
+    auto path = store.create_anonymous(writable_dir(dir), fmt::format("volume-{}", volume.index), content);
+    if (!path && path.error().system_errno() == ENOSPC && !request.task.scratch_dir.empty())
+        return std::move(path).context("the image's files do not fit; raise ephemeral_disk.size");
+    return path;
 }
 
 // A volume there would let the image supply files that the runtime trusts, such as /dev/null.
@@ -93,14 +105,18 @@ bool covers_kernel_files(const std::string& root, const std::string& target) {
         kKernelDirs, [&](const char* dir) { return (resolved + "/").starts_with(root + dir + "/"); });
 }
 
-Status check_mount_targets(const std::string& dir, const Bundle& bundle) {
+// `task_dirs` contain the sources whose content a job controls.
+Status check_mount_targets(const std::vector<std::string>& task_dirs, const Bundle& bundle) {
     std::vector<PlannedMount> mounts;
     mounts.reserve(bundle.mounts.size());
     for (const auto& mount : bundle.mounts) mounts.push_back({mount.source, mount.destination});
     DROVER_TRY(const auto targets, resolve_mount_targets(bundle.root, mounts));
     for (size_t i = 0; i < targets.size(); ++i) {
         // The runtime mounts these paths elsewhere as root, without checking what they are.
-        if (!bundle.privileged && mounts[i].source.starts_with(dir + "/") &&
+        const auto has_source = [&](const std::string& dir) {
+            return mounts[i].source.starts_with(dir + "/");
+        };
+        if (!bundle.privileged && std::ranges::any_of(task_dirs, has_source) &&
             matches_any({"/", "/dev", "/dev/null", "/dev/pts"}, targets[i]))
             return invalid(fmt::format("mount {}: a task's files cannot replace the standard devices",
                                        mounts[i].target));
@@ -129,8 +145,9 @@ Status prepare_image_root(const std::string& path, Owner root_user) {
 }
 
 Status set_mounts(const ContainerRequest& request, const images::ImageConfig& image, const std::string& dir,
-                  PinnedFiles& pins, Bundle& bundle) {
-    DROVER_TRY(auto mounts, requested_mounts(request.spec));
+                  const VolumeStore& store, const PinnedFiles& pins, Bundle& bundle) {
+    std::vector<VolumeMount> volumes;
+    DROVER_TRY(auto mounts, requested_mounts(request, volumes));
     const auto mounts_at = [&](const std::string& target) {
         return std::ranges::count(mounts, target, &BindMount::destination);
     };
@@ -139,7 +156,7 @@ Status set_mounts(const ContainerRequest& request, const images::ImageConfig& im
         if (mounts_at(mount.destination) > 1)
             return invalid(fmt::format("mount {}: two mounts have this target", mount.destination));
         if (mount.options[0].ends_with("shared")) bundle.root_propagation = "rshared";
-        if (!mount.type.empty() || mount.source.starts_with(dir + "/")) continue;
+        if (!mount.type.empty() || mount.source.empty() || mount.source.starts_with(dir + "/")) continue;
         // trusted path: a source that is not pinned is the agent's, or jobs may mount any host path
         if (!path_exists(mount.source)) DROVER_CHECK(make_dirs(mount.source, 0755));
     }
@@ -154,17 +171,21 @@ Status set_mounts(const ContainerRequest& request, const images::ImageConfig& im
         return invalid(fmt::format("image: expected at most {} volumes, found {}", kImageVolumesMax,
                                    image.volumes.size()));
     for (const std::string& path : image.volumes) {
-        const std::string target = mount_target(path), name = fmt::format("volume-{}", mounts.size());
+        const std::string target = mount_target(path);
         if (mounts_at(target) > 0 || covers_kernel_files(bundle.root, target)) continue;
-        DROVER_TRY(auto source, volume_source(bundle.root, target, writable_dir(dir), name, pins)
-                                    .context("the image's volume " + target));
-        mounts.push_back({std::move(source), target, {"rprivate"}});
+        volumes.push_back({mounts.size(), "", true});
+        mounts.push_back({"", target, {"rprivate"}});
+    }
+    for (const VolumeMount& volume : volumes) {
+        BindMount& mount = mounts[volume.index];
+        DROVER_TRY(mount.source, volume_source(request, volume, bundle.root, mount.destination, dir, store)
+                                     .context("volume at " + mount.destination));
     }
     std::ranges::stable_sort(mounts, {},
                              [](const BindMount& mount) { return path_depth(mount.destination); });
     bundle.mounts = std::move(mounts);
     DROVER_CHECK(pins.mount());
-    return check_mount_targets(dir, bundle);
+    return check_mount_targets({dir, writable_dir(dir), store.named_dir}, bundle);
 }
 
 }  // namespace drover::drivers::oci

@@ -21,19 +21,26 @@ Result<Words> image_command(const ContainerRequest& request, const images::Image
 }
 
 Status add_init(Bundle& bundle) {
-    constexpr char kInit[] = "/dev/init";
-    for (const char* name : {"tini-static", "catatonit", "docker-init"}) {
-        const auto path = find_program(name, kDefaultPath);
-        if (!path) continue;
-        bundle.mounts.push_back({*path, kInit, {"ro", "rprivate"}});
-        bundle.args.insert(bundle.args.begin(), {kInit, "--"});
-        return {};
-    }
-    return make_error(Code::FailedPrecondition,
-                      "init: this node has no init program; run `apt install tini`");
+    // No other mount can cover this path, so its mount point is never created in a host directory.
+    constexpr char kInit[] = "/.drover-init";
+    const auto path = find_init_program();
+    if (!path)
+        return make_error(Code::FailedPrecondition,
+                          "init: this node has no init program; run `apt install tini`");
+    DROVER_TRY(const auto root, Directory::open(bundle.root));
+    DROVER_CHECK(root.remove_all(kInit));  // the image may have a symlink there
+    bundle.mounts.push_back({*path, kInit, {"ro", "rprivate"}});
+    bundle.args.insert(bundle.args.begin(), {kInit, "--"});
+    return {};
 }
 
 }  // namespace
+
+std::optional<std::string> find_init_program() {
+    for (const char* name : {"tini-static", "catatonit", "docker-init"})
+        if (const auto path = find_program(name, kDefaultPath)) return *path;
+    return std::nullopt;
+}
 
 Status set_process(const ContainerRequest& request, const images::ImageConfig& image, Bundle& bundle) {
     DROVER_TRY(const ImageUser user,

@@ -14,7 +14,10 @@
 #include "drivers/bundle/user_namespace.h"
 #include "drivers/common/isolation.h"
 #include "drivers/common/limits.h"
+#include "drivers/container/permissions.h"
+#include "drivers/oci/container_request.h"
 #include "net/bridge.h"
+#include "net/ip.h"
 
 namespace drover::drivers::oci {
 
@@ -77,8 +80,15 @@ sdk::Fingerprint OciDriver::fingerprint() {
     found.attributes["driver.oci"] = {true, ""};
     found.attributes["driver.oci.runtime"] = {*runtime, ""};
     report_unpatched_runc(name(), runtime_version(*runtime), found.attributes);
-    if (plugin.docker.allow_privileged) found.attributes["driver.oci.privileged.enabled"] = {true, ""};
-    if (plugin.docker.volumes_enabled()) found.attributes["driver.oci.volumes.enabled"] = {true, ""};
+    report_permissions(plugin.docker, {kTaskRuntimes.begin(), kTaskRuntimes.end()}, found.attributes);
+    if (!plugin.docker.allow_privileged)
+        found.attributes["driver.oci.min.oom_score_adj"] = {plugin.docker.oom_score_adj, ""};
+    found.attributes["driver.oci.init"] = {find_init_program().value_or(""), ""};
+    found.attributes["driver.oci.os_type"] = {std::string("linux"), ""};
+    if (const auto subnet = net::Subnet::parse(plugin.bridge_subnet))
+        found.attributes["driver.oci.bridge_ip"] = {subnet->gateway().text(), ""};
+    if (const auto subnet = net::Subnet::parse(plugin.bridge_subnet_ipv6))
+        found.attributes["driver.oci.bridge_ipv6"] = {subnet->gateway().text(), ""};
     return found;
 }
 
@@ -132,7 +142,8 @@ Status OciDriver::confine_task(const std::string& task_id, const std::string& sh
 
 Result<sdk::ExecProgram> OciDriver::exec_program(const sdk::ProcessTask& task,
                                                  const sdk::ExecRequest& request) {
-    DROVER_TRY(auto program, runtime_exec(config().runtime, bundle_dir(task.id()), task, request));
+    DROVER_TRY(auto program,
+               runtime_exec(config().runtime, bundle_dir(task.id()), task, request, CommandLookup::PathOnly));
     // The runtime joins the network in the bundle, unless the container has a user namespace.
     if (!path_exists(userns_run_dir(bundle_dir(task.id())))) program.network_namespace.clear();
     return program;

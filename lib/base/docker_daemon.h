@@ -9,9 +9,8 @@
 namespace drover {
 
 struct DaemonOption {
-    std::string_view key;                           // a top-level key, or "block.key"
+    std::string_view key;                           // a path such as "mount.type"
     std::array<std::string_view, 8> portable = {};  // the values that work without a daemon
-    std::string_view fallback = {};                 // the value in a block that omits the key
 };
 
 inline constexpr auto kDaemonOptions = std::to_array<DaemonOption>({
@@ -22,8 +21,12 @@ inline constexpr auto kDaemonOptions = std::to_array<DaemonOption>({
     {"ipv6_address"},
     {"logging.driver", {"json-file", "local"}},
     {"logging.type", {"json-file", "local"}},
-    {"mount.type", {"bind", "tmpfs"}, "volume"},
-    {"mounts.type", {"bind", "tmpfs"}, "volume"},
+    {"mount.type", {"bind", "tmpfs", "volume"}},
+    {"mount.volume_options.driver_config.name", {"local"}},
+    {"mount.volume_options.driver_config.options"},
+    {"mounts.type", {"bind", "tmpfs", "volume"}},
+    {"mounts.volume_options.driver_config.name", {"local"}},
+    {"mounts.volume_options.driver_config.options"},
     {"network_aliases"},
     {"network_mode", {"bridge", "default", "host", "none"}},
     {"pid_mode", {"host", "private"}},
@@ -33,7 +36,7 @@ inline constexpr auto kDaemonOptions = std::to_array<DaemonOption>({
       "no-new-privileges=true", "seccomp:unconfined", "seccomp=unconfined"}},
     {"storage_opt"},
     {"tty", {"false"}},
-    {"volume_driver"},
+    {"volume_driver", {"local"}},
 });
 
 // Returns true if only a daemon implements this value. For a list or map, call it with each element.

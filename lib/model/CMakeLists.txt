@@ -29,6 +29,7 @@ drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex 
     json/reader.cpp
     json/text.cpp
     next_launch.cpp
+    plugin_permissions.cpp
     readable.cpp
     resources.cpp
     run_schedule.cpp

@@ -5,26 +5,14 @@
 
 #include "base/docker_daemon.h"
 #include "base/strings.h"
+#include "model/config_values.h"
 
 namespace drover::model {
 namespace {
 
-// Returns the key's value, or its elements if it is a list. Job files store blocks as lists.
-std::vector<const Value*> config_values(const MapValue& config, std::string_view key) {
-    const auto found = config.fields().find(std::string(key));
-    if (found == config.fields().end() || found->second.has_null_value()) return {};
-    if (!found->second.has_list_value()) return {&found->second};
-    std::vector<const Value*> values;
-    for (const auto& value : found->second.list_value().values()) values.push_back(&value);
-    return values;
-}
-
-void check_daemon_option(const DaemonOption& option, const MapValue& block, std::string_view key,
+void check_daemon_option(const DaemonOption& option, const MapValue& config,
                          std::vector<std::string>& found) {
-    const auto values = config_values(block, key);
-    if (values.empty() && needs_docker_daemon(option.key, option.fallback))
-        found.push_back(fmt::format("{} = {:?} (the default)", option.key, option.fallback));
-    for (const auto* value : values) {
+    for (const auto* value : config_values(config, option.key)) {
         const auto& text = value->string_value();
         // A trailing variable cannot make "container:${name}" portable.
         const auto variable = std::min(text.find("${"), text.find("%{"));
@@ -56,14 +44,7 @@ void check_socket_mounts(const MapValue& config, std::vector<std::string>& found
 
 std::vector<std::string> docker_daemon_options(const MapValue& config) {
     std::vector<std::string> found;
-    for (const auto& option : kDaemonOptions) {
-        const auto dot = option.key.find('.');
-        if (dot == std::string_view::npos)
-            check_daemon_option(option, config, option.key, found);
-        else
-            for (const auto* block : config_values(config, option.key.substr(0, dot)))
-                check_daemon_option(option, block->map_value(), option.key.substr(dot + 1), found);
-    }
+    for (const auto& option : kDaemonOptions) check_daemon_option(option, config, found);
     check_socket_mounts(config, found);
     return found;
 }

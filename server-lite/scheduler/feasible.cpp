@@ -8,6 +8,7 @@
 #include "model/equal.h"
 #include "model/image_tasks.h"
 #include "model/isolation.h"
+#include "model/plugin_permissions.h"
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/shortage.h"
@@ -119,6 +120,19 @@ std::string attribute_text(const model::Attribute& a) {
     if (a.has_bool_()) return a.bool_() ? "true" : "false";
     if (a.has_int_()) return fmt::format("i{} {}", a.int_(), a.unit());
     return fmt::format("f{} {}", a.float_(), a.unit());
+}
+
+// Checks only named host networks, because same_for_a_kind() assumes that the default one never matters.
+std::string ipv6_port_reason(const model::TaskGroup& group, const model::Task& task,
+                             const model::Node& node) {
+    for (const auto& network : group.networks())
+        for (const auto* ports : {&network.reserved_ports(), &network.dynamic_ports()})
+            for (const auto& port : *ports)
+                if (!port.host_network().empty() && port.host_network() != "default" &&
+                    model::publishes_from_ipv4_bridge(group, task, port.label(), node) &&
+                    address_of(node, port.host_network()).find(':') != std::string::npos)
+                    return fmt::format("oci plugin has no bridge_subnet_ipv6 for port \"{}\"", port.label());
+    return {};
 }
 
 }  // namespace
@@ -258,7 +272,10 @@ std::string GroupFeasibility::class_reason(const model::Node& node) const {
         if (!check_constraint(*c, node)) return constraint_text(*c);
     if (!daemon_option_.empty() && node.attributes().contains(model::kDockerServedBy))
         return "missing Docker daemon for " + daemon_option_;
-    return isolation_reason(node);
+    if (auto reason = isolation_reason(node); !reason.empty()) return reason;
+    for (const auto& task : group_.tasks())
+        if (auto reason = model::plugin_refusal(task, node); !reason.empty()) return reason;
+    return {};
 }
 
 std::string GroupFeasibility::isolation_reason(const model::Node& node) const {
@@ -290,6 +307,8 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
     }
     for (const auto* c : by_node_constraints_)
         if (!check_constraint(*c, node)) return constraint_text(*c);
+    for (const auto& task : group_.tasks())
+        if (auto reason = ipv6_port_reason(group_, task, node); !reason.empty()) return reason;
     if (!devices_.device_requests.empty() && !offer_hardware(devices_, hardware_of(node), {}))
         return "missing devices";
     return network_or_volume_reason(node);

@@ -143,7 +143,7 @@ inline void fill_task(model::Task& t, Args& args) {
     }
     if (args.contains("env")) (*t.mutable_env())["V"] = args["env"];
     if (args.contains("env_template")) t.add_templates()->set_envvars(true);
-    for (const char* key : {"image", "network_mode"})
+    for (const char* key : {"image", "network_mode", "volume_driver"})
         if (args.contains(key)) (*t.mutable_config()->mutable_fields())[key].set_string_value(args[key]);
 }
 

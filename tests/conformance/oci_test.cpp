@@ -10,11 +10,11 @@ class OciTest : public DriverTest {};
 TEST_P(OciTest, RefusesDaemonOptionsAndHostAccessByName) {
     const Value::Map options{{"devices", Value::List{Value::Map{{"host_path", "/dev/null"}}}},
                              {"logging", Value::Map{{"type", "syslog"}}},
-                             {"mount", Value::List{Value::Map{{"target", "/data"}}}},
                              {"network_mode", "container:other"},
                              {"security_opt", Value::List{"seccomp=unconfined"}},
                              {"storage_opt", Value::Map{{"size", "1G"}}},
-                             {"tty", true}};
+                             {"tty", true},
+                             {"volume_driver", "nfs"}};
     for (const auto& [key, value] : options) {
         const auto started = plugin_->start_task(task({{key, value}}));
         ASSERT_FALSE(started) << key;

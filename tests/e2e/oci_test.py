@@ -2,6 +2,7 @@
 """Runs the same jobs under the oci driver and a real Docker daemon, with images from a private registry."""
 import fcntl
 import os
+import platform
 import re
 import socket
 import subprocess
@@ -15,7 +16,9 @@ from typing import Any
 
 import dockerd
 from drover import Agent, job, stat_fields, task, wait_for
-from image_builder import busybox_image, directory, file, nginx_image, redis_image, symlink
+from exec_test import Terminal
+from image_builder import (VOLUME_SCRIPT, busybox_image, directory, file, libraries, nginx_image, program, redis_image,
+                           symlink, volume_image)
 from image_registry import ImageRegistry
 from network_test import ONCE, config, setUpModule, tearDownModule  # noqa: F401
 from require import require, require_program
@@ -63,11 +66,11 @@ class ImageTest(unittest.TestCase):
     image: str
     maxDiff = None
 
-    def submit(self, driver: str, user: str = "", **options: Any) -> str:
+    def submit(self, driver: str, user: str = "", kind: str = "batch", **options: Any) -> str:
         name = uuid.uuid4().hex
         spec = task(driver=driver, Config={"image": self.image, "network_mode": "none"} | options, User=user,
                     Env={"REPLACED": "job"}, Resources={"CPU": 1000, "MemoryMB": 64})
-        self.agent.run_job(job(name, [spec], kind="batch", **ONCE))
+        self.agent.run_job(job(name, [spec], kind=kind, **ONCE))
         return name
 
     def logs(self, alloc: Any, kind: str = "stdout") -> str:
@@ -166,6 +169,59 @@ class Images(ImageTest):
             user="root", volumes=["local/made:/host/inner", f"{host}:/host:ro", "local:/empty"], mount=[
                 {"type": "bind", "source": f"{host}/file", "target": "/etc/resolv.conf"},
                 {"type": "tmpfs", "target": "/scratch", "tmpfs_options": [{"size": 1 << 20, "mode": 0o750}]}]))
+
+    def test_an_images_volume_is_a_plain_directory_with_a_copy(self) -> None:
+        image = self.registry.push("volume:1", volume_image())
+        self.assertIn("renamed\n", self.alike(image=image, user="redis", args=["sh", "-c", VOLUME_SCRIPT]))
+
+    def test_named_volumes_are_filled_while_empty_and_outlive_the_task(self) -> None:
+        def run(script: str, **options: Any) -> str:
+            return self.alike(user="root", entrypoint=["sh", "-c", f"echo $({script})"], **options)
+
+        self.assertEqual(run("ls /filled; stat -c %u /filled; echo anonymous >/anonymous/x", mount=[
+            {"source": "kept", "target": "/filled", "volume_options": [{"no_copy": True}]},
+            {"target": "/anonymous"}]), "0\n")
+        self.assertEqual(run("stat -c %u /filled; mv /filled/seed /filled/moved; ls /anonymous", mount=[
+            {"type": "volume", "source": "kept", "target": "/filled"}, {"target": "/anonymous"}]), "999\n")
+        self.assertEqual(run("touch /filled/new; ls /filled /root", volume_driver="local",
+                             volumes=["kept:/filled:ro", "other:/root:nocopy"]), "/filled: moved /root:\n")
+
+    def test_exec_searches_only_the_path_and_sets_the_terminal_type(self) -> None:
+        script = ("for name in /local/id /tmp/uname /up.sh; do printf '#!/bin/sh\\necho mine' >$name; chmod +x $name;"
+                  "done; echo ready; exec sleep 3600")
+        for driver in DRIVERS:
+            name = self.submit(driver, "root", "service", entrypoint=["sh", "-c", script], work_dir="/tmp", init=True)
+            self.addCleanup(self.agent.delete, f"/v1/job/{name}")
+            alloc, = self.agent.wait_running(name, 1)
+            wait_for("the files", lambda: self.logs(alloc))
+            for command, output in [(["id", "-u"], "0"), (["uname"], "Linux"), (["../../up.sh"], "mine"),
+                                    (["./uname"], "mine"), (["sh", "-c", "echo $0 ${TERM:-none}"], "sh none")]:
+                with self.subTest(driver, command=command):
+                    done = self.agent.cli("alloc", "exec", "-i=false", alloc["ID"], *command, ok=False)
+                    self.assertEqual(done.stdout.strip(), output, done.stderr)
+            terminal = Terminal(self.agent, "alloc", "exec", alloc["ID"], "sh", "-c", "echo type=$TERM.")
+            self.assertIn("type=xterm.", terminal.until(r"type=.*\."))
+            terminal.close()
+
+    def test_capabilities_allow_their_system_calls(self) -> None:
+        image = self.registry.push("perl:1", busybox_image().extend(program("bin/perl", "perl"), *libraries("perl")))
+        bpf, perf, read_memory = {"x86_64": (321, 298, 310), "aarch64": (280, 241, 270)}[platform.machine()]
+
+        def denied(*calls: int) -> list[str]:
+            """Makes the calls with invalid arguments, and prints 1 for each that fails with EPERM."""
+            return ["perl", "-e", "print map { syscall($_, -1, 0, 0, 0, 0, -1); $! == 1 ? 1 : 0 } @ARGV",
+                    *map(str, calls)]
+        self.assertEqual(self.alike(image=image, cap_add=["sys_admin"], args=denied(bpf, perf)), "00")
+        # Docker allows process_vm_readv only since version 23.
+        self.assertEqual(self.result(self.submit("oci", image=image, args=denied(bpf, perf, read_memory))), "110")
+
+    def test_init_leaves_nothing_in_a_mounted_dev(self) -> None:
+        host = Path(self.agent.dir, "dev")
+        host.mkdir()
+        os.mknod(host / "null", 0o20666, os.makedev(1, 3))
+        self.assertEqual(self.result(self.submit("oci", privileged=True, init=True, volumes=[f"{host}:/dev"],
+                                                 entrypoint=["sh", "-c", "echo $PPID"])), "1\n")
+        self.assertEqual([name for name in os.listdir(host) if "init" in name], [])
 
     def test_mistakes_are_named(self) -> None:
         bare = self.registry.push("bare:1", busybox_image().extend(Cmd=[]))
@@ -269,19 +325,51 @@ class DefaultPermissions(ImageTest):
             name = self.submit("oci", image=image, volumes=[f"local:{target}"])
             self.assertIn("cannot replace the standard devices", self.result(name))
 
+    def test_named_volumes_belong_to_a_namespace(self) -> None:
+        def run(namespace: str, script: str, source: str = "data", target: str = "/x") -> str:
+            name, query = uuid.uuid4().hex, f"?namespace={namespace}"
+            config = {"image": self.image, "network_mode": "none", "args": ["sh", "-c", f"echo ran $({script})"],
+                      "mount": [{"source": source, "target": target}]}
+            self.agent.run_job(job(name, [task(driver="oci", Config=config)], "batch", **ONCE) | {
+                "Namespace": namespace})
+            alloc, = wait_for("the job to end", lambda: [
+                alloc for alloc in self.agent.get(f"/v1/job/{name}/allocations{query}")
+                if alloc["ClientStatus"] in ("complete", "failed")], every=0.1)
+            failed = alloc["ClientStatus"] == "failed"
+            return str(alloc["TaskStates"] if failed else wait_for("its output", lambda: self.logs(alloc)))
+
+        for namespace in ("red", "blue"):
+            self.agent.cli("namespace", "apply", namespace)
+        volumes = Path(self.agent.data_dir, "client/tasks/.volumes")
+        run("red", "echo secret >/x/file")
+        self.assertEqual((volumes / "red/data/file").read_text(), "secret\n")
+        self.assertEqual(run("blue", "ls /x"), "ran\n")
+        self.assertIn("expected a volume name", run("blue", "ls /x", "../red/data"))
+        self.assertIn("cannot replace the standard devices", run("blue", "", target="/dev"))
+
+        # A crash left a complete copy of the image's files, half of which it had moved.
+        (volumes / "red/.complete-data").mkdir()
+        (volumes / "red/.complete-data/rest").touch()
+        self.assertEqual(run("red", "ls /x"), "ran file rest\n")
+        for number in range(1023):
+            (volumes / f"blue/{number}").mkdir()
+        self.assertIn("at most 1024 volumes", run("blue", "", "more"))
+        self.assertEqual(run("blue", ""), "ran\n")
+
     def test_the_bridges_settings_reach_the_task(self) -> None:
         script = "cat /sys/class/net/eth0/mtu; grep nameserver /etc/resolv.conf; ip -6 route | grep -o 'via fd00:d::1'"
         self.assertEqual(self.result(self.submit("oci", network_mode="", args=["sh", "-c", f"echo $({script})"])),
                          "1400 nameserver 192.0.2.53 via fd00:d::1\n")
 
     def test_shared_propagation_is_refused(self) -> None:
-        mount = {"type": "bind", "source": "local", "target": "/x", "bind_options": [{"propagation": "shared"}]}
+        shared = '${lower("SHARED")}'  # the scheduler would not place a literal value
+        mount = {"type": "bind", "source": "local", "target": "/x", "bind_options": [{"propagation": shared}]}
         for driver in DRIVERS:
-            for name in (self.submit(driver, volumes=["local:/x:ro,rshared"]), self.submit(driver, mount=[mount])):
+            for name in (self.submit(driver, volumes=[f"local:/x:ro,r{shared}"]), self.submit(driver, mount=[mount])):
                 self.assertIn("propagation needs a privileged task", self.result(name))
 
     def test_the_oom_score_can_only_be_raised(self) -> None:
-        self.assertIn("expected at least 0, found -1", self.result(self.submit("oci", oom_score_adj=-1)))
+        self.assertIn("expected at least 0, found -1", self.result(self.submit("oci", oom_score_adj="${-1}")))
         self.assertEqual(self.result(self.submit("oci", oom_score_adj=500)), "ran\n")
 
     def test_a_stop_ends_the_wait_for_a_launch_slot(self) -> None:

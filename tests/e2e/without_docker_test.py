@@ -71,7 +71,7 @@ class WithoutDocker(unittest.TestCase):
         self.assertNotIn("+/-", self.agent.cli("job", "plan", path).stdout)
 
     def test_the_docker_plugins_restrictions_apply(self) -> None:
-        greedy = task(driver="docker", Config={"image": "redis:3.2", "cap_add": ["chown"]})
+        greedy = task(driver="docker", Config={"image": "redis:3.2", "cap_add": ["${CAP}"]}, Env={"CAP": "chown"})
         self.agent.run_job(job("greedy", [greedy], "batch", ReschedulePolicy={"Attempts": 0}))
         self.assertIn("chown", str(self.agent.wait_status("greedy", "failed")[0]["TaskStates"]).lower())
 
@@ -79,7 +79,10 @@ class WithoutDocker(unittest.TestCase):
         for option, name in [('network_mode = "backend"', 'network_mode = "backend"'),
                              ('pid_mode = "container:${NOMAD_ALLOC_ID}"', "pid_mode"),
                              ('logging { type = "syslog" }', 'logging.type = "syslog"'),
-                             ('mount { target = "/data" }', 'mount.type = "volume"'),
+                             ('volume_driver = "nfs"', 'volume_driver = "nfs"'),
+                             ('mount {\ntarget = "/x"\nvolume_options {\n'
+                              'driver_config { options = { o = "bind" } }\n}\n}',
+                              "mount.volume_options.driver_config.options"),
                              ('storage_opt = { size = "1G" }', "storage_opt"),
                              ('volumes = ["/run/docker.sock:/s"]', "volumes")]:
             with self.subTest(option):
@@ -134,7 +137,8 @@ class DockerRestrictions(unittest.TestCase):
 
     def test_plugin_block(self) -> None:
         with Agent('plugin "docker" {\n config { allow_caps = ["kill"] }\n}') as agent:
-            greedy = task(driver="oci", Config={"image": "127.0.0.1:1/absent:1", "cap_add": ["chown"]})
+            greedy = task(driver="oci", Config={"image": "127.0.0.1:1/absent:1", "cap_add": ["${CAP}"]},
+                          Env={"CAP": "chown"})
             agent.run_job(job("greedy", [greedy], "batch", RestartPolicy={"Attempts": 0}))
             self.assertIn("chown", str(agent.wait_status("greedy", "failed")[0]["TaskStates"]).lower())
 

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What level restricted adds: a network of its own, a user namespace, and a hard limit on the disk."""
+import glob
+import os
 import pathlib
 import re
 import subprocess
@@ -7,6 +9,7 @@ import unittest
 from typing import Any
 
 from drover import job, wait_for
+from image_builder import VOLUME_SCRIPT, volume_image
 from network import BRIDGE_ADDRESS
 from two_teams import SharedNode, Team, TeamTest, shared_node, template
 
@@ -87,6 +90,22 @@ echo >/bin/new && echo >>/etc/hosts && echo >/local/mine && chown redis /local/m
         mapping = wait_for("a shell", lambda: re.match(r"0\n +0 +(\d+) +65536\n",
                                                        self.red.shell(alloc_id, "id -u; cat /proc/self/uid_map")))
         self.assertGreater(int(mapping[1]), 1 << 30)
+
+    def test_an_images_volume_keeps_its_owners_and_counts_towards_the_disk(self) -> None:
+        (self.node.files / "volume.image").write_bytes(volume_image().archive("shell:1"))
+        container = self.node.script_task("oci", VOLUME_SCRIPT, load="volume.image")
+        alloc_id = self.red.run("volume", container | {
+            "User": "redis", "Artifacts": [self.node.artifact("volume.image")]})
+        self.assertRegex(self.red.wait_output(alloc_id), r"(?s)^\. 999 7 750 .*\ndb/file 101 0 4644 2 .*\nrenamed\n")
+        # The disk is mounted with nosuid, so the file capability has no effect. It must name the container's root.
+        copy = glob.glob("/proc/[0-9]*/root/data/old/grep")[0]
+        self.assertEqual(int.from_bytes(os.getxattr(copy, "security.capability")[20:], "little"), os.stat(copy).st_uid)
+        self.assertIn("No space left", self.red.shell(alloc_id, "dd if=/dev/zero of=/data/big bs=1M count=200"))
+        named: list[dict[str, Any]] = [{"mount": [{"source": "data", "target": "/x"}]},
+                                       {"volume_driver": '${lower("LOCAL")}', "volumes": ["data:/x"]}]
+        for number, config in enumerate(named):
+            self.assert_refused(self.red, f"named-{number}", "not allowed at isolation level",
+                                self.node.script_task("oci", "", **config))
 
     def test_disk_size_is_a_hard_limit_everywhere_a_task_can_write(self) -> None:
         for driver, path in (("oci", "/big"), ("oci", "/etc/hosts"), ("exec", "/big"), ("exec", "/alloc/data/big")):

@@ -19,6 +19,7 @@ NODE = r"(node|nodes.[\w-]+)"
 # These node fields change because the client fingerprints the test machine and the current drover version.
 FINGERPRINTED = [
     rf"{NODE}.(ModifyIndex|Version|Drivers.\w+.UpdateTime|Drivers.exec.Attributes.driver.exec.runtime(.version)?)",
+    rf"{NODE}.Drivers.\w+.Attributes.driver.\w+.((allowed|min)\.\w+|bridge_ip|init|os_type)",
     r"node.(ComputedClass|Attributes\..+)",
     r"node.NodeResources.(Cpu.ReservableCpuCores|Cpu.TotalCpuCores|Devices|Networks|NodeNetworks|Processors)(\..+)?",
 ]

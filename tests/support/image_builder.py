@@ -116,6 +116,25 @@ def redis_image() -> Image:
         Volumes={"/data": {}}, ExposedPorts={"6379/tcp": {}})
 
 
+# Prints what a copy of volume_image()'s /data must keep, and what only a plain directory allows.
+VOLUME_SCRIPT = """cd /data; stat -c '%n %u %g %a %h %F' . db db/* link; stat -c '%s %Y' db/file; cat link
+db/grep CapEff /proc/self/status; inode=$(stat -c %i db/file); mv db old && [ $(stat -c %i old/file) = $inode ] &&
+[ $(stat -c %d .) != $(stat -c %d /) ] && echo renamed"""
+
+
+def volume_image() -> Image:
+    """Returns an image whose volume /data has content, including a program with the capability CAP_KILL."""
+    capability = "\x01\0\0\x02\x20" + "\0" * 15
+    return busybox_image().extend(
+        directory("data", 0o750, uid=999, gid=7), directory("data/db", 0o2775, uid=999, gid=50),
+        file("data/db/file", "content\n", mode=0o4644, uid=101, mtime=1000),
+        file("data/db/same", type=tarfile.LNKTYPE, linkname="data/db/file", mode=0o4644, uid=101, mtime=1000),
+        file("data/db/pipe", type=tarfile.FIFOTYPE), symlink("data/link", "db/file"),
+        file("data/db/grep", Path(require_program("busybox")).read_bytes(), mode=0o755,
+             pax_headers={"SCHILY.xattr.security.capability": capability}),
+        Volumes={"/data": {}})
+
+
 NGINX_CONF = """user nginx;
 error_log /var/log/nginx/error.log notice;
 events {}
