@@ -60,6 +60,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL DEPS base cgroup template model 
     task_runner.cpp
     task_scope.cpp
     task_spec.cpp
+    task_stop.cpp
     task_stats.cpp
     task_waits.cpp
     task_warning.cpp

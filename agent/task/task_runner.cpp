@@ -359,22 +359,6 @@ void TaskRunner::perform(const task_action::WaitTask& action) {
         }));
 }
 
-void TaskRunner::perform(const task_action::StopTask& action) {
-    auto found = driver();
-    if (!found) return input(task_event::StopFailed{found.error().message()});
-    (*found)->stop_task(
-        action.task_id, action.timeout_ns, action.signal,
-        on_strand([task_id = action.task_id](TaskRunner& self, Result<void> result) {
-            // A driver that lives but has not answered in time is asked again; what a dead one held comes back by
-            // RecoverTask.
-            if (self.machine_->record().task_id() != task_id || result || plugin_down(result.error())) return;
-            log::warn(kTaskLog, "failed to stop task",
-                      {{"task_id", task_id}, {"error", result.error().message()}});
-            self.input(task_event::StopFailed{result.error().message()});
-        }));
-    failpoint("stop_sent");
-}
-
 // A driver that cannot give up a start does not know the task yet; then it is stopped as soon as it runs.
 void TaskRunner::perform(const task_action::StopStart& action) {
     if (auto found = driver())
