@@ -6,27 +6,17 @@
 #include "model/image_tasks.h"
 #include "model/status.h"
 #include "server-lite/admission/limits.h"
+#include "server-lite/state/feature_level.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server::admission {
 namespace {
 
 constexpr std::string_view kNoNewPrivileges = "no-new-privileges";
 
-struct TokenHolder {
-    std::string name;
-    bool management = false;
-};
-
-// A workload identity acts for whoever submitted its job, but never with a management token's exemption.
-TokenHolder holder_of(const State& state, const Caller& caller) {
-    if (caller.token) return {caller.token->name(), caller.rights.management()};
-    const auto record = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;
-    return {record ? record->job->submitter() : "", caller.rights.management()};
-}
-
 // Returns null if the token is not listed.
-const std::string* mapped_user(const model::Namespace& ns, const TokenHolder& holder) {
-    const auto found = ns.runs().users().find(holder.name);
+const std::string* mapped_user(const model::Namespace& ns, const std::string& submitter) {
+    const auto found = ns.runs().users().find(submitter);
     return found == ns.runs().users().end() ? nullptr : &found->second;
 }
 
@@ -109,15 +99,16 @@ Status check_task_user(const model::Task& task, const std::string& user) {
     return {};
 }
 
-Status check_users(const model::Namespace& ns, const TokenHolder& holder, const model::Job& job) {
-    const auto* user = mapped_user(ns, holder);
-    if (ns.runs().users().empty() || (!user && holder.management)) return {};
+Status check_users(const model::Namespace& ns, const std::string& submitter, bool management,
+                   const model::Job& job) {
+    const auto* user = mapped_user(ns, submitter);
+    if (ns.runs().users().empty() || (!user && management)) return {};
     if (!user)
         return make_error(
             Code::PermissionDenied,
             "Permission denied: namespace {:?} has no Unix user for the token named {:?}: ask an "
             "operator to add it to `users` in the namespace's `runs` block",
-            ns.name(), holder.name);
+            ns.name(), submitter);
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks())
             if (const auto allowed = check_task_user(task, *user); !allowed)
@@ -127,6 +118,14 @@ Status check_users(const model::Namespace& ns, const TokenHolder& holder, const 
 }
 
 }  // namespace
+
+std::string submitter_of(const State& state, const Caller& caller) {
+    if (state::feature_level(state) < kRunsLevel) return "";
+    if (caller.token)
+        return caller.token->name().empty() ? caller.token->accessor_id() : caller.token->name();
+    const auto record = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;
+    return record ? record->job->submitter() : "";
+}
 
 Status validate_run_settings(const model::NamespaceRuns& settings) {
     if (settings.volumes_size() > kSharedVolumesMax)
@@ -180,7 +179,7 @@ void add_default_time_limits(const State& state, model::Job& job) {
 void apply_run_settings(const State& state, const Caller& caller, model::Job& job) {
     add_default_time_limits(state, job);
     const auto ns = state.namespaces.get(job.namespace_());
-    const auto* user = ns ? mapped_user(*ns, holder_of(state, caller)) : nullptr;
+    const auto* user = ns ? mapped_user(*ns, submitter_of(state, caller)) : nullptr;
     if (!user) return;
     for (auto& group : *job.mutable_task_groups())
         for (auto& task : *group.mutable_tasks()) {
@@ -207,7 +206,7 @@ Status check_run_settings(const State& state, const Caller& caller, const model:
                     "group {:?} has no time limit, but namespace {:?} requires one: submit the job "
                     "again",
                     group.name(), ns->name());
-    return check_users(*ns, holder_of(state, caller), job);
+    return check_users(*ns, submitter_of(state, caller), caller.rights.management(), job);
 }
 
 Status recheck_run_settings(const State& state, const model::Namespace& ns, const model::Job& job) {
@@ -216,7 +215,7 @@ Status recheck_run_settings(const State& state, const model::Namespace& ns, cons
     if (job.nomad_token_id().empty() && job.submitter().empty()) return {};  // submitted without ACLs
     const auto token = state.access_tokens.get(job.nomad_token_id());
     const auto& name = job.submitter().empty() && token ? token->name() : job.submitter();
-    return check_users(ns, {name, token && token->type() == "management"}, job);
+    return check_users(ns, name, token && token->type() == "management", job);
 }
 
 Status check_exec_user(const State& state, const Caller& caller, const AllocRecord& record) {
@@ -226,7 +225,7 @@ Status check_exec_user(const State& state, const Caller& caller, const AllocReco
     if (own && own->alloc->namespace_() == ns->name() && own->alloc->job_id() == record.alloc->job_id() &&
         own->job->job_modify_index() == record.job->job_modify_index())
         return {};
-    const auto* user = mapped_user(*ns, holder_of(state, caller));
+    const auto* user = mapped_user(*ns, submitter_of(state, caller));
     const auto* group = model::find_group(*record.job, record.alloc->task_group());
     if (user && group &&
         std::ranges::all_of(group->tasks(), [&](const auto& t) { return t.user() == *user; }))

@@ -6,6 +6,10 @@
 
 namespace drover::server::admission {
 
+// Returns the value for Job.submitter, which is also the caller's key in `users`. A workload acts for the
+// submitter of its own job, but never with a management token's exemption.
+std::string submitter_of(const State& state, const Caller& caller);
+
 Status validate_run_settings(const model::NamespaceRuns& settings);
 
 // Returns true if every job of the namespace may mount the host volume in this way.

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
+#include "server-lite/state/runs.h"
 
 namespace drover::server::admission {
 namespace {
@@ -25,6 +26,9 @@ std::string message_of(const Status& status) {
 class RunSettings : public ::testing::Test {
  protected:
     void SetUp() override {
+        auto features = std::make_shared<cmd::FeatureLevel>();
+        features->set_level(kRunsLevel);
+        state_.features = features;
         configure(R"(users { key: "alice" value: "2001:2001" } users { key: "bob" value: "bob" })");
     }
     void configure(const std::string& runs) {

@@ -161,6 +161,42 @@ TEST(LimitRaise, OnlyARaiseIntoReservedResourcesDelaysAReservation) {
     EXPECT_FALSE(raise_delays_reservation(s, s.job("spare", 1, 240))) << "one GPU is left over";
 }
 
+TEST(LimitRaise, AGangEndsWithItsShortestLimit) {
+    const auto gang = [](int64_t head_hours, int64_t worker_hours) {
+        auto job = QueueScenario::job("gang", 1, head_hours);
+        job.mutable_task_groups(0)->set_gang("ring");
+        auto worker = job.task_groups(0);
+        worker.set_name("worker");
+        worker.set_max_run_duration(worker_hours * kHour);
+        *job.add_task_groups() = worker;
+        return job;
+    };
+    QueueScenario s(1);
+    s.submit("running", 2, 4);
+    EXPECT_NE(s.submit(gang(1, 2)), "");
+    s.submit("large", 4, 1);
+    EXPECT_FALSE(raise_delays_reservation(s, gang(1, 20)));
+    EXPECT_FALSE(raise_delays_reservation(s, gang(20, 3)));
+    EXPECT_TRUE(raise_delays_reservation(s, gang(20, 20)));
+}
+
+TEST(QueueReport, NamesTheRequestThatNoNodeCanMeet) {
+    QueueScenario s(1);
+    auto cores = s.job("cores", 1, 1), memory = s.job("memory", 1, 1), gpus = s.job("gpus", 1, 1);
+    const auto resources = [](model::Job& job) {
+        return job.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources();
+    };
+    resources(cores)->set_cpu(0);
+    resources(cores)->set_cores(64);
+    resources(memory)->set_memory_mb(100'000);
+    resources(gpus)->mutable_devices(0)->set_count(5);
+    for (const auto& job : {cores, memory, gpus}) s.submit(job);
+    EXPECT_EQ(s.entry("cores").description(), "no ready node has the 64 cores that it requests");
+    EXPECT_EQ(s.entry("memory").description(), "no ready node has the 100000 MB of memory that it requests");
+    EXPECT_EQ(s.entry("gpus").description(),
+              "no ready node has the 5 GPUs or other devices that it requests");
+}
+
 TEST(LimitRaise, ReservedQuotaCountsToo) {
     QueueScenario s(3, "", {}, {team_gpu_quota("a", 0, 4)});
     s.submit("running", 3, 4);

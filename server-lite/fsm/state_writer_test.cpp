@@ -6,6 +6,8 @@
 #include <google/protobuf/util/message_differencer.h>
 #include <gtest/gtest.h>
 
+#include "server-lite/state/runs.h"
+
 namespace drover::server {
 namespace {
 
@@ -41,6 +43,26 @@ TEST_F(StateWriterTest, UsageIsWrittenWhenItChanges) {
     EXPECT_EQ(one->allocs, 1);
     EXPECT_EQ(one->ports.size(), 1u);
     EXPECT_EQ(put({"b"}, "complete")->ports.size(), 0u);
+}
+
+TEST_F(StateWriterTest, ANamespaceKeepsItsLatestTenThousandRunRecords) {
+    StateWriter writer(state_, ++state_.index, 1, changes_);
+    const auto record = [&](const std::string& ns, int number) {
+        model::Run run;
+        run.set_namespace_(ns);
+        run.set_job_id(std::to_string(number));
+        writer.put_run_record(run);
+    };
+    const auto has = [&](const std::string& ns, int number) {
+        return latest_run_record(state_, ns, std::to_string(number)) != nullptr;
+    };
+    record("a", 1);
+    record("c", 1);
+    for (int number = 1; number <= 10'000; ++number) record("b", number);
+    EXPECT_TRUE(has("b", 1));
+    record("b", 10'001);
+    EXPECT_FALSE(has("b", 1));
+    EXPECT_TRUE(has("b", 2) && has("b", 10'001) && has("a", 1) && has("c", 1));
 }
 
 // `job stop -purge`, then `job run` before anything was stopped.

@@ -26,6 +26,7 @@ drover_server_module(LIBS re2
     multiregion.cpp
     node_cache.cpp
     node_ranking.cpp
+    oversize.cpp
     place.cpp
     place_devices.cpp
     place_domain.cpp

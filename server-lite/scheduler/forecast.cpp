@@ -8,6 +8,7 @@
 #include "server-lite/scheduler/amounts.h"
 #include "server-lite/scheduler/forecast_quota.h"
 #include "server-lite/scheduler/node_cache.h"
+#include "server-lite/scheduler/oversize.h"
 #include "server-lite/scheduler/preempt.h"
 #include "server-lite/scheduler/reservation.h"
 
@@ -331,6 +332,8 @@ class Forecaster {
                 if (metric.constraint_filtered().contains(std::string(kNoCsiVolumes))) return;
         }
         out_.set_outcome(model::Forecast::NEVER_FITS);
+        if (const auto need = describe_oversize(state_, job_, *groups_.front()); !need.empty())
+            return out_.set_description(fmt::format("no ready node has the {} that it requests", need));
         out_.set_description(
             nodes_.empty() || wanted_ == 1
                 ? "no ready node meets its requirements, even when empty"

@@ -6,6 +6,7 @@
 #include "model/gang_lifecycle.h"
 #include "model/gangs.h"
 #include "model/interruption.h"
+#include "model/interruption_text.h"
 #include "model/job_compare.h"
 #include "model/runs.h"
 #include "model/status.h"
@@ -25,6 +26,8 @@ struct RunSlot {
     std::optional<int64_t> exit_code;
     std::string node_name;
     int64_t finish_time = 0;
+    int64_t rank = -1;       // in its gang
+    bool inherited = false;  // the status is that of another member of its gang
 };
 using RunSlots = std::vector<RunSlot>;
 
@@ -156,12 +159,16 @@ class RunBuilder {
         std::map<std::string_view, std::vector<RunSlot*>> gangs;  // by rank
         for (const auto& group : job_.task_groups())
             if (!group.gang().empty())
-                for (auto& slot : slots_[group.name()]) gangs[group.gang()].push_back(&slot);
+                for (auto& slot : slots_[group.name()]) {
+                    slot.rank = std::ssize(gangs[group.gang()]);
+                    gangs[group.gang()].push_back(&slot);
+                }
         for (const auto& [name, members] : gangs) {
             const auto cause = gang_cause(model::gang_policy(job_, name), members);
             for (auto* member : members) {
                 if (cause.empty() || member->status == model::kRunSucceeded) continue;
                 if (cause == model::kRunSucceeded) member->exit_code.reset();
+                member->inherited = member->status != cause;
                 member->status = cause;
             }
         }
@@ -267,28 +274,46 @@ class RunBuilder {
             const auto text = model::describe_dependencies(summary_);
             run_.set_description(summary_line(text.substr(text.find(' ') + 1)));  // without "skipped:"
         }
+        const auto* slot = deciding_slot(status);
+        if (!slot) return;
+        if (slot->exit_code) run_.set_exit_code(*slot->exit_code);
+        if (status == model::kRunFailed || status == model::kRunInterrupted || status == model::kRunPreempted)
+            run_.set_description(explain(*slot));
+    }
+
+    // Returns the first index with this status. In a gang, that is the member whose end came first, because
+    // the others fail or are stopped as a result.
+    const RunSlot* deciding_slot(std::string_view status) {
+        const auto order = [&](const RunSlot& slot) {
+            if (!slot.latest) return std::tuple(true, true, int64_t{0});
+            const auto alloc = slot.latest->alloc.without(kAllocMetrics | kAllocResources);
+            return std::tuple(slot.inherited, model::describe_interruption(alloc).empty(),
+                              task_finish_time(alloc));
+        };
+        const RunSlot* first = nullptr;
         for (const auto& group : job_.task_groups())
             for (const auto& slot : slots_[group.name()]) {
                 if (slot.status != status) continue;
-                if (slot.exit_code) run_.set_exit_code(*slot.exit_code);
-                if (status == model::kRunFailed || status == model::kRunInterrupted ||
-                    status == model::kRunPreempted)
-                    explain(slot);
-                return;
+                if (!first && (slot.rank < 0 || status == model::kRunSucceeded)) return &slot;
+                if (!first || (slot.rank >= 0 && order(slot) < order(*first))) first = &slot;
             }
+        return first;
     }
 
-    void explain(const RunSlot& slot) {
-        if (!slot.latest)
-            run_.set_description("it ended before all of its allocations ran");
-        else if (slot.latest->brief.client_status == model::kAllocClientFailed)
-            run_.set_description(diagnose_alloc(*slot.latest).description);
-        else if (slot.status != model::kRunPreempted)
-            run_.set_description(summary_line(slot.latest->alloc->desired_description()));
-        else if (slot.latest->alloc->desired_description().ends_with("guaranteed quota"))
-            run_.set_description("another namespace reclaimed its guaranteed quota");
-        else
-            run_.set_description("a job of higher priority needed its resources");
+    std::string explain(const RunSlot& slot) const {
+        if (!slot.latest) return "it ended before all of its allocations ran";
+        const auto alloc = slot.latest->alloc.without(kAllocMetrics | kAllocResources);
+        const bool failed = alloc.client_status() == model::kAllocClientFailed;
+        std::string member;
+        if (slot.rank >= 0)
+            member = fmt::format("rank {}", slot.rank);
+        else if (const auto* group = model::find_group(job_, alloc.task_group()); group->count() > 1)
+            member = fmt::format("index {}", model::alloc_index(alloc.name()));
+        if (failed && !member.empty()) member += fmt::format(" on node {:?}", alloc.node_name());
+        auto reason = failed && slot.status != model::kRunPreempted ? diagnose_alloc(*slot.latest).description
+                                                                    : model::describe_interruption(alloc);
+        if (reason.empty()) reason = summary_line(alloc.desired_description());
+        return member.empty() ? reason : fmt::format("{}: {}", member, reason);
     }
 
     const State& state_;

@@ -63,10 +63,11 @@ class RunsTest : public ::testing::Test {
             if (model::alloc_index(alloc.name()) == index) found = alloc;
         return found;
     }
-    // Reports that the index's task has exited. A task that the servers stopped is killed first.
-    void end(int64_t index, int64_t code, const std::string& description = "") {
+    // Reports that the index's task has exited. A task that the servers stopped is killed first, unless it
+    // `crashed` before its client learned of the stop.
+    void end(int64_t index, int64_t code, const std::string& description = "", bool crashed = false) {
         const auto alloc = latest(index);
-        const bool killed = alloc.desired_status() != "run" || !description.empty();
+        const bool killed = !crashed && (alloc.desired_status() != "run" || !description.empty());
         NodeUpdateAllocsRequest request;
         request.set_node_id(client_.node.id());
         request.set_secret_id(client_.node.secret_id());
@@ -76,6 +77,7 @@ class RunsTest : public ::testing::Test {
         update.set_client_description(description);
         auto& task = (*update.mutable_task_states())["t"];
         task.set_state("dead");
+        task.set_finished_at(runtime().unix_now());
         task.set_failed(code != 0 && !killed);
         if (killed) task.add_events()->set_type("Killing");
         task.add_events()->set_type("Terminated");
@@ -325,6 +327,7 @@ TEST_F(RunsTest, LostIndexIsNotRequeuedWhenItsNodeReturns) {
     run(*server_, job);
     advance(5 * kMinute);  // the node sends no heartbeats
     EXPECT_EQ(statuses(), "interrupted: interrupted/1");
+    EXPECT_EQ(read().description(), "node \"n1\" went down");
     ASSERT_TRUE(client_.register_node());
     end(0, 0);
     run(*server_, job);
@@ -384,6 +387,51 @@ TEST_F(RunsTest, InterruptedMemberEndsAGangWithoutRequeue) {
     EXPECT_EQ(latest(0).desired_status(), "stop");
     end(0, 0), end(1, 0);
     EXPECT_EQ(statuses(), "interrupted: interrupted/1 interrupted/1");
+    EXPECT_EQ(read().description(), "rank 1: it was stopped on node \"n1\" by a drain or `alloc stop`");
+}
+
+TEST_F(RunsTest, FailedGangNamesTheRankThatFailedFirst) {
+    run(*server_, gang(3));
+    advance(kSecond);
+    end(2, 7);
+    advance(kSecond);
+    end(0, 1, "", true), end(1, 0);
+    EXPECT_EQ(statuses(), "failed: failed/1 cancelled/1 failed/1");
+    EXPECT_EQ(read().exit_code(), 7);
+    EXPECT_THAT(read().description(), ::testing::StartsWith("rank 2 on node \"n1\": "));
+}
+
+TEST_F(RunsTest, HeldGangStartsNoMemberUntilItIsReleased) {
+    auto job = gang(2), blocker = batch_job("blocker", 1);
+    job.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources()->set_cpu(400'000);
+    blocker.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources()->set_cpu(500'000);
+    run(*server_, blocker);
+    run(*server_, job);
+    EXPECT_THAT(control("hold", {1}), HasSubstr("gang"));
+    EXPECT_EQ(control("hold"), "");
+    model::Allocation done;
+    done.set_id(allocs_of(*server_, "blocker").at(0).id());
+    ASSERT_TRUE(client_.report({done}, "complete"));
+    advance(kSecond);
+    EXPECT_EQ(statuses(), "held: held/0 held/0");
+    EXPECT_EQ(control("release"), "");
+    EXPECT_EQ(statuses(), "running: running/1 running/1");
+
+    // An update must not replace members one by one, as it does the running indexes of a held array.
+    EXPECT_EQ(control("hold"), "");
+    (*job.mutable_task_groups(0)->mutable_tasks(0)->mutable_env())["RATE"] = "2";
+    run(*server_, job);
+    EXPECT_EQ(allocs_of(*server_, "j").size(), 2);
+}
+
+TEST_F(RunsTest, PrefixSelectsLiveAndCollectedRuns) {
+    run(*server_, array(1, 0));
+    purge();
+    run(*server_, batch_job("j2", 1));
+    run(*server_, batch_job("other", 1));
+    RunListRequest request;
+    request.mutable_query()->set_prefix("j");
+    EXPECT_EQ(ask<RunListResponse>(server_->port(), "Runs.List", request).runs_size(), 2);
 }
 
 }  // namespace

@@ -59,14 +59,6 @@ Result<CallerPtr> resolve_submitter(TokenResolver& resolver, const State& state,
     return caller;
 }
 
-std::string submitter_of(const State& state, const Caller& caller) {
-    if (state::feature_level(state) < kRunsLevel) return "";
-    if (caller.token)
-        return caller.token->name().empty() ? caller.token->accessor_id() : caller.token->name();
-    const auto record = caller.workload ? state.alloc(caller.workload->alloc_id) : nullptr;
-    return record ? record->job->submitter() : "";
-}
-
 Status check_payload(const State& state, const Job& job) {
     if (job.payload().empty()) return {};
     if (const auto stored = state.job(job.namespace_(), job.id()); stored && !stored->payload().empty())

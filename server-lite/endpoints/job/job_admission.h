@@ -50,7 +50,4 @@ Status check_eval_priority(const agentconfig::Server& config, const State& state
 // what it has started.
 Status may_follow(const model::Job& existing, const model::Job& job);
 
-// Returns the value for Job.submitter. A workload acts for the submitter of its own job.
-std::string submitter_of(const State& state, const Caller& caller);
-
 }  // namespace drover::server

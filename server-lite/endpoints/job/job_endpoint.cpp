@@ -120,7 +120,7 @@ void job_register(Replica& replica, TokenResolver& resolver, DriverConfigs& driv
     if (auto may = may_mount(resolver, *state, request.write().auth_token(), job); !may)
         return done(may.error());
     job.set_nomad_token_id(accessor_of(**caller));
-    job.set_submitter(submitter_of(*state, **caller));
+    job.set_submitter(admission::submitter_of(*state, **caller));
     if (auto valid = preserve(replica.config, job, state->job(job.namespace_(), job.id()).get(), request);
         !valid)
         return done(std::move(valid).error());
@@ -231,7 +231,7 @@ void job_revert(Replica& replica, TokenResolver& resolver, const DutyRef<Evaluat
     *upsert.mutable_job() = *wanted;
     upsert.mutable_job()->set_stop(false);
     upsert.mutable_job()->set_nomad_token_id(accessor_of(**caller));
-    upsert.mutable_job()->set_submitter(submitter_of(*state, **caller));
+    upsert.mutable_job()->set_submitter(admission::submitter_of(*state, **caller));
     keep_parent(*state, *upsert.mutable_job());
     admission::apply_run_settings(*state, **caller, *upsert.mutable_job());
     std::string warnings;

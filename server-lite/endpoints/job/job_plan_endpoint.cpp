@@ -90,11 +90,16 @@ void job_plan(Replica& replica, TokenResolver& resolver, DriverConfigs& driver_c
     Changes ignored;
     if (auto status = apply_command(*copy, copy->index + 1, command, ignored); !status)
         return done(std::move(status).error());
-    if (const auto hold = dependency_hold(*copy, job); !hold.empty()) {
+    const auto warn = [&](const std::string& text) {
         auto& warnings = *response.mutable_warnings();
         if (!warnings.empty()) warnings += "\n\n";
-        warnings += model::format_warnings({"this plan ignores dependencies; the job would be " + hold});
-    }
+        warnings += model::format_warnings({text});
+    };
+    if (const auto hold = dependency_hold(*copy, job); !hold.empty())
+        warn("this plan ignores dependencies; the job would be " + hold);
+    // Not an error, because a token that only plans jobs needs no access to their volumes.
+    if (const auto may = may_mount(resolver, *copy, request.write().auth_token(), job); !may)
+        warn("this token cannot run the job: " + may.error().message());
     // Periodic and parameterized jobs are scheduled here as if they had been launched, because Nomad's CLI
     // expects plan annotations in the response.
     const auto eval = copy->eval(upsert.eval().id());

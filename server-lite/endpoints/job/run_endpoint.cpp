@@ -5,6 +5,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/runs.pb.h"
 #include "server-lite/admission/enforce.h"
+#include "server-lite/admission/run_settings.h"
 #include "server-lite/endpoints/common.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/scheduler/reconcile.h"
@@ -74,23 +75,24 @@ Status run_list(const cluster::RunListRequest& request, const State& state, cons
     const int64_t asked = request.query().per_page();
     const auto limit =
         static_cast<size_t>(asked > 0 ? std::min(asked, kRunsListedMax) : kRunsListedByDefault);
-    const auto caller = submitter_of(state, scope.caller());
+    const auto caller = admission::submitter_of(state, scope.caller());
     struct Entry {
         int64_t submit_time;
         JobPtr job;  // if there is no record yet
         RowPtr<Runs> record;
     };
     std::vector<Entry> entries;
-    const auto is_wanted = [&](const auto& of) {
-        return scope.includes(of.namespace_()) && (!request.mine() || of.submitter() == caller);
+    const auto is_wanted = [&](const auto& of, const std::string& id) {
+        return scope.includes(of.namespace_()) && id.starts_with(request.query().prefix()) &&
+               (!request.mine() || of.submitter() == caller);
     };
     const auto prefix = scope.all_namespaces() ? "" : pair_key(scope.requested_namespace(), "");
     state.jobs.scan_prefix(prefix, [&](std::string_view key, const JobPtr& job) {
-        const auto summary = is_run(*job) && is_wanted(*job) ? state.summaries.get(key) : nullptr;
+        const auto summary = is_run(*job) && is_wanted(*job, job->id()) ? state.summaries.get(key) : nullptr;
         if (summary && summary->outcome().empty()) entries.push_back({job->submit_time(), job, nullptr});
     });
     state.runs.scan_prefix(prefix, [&](std::string_view, const RowPtr<Runs>& record) {
-        if (is_wanted(*record)) entries.push_back({record->submit_time(), nullptr, record});
+        if (is_wanted(*record, record->job_id())) entries.push_back({record->submit_time(), nullptr, record});
     });
     std::ranges::stable_sort(entries, std::greater(), &Entry::submit_time);
     entries.resize(std::min(limit, entries.size()));
@@ -166,11 +168,24 @@ Status select_targets(const model::Job& job, const model::Run& run, const RunCon
 Status authorize_control(const State& state, const Caller& caller, const model::Job& job) {
     static const auto kSubmit = acl::RequiredCapability::parse("submit-job").value();
     if (caller.rights.may(kSubmit, job.namespace_())) return {};
-    if (job.dispatched() && !job.submitter().empty() && job.submitter() == submitter_of(state, caller))
+    if (job.dispatched() && !job.submitter().empty() &&
+        job.submitter() == admission::submitter_of(state, caller))
         return {};
     return make_error(
         Code::PermissionDenied,
         "Permission denied: without submit-job, a token can control only the jobs that it dispatched");
+}
+
+// A retry keeps the tasks' users, so the advice for a submitted job ("remove the setting") does not apply.
+Status check_retry_user(const State& state, const Caller& caller, const model::Job& job) {
+    if (job.submitter().empty() || job.submitter() == admission::submitter_of(state, caller)) return {};
+    const auto allowed = admission::check_run_settings(state, caller, job);
+    if (allowed || allowed.error().code() != Code::PermissionDenied) return {};
+    return make_error(
+        Code::PermissionDenied,
+        "Permission denied: run {0:?} belongs to {1:?}, and does not use this token's Unix user: "
+        "ask {1:?} to retry it, or submit the command yourself",
+        job.id(), job.submitter());
 }
 
 Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
@@ -218,6 +233,7 @@ Result<cmd::Command> control_command(Replica& replica, TokenResolver& resolver,
         again.set_stop(false);
         if (!job->dispatched())
             DROVER_CHECK(may_mount(resolver, *state, request.write().auth_token(), again));
+        DROVER_CHECK(check_retry_user(*state, *caller, again));
         std::string warnings;
         DROVER_CHECK(admission::enforce(*state, {again, *caller, "register"}, warnings));
     }

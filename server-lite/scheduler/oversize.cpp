@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/scheduler/oversize.h"
+
+#include "server-lite/scheduler/amounts.h"
+#include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/fit.h"
+#include "server-lite/scheduler/node_cache.h"
+#include "server-lite/state/node_pools.h"
+
+namespace drover::server {
+
+std::string describe_oversize(const State& state, const model::Job& job, const model::TaskGroup& group) {
+    const auto need = Amounts::needed_by(group);
+    int64_t cores = 0;
+    for (const auto& task : group.tasks()) cores += task.resources().cores();
+    bool any = false, has_cores = cores == 0, has_devices = false, has_memory = false, has_cpu = false;
+    const auto cache = node_cache_of(state);
+    for (const auto& entry : cache->entries) {
+        const auto& node = *entry.node;
+        if (!in_pool(job, node) || !node_ready(node) || !in_datacenters(job, node)) continue;
+        const auto total = Amounts::free_on(node, {});
+        any = true;
+        has_cores = has_cores || std::ssize(free_cores(node, {})) >= cores;
+        has_devices = has_devices || total.device_parts >= need.device_parts / total.replicas;
+        has_memory = has_memory || total.plain.memory_mb >= need.plain.memory_mb;
+        has_cpu = has_cpu || total.plain.cpu >= need.plain.cpu;
+    }
+    if (!any) return "";
+    if (!has_cores) return fmt::format("{} core{}", cores, cores == 1 ? "" : "s");
+    if (const int64_t count = need.device_parts / kDeviceParts; !has_devices)
+        return count > 1 ? fmt::format("{} GPUs or other devices", count) : "GPU or other device";
+    if (!has_memory) return fmt::format("{} MB of memory", need.plain.memory_mb);
+    return has_cpu ? "" : fmt::format("{} MHz of CPU", need.plain.cpu);
+}
+
+}  // namespace drover::server

@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+// Who may retry a run, mount its volumes, and run commands in the members of its gang.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "model/status.h"
+#include "proto/cluster/access.pb.h"
+#include "proto/cluster/identities.pb.h"
+#include "proto/cluster/runs.pb.h"
+#include "server-lite/testing/server_fixture.h"
+
+namespace drover::server {
+namespace {
+
+using namespace cluster;
+using namespace testing;
+using ::testing::HasSubstr;
+
+class RunAccessTest : public ::testing::Test {
+ protected:
+    void SetUp() override {
+        server_ = start(options(dir_.path, [](auto& config) { config.mutable_acl()->set_enabled(true); }));
+        root_ = ask<TokenResponse>(server_->port(), "Access.Bootstrap", AccessBootstrapRequest())
+                    .token()
+                    .secret_id();
+        (*node_.mutable_host_volumes())["data"].set_path("/data");
+        NodeRegisterRequest request;
+        *request.mutable_node() = node_;
+        ask<NodeHeartbeatResponse>(server_->port(), "Node.Register", request);
+        alice_ = token("alice", R"(host_volume "data" { policy = "write" })");
+        bob_ = token("bob", "");
+    }
+
+    template <class Response, class Request>
+    Result<Response> call(const char* method, Request request, const std::string& secret) {
+        if constexpr (requires { request.mutable_query(); })
+            request.mutable_query()->set_auth_token(secret);
+        else
+            request.mutable_write()->set_auth_token(secret);
+        return call_rpc<Response>(server_->port(), method, request);
+    }
+    template <class Response, class Request>
+    std::string refusal(const char* method, const Request& request, const std::string& secret) {
+        const auto response = call<Response>(method, request, secret);
+        return response ? "" : response.error().message();
+    }
+
+    // Returns the secret of a new token that may write to the namespace.
+    std::string token(const std::string& name, const std::string& more_rules) {
+        PutPolicyRequest policy;
+        policy.mutable_policy()->set_name(name);
+        policy.mutable_policy()->set_rules("namespace \"default\" { policy = \"write\" }\n" + more_rules);
+        EXPECT_EQ(refusal<WriteMeta>("Access.PutPolicy", policy, root_), "");
+        PutTokenRequest request;
+        request.mutable_token()->set_name(name);
+        request.mutable_token()->set_type("client");
+        request.mutable_token()->add_policies(name);
+        return call<TokenResponse>("Access.PutToken", request, root_).value().token().secret_id();
+    }
+    void map_users() {
+        PutNamespaceRequest request;
+        request.mutable_namespace_()->set_name("default");
+        auto& users = *request.mutable_namespace_()->mutable_runs()->mutable_users();
+        users["alice"] = "2001:2001";
+        users["bob"] = "2002:2002";
+        EXPECT_EQ(refusal<WriteMeta>("Namespaces.Put", request, root_), "");
+    }
+
+    static model::Job with_volume(model::Job job) {
+        auto& volume = (*job.mutable_task_groups(0)->mutable_volumes())["data"];
+        volume.set_name("data");
+        volume.set_type("host");
+        volume.set_source("data");
+        return job;
+    }
+    static model::Job gang(const std::string& id) {
+        auto job = batch_job(id, 2);
+        job.mutable_task_groups(0)->set_gang("ring");
+        return job;
+    }
+    std::string submit(const model::Job& job, const std::string& secret) {
+        JobRegisterRequest request;
+        *request.mutable_job() = job;
+        return refusal<JobRegisterResponse>("Job.Register", request, secret);
+    }
+    std::string control(const std::string& action, const std::string& secret) {
+        RunControlRequest request;
+        request.set_job_id("j");
+        request.set_action(action);
+        return refusal<RunControlResponse>("Runs.Control", request, secret);
+    }
+    // Returns the IDs of the job's allocations in that version, by index.
+    std::map<int64_t, std::string> members(const std::string& id, uint64_t version = 0) {
+        JobAllocationsRequest request;
+        request.set_job_id(id);
+        const auto response = call<AllocListResponse>("Job.Allocations", request, root_).value();
+        std::map<int64_t, std::string> ids;
+        for (const auto& alloc : response.allocs())
+            if (alloc.job_version() == version) ids[model::alloc_index(alloc.name())] = alloc.id();
+        return ids;
+    }
+    void report(const std::map<int64_t, std::string>& allocs, const std::string& status) {
+        NodeUpdateAllocsRequest request;
+        request.set_node_id(node_.id());
+        request.set_secret_id(node_.secret_id());
+        for (const auto& [index, id] : allocs) {
+            auto& update = *request.add_allocs();
+            update.set_id(id);
+            update.set_client_status(status);
+        }
+        ASSERT_TRUE(call_rpc<NodeUpdateAllocsResponse>(server_->port(), "Node.UpdateAllocs", request));
+    }
+    std::string identity(const std::string& alloc_id) {
+        SignIdentityRequest request;
+        request.set_node_id(node_.id());
+        request.set_secret_id(node_.secret_id());
+        request.set_alloc_id(alloc_id);
+        request.set_task("t");
+        request.set_identity("default");
+        return ask<SignIdentityResponse>(server_->port(), "Identities.Sign", request).token();
+    }
+    bool may_exec(const std::string& secret, const std::string& alloc_id) {
+        JudgeRequest request;
+        request.set_right("alloc-exec");
+        request.set_alloc_id(alloc_id);
+        request.set_task("t");
+        const auto response = call<JudgeResponse>("Access.Judge", request, secret);
+        return response && response->allowed();
+    }
+
+    TempDir dir_;
+    std::unique_ptr<Server> server_;
+    model::Node node_ = node();
+    std::string root_, alice_, bob_;
+};
+
+TEST_F(RunAccessTest, RetryNeedsAccessToTheVolumes) {
+    ASSERT_EQ(submit(with_volume(batch_job("j", 1)), alice_), "");
+    EXPECT_EQ(control("cancel", bob_), "");
+    report(members("j"), "complete");
+    EXPECT_THAT(control("retry", bob_), HasSubstr("mounting host volume \"data\""));
+    EXPECT_EQ(control("retry", alice_), "");
+}
+
+TEST_F(RunAccessTest, PlanWarnsOfAVolumeThatTheTokenCannotMount) {
+    JobPlanRequest request;
+    *request.mutable_job() = with_volume(batch_job("j", 1));
+    const auto warnings = [&](const std::string& secret) {
+        return call<JobPlanResponse>("Job.Plan", request, secret).value().warnings();
+    };
+    EXPECT_THAT(warnings(bob_), HasSubstr("mounting host volume \"data\""));
+    EXPECT_THAT(warnings(alice_), ::testing::Not(HasSubstr("mounting")));
+}
+
+TEST_F(RunAccessTest, OnlyTheSameUnixUserRetriesARun) {
+    map_users();
+    ASSERT_EQ(submit(batch_job("j", 1), alice_), "");
+    EXPECT_EQ(control("cancel", bob_), "");
+    report(members("j"), "complete");
+    EXPECT_THAT(control("retry", bob_), HasSubstr("ask \"alice\" to retry it"));
+    EXPECT_EQ(control("retry", alice_), "");
+}
+
+TEST_F(RunAccessTest, GangMemberEntersOnlyItsOwnGang) {
+    map_users();
+    ASSERT_EQ(submit(gang("j"), alice_), "");
+    ASSERT_EQ(submit(gang("other"), bob_), "");
+    const auto own = identity(members("j").at(0));
+    EXPECT_TRUE(may_exec(own, members("j").at(1)));
+    EXPECT_FALSE(may_exec(own, members("other").at(1)));
+}
+
+TEST_F(RunAccessTest, StoppingGangMemberCannotEnterTheNextVersion) {
+    auto job = gang("j");
+    ASSERT_EQ(submit(job, alice_), "");
+    const auto old = members("j");
+    report(old, "running");
+    const auto own = identity(old.at(0));
+    (*job.mutable_task_groups(0)->mutable_tasks(0)->mutable_env())["RATE"] = "2";
+    ASSERT_EQ(submit(job, bob_), "");
+    EXPECT_TRUE(may_exec(own, old.at(1)));
+    EXPECT_FALSE(may_exec(own, members("j", 1).at(1)));
+}
+
+TEST_F(RunAccessTest, GangMemberCannotEnterAnotherUsersVersion) {
+    map_users();
+    ASSERT_EQ(submit(gang("j"), alice_), "");
+    const auto alices = members("j");
+    report(alices, "running");
+    const auto alices_identity = identity(alices.at(0));
+    ASSERT_EQ(submit(gang("j"), bob_), "");
+    const auto bobs = members("j", 1);
+    report(bobs, "running");
+    const auto bobs_identity = identity(bobs.at(0));
+    EXPECT_TRUE(may_exec(bobs_identity, bobs.at(1)));
+    EXPECT_FALSE(may_exec(bobs_identity, alices.at(1)));
+    EXPECT_FALSE(may_exec(alices_identity, bobs.at(1)));
+}
+
+}  // namespace
+}  // namespace drover::server
