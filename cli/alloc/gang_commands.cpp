@@ -12,6 +12,7 @@
 #include "base/strings.h"
 #include "cli/alloc/alloc_exec.h"
 #include "cli/framework/support.h"
+#include "cli/job/plain_error.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -146,7 +147,13 @@ int gang_exec(Invocation& in) {
     std::signal(SIGUSR2, SIG_IGN);
     const auto code = exec_in_gang(in);
     if (code) return *code;
-    fail(in, "Error running a command in {}: {}", in.args[0], code.error().message());
+    auto reason = plain_error(code.error());
+    // The task's identity is the token here, so the general advice does not apply.
+    if (code.error().message().ends_with("(Permission denied)"))
+        reason =
+            "Permission denied: only a main task can enter the main tasks of its own running gang. Run the "
+            "command from such a task, or use `drover alloc exec`";
+    fail(in, "Error running a command in {}: {}", in.args[0], reason);
     return kExitGangExecFailed;
 }
 

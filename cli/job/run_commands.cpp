@@ -2,16 +2,44 @@
 // The commands `runs`, `job wait`, `job hold`, `job release`, `job retry` and `job cancel`.
 #include "cli/job/run_commands.h"
 
+#include <set>
 #include <thread>
 
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/plain_error.h"
 #include "cli/job/run_ref.h"
 #include "cli/output/run_text.h"
 #include "proto/cluster/runs.pb.h"
 
 namespace drover::cli {
+
+namespace {
+
+// Returns the only run whose ID begins with `prefix`, including garbage-collected ones.
+Result<model::Run> find_run_by_prefix(api::Client& client, const std::string& prefix, int64_t now) {
+    constexpr size_t kMatchesReadMax = 1000, kMatchesShownMax = 20;
+    auto runs = get_list<model::Run>(client, "/v1/runs",
+                                     {{"prefix", prefix}, {"per_page", std::to_string(kMatchesReadMax)}});
+    if (!runs && runs.error().code() == Code::NotFound)
+        return Error(Code::NotFound, "the agents do not report runs: upgrade them to 0.3.0");
+    if (!runs) return runs.error();
+    if (runs->empty() || prefix.empty())
+        return make_error(Code::NotFound,
+                          "no run has the ID or prefix {}. To list the runs: drover runs -namespace '*'",
+                          quoted(prefix));
+    std::set<std::pair<std::string, std::string>> seen;  // a job has a record for each time that it ran
+    std::vector<model::Run> matches;
+    for (auto& run : *runs)
+        if (matches.size() < kMatchesShownMax && seen.emplace(run.namespace_(), run.job_id()).second)
+            matches.push_back(std::move(run));
+    if (matches.size() == 1 && runs->size() < kMatchesReadMax) return matches[0];
+    return make_error(Code::AlreadyExists, "Prefix {} matches several runs: type more of the ID\n\n{}",
+                      quoted(prefix), runs_table(matches, client.options().namespace_name == "*", now));
+}
+
+}  // namespace
 
 std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, RunRef& ref, bool brief) {
     const auto parsed = parse_run_ref(in.args[0]);
@@ -24,16 +52,17 @@ std::optional<model::Run> find_named_run(Invocation& in, api::Client& client, Ru
         run = get_run(client, ref.job_id, brief);
     }
     if (unknown()) {
-        const auto name = resolve_job(in, client, ref.job_id, "Error querying jobs");
-        if (!name) return std::nullopt;
-        ref.job_id = name->id;
-        run = get_run(client, ref.job_id, brief);
-        if (unknown())
-            return fail(in, "Job {} has no run here: name its namespace, or upgrade the agents to 0.3.0",
-                        quoted(ref.job_id)),
+        const auto match = find_run_by_prefix(client, ref.job_id, in.io.clock());
+        if (!match && match.error().code() == Code::AlreadyExists)
+            return fail_text(in, match.error().message()), std::nullopt;
+        if (match) ref.job_id = match->job_id();
+        run = match ? get_run(client, ref.job_id, brief) : match;
+        if (match && unknown())
+            return fail(in, "Run {0} is in namespace {1}: add -namespace {1}", ref.job_id,
+                        match->namespace_()),
                    std::nullopt;
     }
-    if (!run) return fail(in, "Error reading the run: {}", run.error().message()), std::nullopt;
+    if (!run) return fail(in, "Error reading the run: {}", plain_error(run.error())), std::nullopt;
     return std::move(*run);
 }
 
@@ -69,7 +98,7 @@ int list_runs(Invocation& in) {
         "/v1/runs", {{"mine", true_or_false(in.on("mine"))}, {"per_page", std::to_string(limit)}});
     const auto runs =
         reply ? read_list<model::Run>(reply->body) : Result<std::vector<model::Run>>(reply.error());
-    if (!runs) return fail(in, "Error listing runs: {}", runs.error().message());
+    if (!runs) return fail(in, "Error listing runs: {}", plain_error(runs.error()));
     if (wants_data(in)) return print_data(in, reply->body);
     if (in.on("csv"))
         for (const auto& line : runs_csv(*runs)) in.io.data_line(line);
@@ -90,7 +119,7 @@ int job_wait(Invocation& in) {
     for (uint64_t index = 0;; std::this_thread::sleep_for(std::chrono::milliseconds(200))) {
         auto run = get_run(*client, ref.job_id, ref.indexes.empty(), &index);
         if (run) run = select_indexes(std::move(*run), ref.indexes);
-        if (!run) return fail(in, "Error reading the run: {}", run.error().message()), kExitNoResult;
+        if (!run) return fail(in, "Error reading the run: {}", plain_error(run.error())), kExitNoResult;
         if (const auto counts = describe_counts(*run); std::exchange(shown, counts) != counts)
             printer.print(fmt::format("{}: {}", format_time(in.io.clock()), counts));
         if (!run->ended()) continue;
@@ -121,7 +150,8 @@ int control_run(Invocation& in) {
     if (const auto sent =
             client->put_message("/v1/run/" + api::escape_segment(ref.job_id), request, response);
         !sent)
-        return fail(in, "Cannot {} {}: {}", action, quoted(in.args[0]), sent.error().message());
+        return fail(in, "Cannot {} {}: {}", action, quoted(in.args[0]),
+                    plain_error(sent.error(), "submit-job"));
     in.io.line(fmt::format("{} {}", kDone.at(action), quoted(ref.indexes.empty() ? ref.job_id : in.args[0])));
     if (action == "hold" && run->counts().contains("running"))
         in.io.line("Indexes that have started keep running.");

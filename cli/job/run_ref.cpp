@@ -100,8 +100,13 @@ std::string describe_run(const model::Run& run) {
     const auto& status = run.status();
     if (status == model::kRunSucceeded) return status;
     if (status == model::kRunTimedOut) return "timed out";
-    if (status == model::kRunFailed && run.exit_code() != 0)
-        return fmt::format("failed with exit code {}", run.exit_code());
+    if (status == model::kRunFailed && run.exit_code() != 0) {
+        // With several indexes, the description names the one that failed.
+        const bool several =
+            run.counts().size() > 1 || (run.counts().contains(status) && run.counts().at(status) > 1);
+        return fmt::format("failed with exit code {}{}", run.exit_code(),
+                           several && !run.description().empty() ? ": " + run.description() : "");
+    }
     const std::string verb = status == model::kRunFailed ? "" : run.ended() ? "was " : "is ";
     return verb + status + (run.description().empty() ? "" : ": " + run.description());
 }

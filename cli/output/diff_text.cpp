@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/diff_text.h"
 
+#include "base/clock.h"
 #include "base/escape.h"
+#include "base/strings.h"
 #include "cli/output/format.h"
 #include "proto/model/model.pb.h"
 
@@ -102,15 +104,23 @@ std::string Writer::inside(const Diff& diff, size_t start, const Widths& widths)
     return out;
 }
 
+// Shows the durations of batch jobs with units. The API reports them in nanoseconds.
+std::string diff_value_text(const model::FieldDiff& diff, const std::string& value) {
+    const auto& name = diff.name();
+    const auto ns =
+        name == "MaxRunDuration" || name == "Retention" || name == "Before" ? parse_int(value) : std::nullopt;
+    return quoted(ns ? format_duration(*ns) : value);
+}
+
 std::string Writer::field(const model::FieldDiff& diff, size_t start, size_t indent, size_t value_indent) {
     auto out = fmt::format("{}{}{}{}: {}", spaces(start), mark(diff.type()), spaces(indent),
                            visible(diff.name()), spaces(value_indent));
     if (diff.type() == "Deleted")
-        out += quoted(diff.old());
+        out += diff_value_text(diff, diff.old());
     else if (diff.type() == "Edited")
-        out += fmt::format("{} => {}", quoted(diff.old()), quoted(diff.new_()));
+        out += fmt::format("{} => {}", diff_value_text(diff, diff.old()), diff_value_text(diff, diff.new_()));
     else
-        out += quoted(diff.new_());
+        out += diff_value_text(diff, diff.new_());
     if (!diff.annotations().empty()) out += fmt::format(" ({})", annotations(diff.annotations()));
     return out;
 }

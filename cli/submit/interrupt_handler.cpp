@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/submit/interrupt_handler.h"
 
+#include "cli/job/plain_error.h"
 #include "cli/submit/run_watcher.h"
 
 namespace drover::cli {
@@ -51,7 +52,7 @@ void InterruptHandler::handle(std::future<bool>& registered) {
     print_run_note(io_, fmt::format("Cancelling {}; press Ctrl-C again to leave without waiting", job_id_));
     if (const auto sent = registered.get() ? cancel_submitted_run(client_, job_id_) : Status(); !sent) {
         print_run_note(io_, fmt::format("The run was not cancelled: {}. Try: drover job cancel {}",
-                                        sent.error().message(), job_id_));
+                                        plain_error(sent.error(), "submit-job"), job_id_));
         static_cast<void>(::raise(SIGINT));
     }
     phase_ = Phase::Cancelled;

@@ -2,6 +2,7 @@
 // `drover job logs`: the output of a batch job, or of some of its indexes.
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/plain_error.h"
 #include "cli/job/run_commands.h"
 #include "cli/submit/run_output.h"
 
@@ -23,14 +24,14 @@ int job_logs(Invocation& in) {
     if (!client || !find_named_run(in, *client, ref, true)) return kExitError;
     RunWatcher watcher(in.io, *client, ref);
     if (const auto read = watcher.update(); !read)
-        return fail(in, "Error querying run: {}", read.error().message());
+        return fail(in, "Error querying run: {}", plain_error(read.error()));
     if (watcher.run().archived())
         return fail(in, "Run {} {}, and its logs have been garbage-collected", ref.job_id,
                     describe_run(watcher.run()));
     if (in.given("task") && !has_task_named(watcher, in.text("task")))
         return fail(in, "No allocation of {} has a task {}", in.args[0], quoted(in.text("task")));
     const auto complete = print_run_output(in.io, *client, watcher, in.on("f"), in.text("task"));
-    if (!complete) return fail(in, "Error following the run: {}", complete.error().message());
+    if (!complete) return fail(in, "Error following the run: {}", plain_error(complete.error()));
     if (watcher.allocations().empty())
         print_run_note(in.io,
                        fmt::format("There is no output: {} {}", in.args[0], describe_run(watcher.run())));

@@ -53,11 +53,21 @@ std::string run_config_block(const RunSpec& spec, const model::Namespace& ns) {
     return hcl_block("config", out);
 }
 
+// Returns true if the run has an account on its node, from which the client sets USER and LOGNAME.
+bool node_knows_user(const RunSpec& spec, const model::Namespace& ns) {
+    const auto& users = ns.runs().users();
+    const auto is_numeric = [](const auto& entry) {
+        return parse_uint(split(entry.second, ':')[0]).has_value();
+    };
+    return spec.image.empty() && !users.empty() && std::none_of(users.begin(), users.end(), is_numeric);
+}
+
 std::string run_env_block(const RunSpec& spec, const model::Namespace& ns) {
     // Python would otherwise buffer its output, because that is not a terminal.
     std::map<std::string, std::string> env = {{"PYTHONUNBUFFERED", R"("1")"}};
     // The exec driver's default user has no home directory, and many programs write a cache there.
     if (spec.image.empty() && ns.runs().users().empty()) env["HOME"] = R"("/local")";
+    if (!node_knows_user(spec, ns)) env["USER"] = env["LOGNAME"] = literal_field(spec.login);
     if (spec.nodes > 0) {
         // torchrun reads the defaults of its options from PET_*.
         for (const std::string prefix : {"", "PET_"}) {
@@ -94,12 +104,14 @@ std::string run_resources_block(const RunSpec& spec) {
 }
 
 std::string run_output_value(const RunSpec& spec) {
-    return replace_all(literal_field(replace_all(spec.output, "%j", spec.id)), "%a", "${NOMAD_ALLOC_INDEX}");
+    const auto path = replace_all(replace_all(spec.output, "%A", "%j"), "%j", spec.id);
+    return replace_all(literal_field(replace_all(path, "%x", spec.name)), "%a", "${NOMAD_ALLOC_INDEX}");
 }
 
 std::string run_task_block(const RunSpec& spec, const model::Namespace& ns) {
     auto out = fmt::format("driver = \"{}\"\n", spec.image.empty() ? "exec" : "oci");
     out += run_config_block(spec, ns) + run_env_block(spec, ns) + run_resources_block(spec);
+    if (!spec.tty) out += hcl_block("meta", "drover_kill_mode = \"all\"\n");
     if (spec.nodes > 0) out += hcl_block("identity", "env = true\n");  // for `drover gang exec`
     if (!spec.output.empty()) out += hcl_block("logs", fmt::format("output = {}\n", run_output_value(spec)));
     for (const auto& volume : ns.runs().volumes())
@@ -135,9 +147,23 @@ std::string run_group_block(const RunSpec& spec, const model::Namespace& ns) {
     return hcl_block(R"(group "run")", out + run_task_block(spec, ns));
 }
 
+Status check_warning_time(const RunSpec& spec, const model::Namespace& ns) {
+    int64_t limit = spec.time_limit_ns;
+    if (limit == 0) limit = ns.runs().default_time_limit();
+    if (limit == 0) limit = ns.runs().max_time_limit();
+    if (limit == 0 || spec.warning_before_ns < limit) return {};
+    return make_error(
+        Code::InvalidArgument,
+        "-signal is due {} before the end, but the {}time limit is only {}: shorten -signal, or "
+        "raise -time",
+        format_duration(spec.warning_before_ns), spec.time_limit_ns == 0 ? "namespace's " : "",
+        format_duration(limit));
+}
+
 }  // namespace
 
 Result<std::string> run_job_file(const RunSpec& spec, const model::Namespace& ns) {
+    DROVER_CHECK(check_warning_time(spec, ns));
     auto out = fmt::format("name = {}\nnamespace = {}\ntype = \"batch\"\nretention = \"168h\"\n",
                            hcl::quote(spec.name), hcl::quote(ns.name()));
     if (spec.priority > 0) out += fmt::format("priority = {}\n", spec.priority);

@@ -7,6 +7,9 @@
 #include <set>
 #include <thread>
 
+#include "cli/job/plain_error.h"
+#include "cli/output/format.h"
+#include "cli/submit/line_merger.h"
 #include "cli/submit/log_copy.h"
 #include "model/status.h"
 
@@ -20,8 +23,8 @@ constexpr size_t kHeldLineBytesMax = 1u << 20;
 // Copies the logs of tasks on worker threads. The attempts of one index are copied one after another.
 class OutputCopier {
  public:
-    OutputCopier(const Streams& io, const api::Client& client, bool follow, bool whole_lines)
-        : io_(io), client_(client), follow_(follow), whole_lines_(whole_lines) {}
+    OutputCopier(const Streams& io, const api::Client& client, const RunWatcher& watcher, bool follow)
+        : io_(io), client_(client), watcher_(watcher), follow_(follow) {}
     ~OutputCopier() {
         for (auto& [key, source] : sources_) source.logs.state = TaskLogs::State::Abandoned;
         {
@@ -42,6 +45,10 @@ class OutputCopier {
         source.logs.alloc_id = alloc.id();
         source.logs.task = task;
         source.name = alloc.name();
+        source.node = alloc.node_name();
+        source.subject = watcher_.subject_of(alloc);
+        if (watcher_.has_several_indexes())
+            source.label = for_terminal(fmt::format("[{}] ", watcher_.label_of(alloc)));
         source.attempt = ++attempts_[{alloc.name(), task}];
         const std::lock_guard lock(mutex_);
         queued_.push_back(&source);
@@ -70,7 +77,8 @@ class OutputCopier {
     using TaskKey = std::pair<std::string, std::string>;  // an allocation's ID or name, and a task
     struct Source {
         TaskLogs logs;
-        std::string name;
+        std::string name, node, subject;
+        std::string label;  // begins each line; empty for a run with one index
         int attempt = 0;
     };
 
@@ -97,38 +105,58 @@ class OutputCopier {
 
     void copy_both(const Source& source) {
         if (source.attempt > 1)
-            print_run_note(io_, fmt::format("Attempt {} of {}", source.attempt, source.name));
-        std::thread errors;
-        if (follow_) errors = std::thread([&] { copy(source, "stderr", io_.err); });
-        copy(source, "stdout", io_.out);
-        follow_ ? errors.join() : copy(source, "stderr", io_.err);
+            print_run_note(io_, fmt::format("Attempt {} of {} started on node {:?}", source.attempt,
+                                            source.subject, source.node));
+        Status output, errors;
+        std::thread thread;
+        if (follow_) thread = std::thread([&] { errors = copy(source, false); });
+        output = copy(source, true);
+        if (follow_)
+            thread.join();
+        else
+            errors = copy(source, false);
+        if (output && errors) return;
+        complete_ = false;
+        const Error& error = output ? errors.error() : output.error();
+        const bool node_is_down = source.logs.state == TaskLogs::State::Unreachable &&
+                                  is_transient_error(error) && error.code() != Code::OutOfRange;
+        print_run_note(
+            io_, node_is_down
+                     ? fmt::format("The last output of {} may be missing, because node {:?} is unreachable",
+                                   source.subject, source.node)
+                     : fmt::format("The output of {} is incomplete: {}", source.subject,
+                                   plain_error(error, "read-logs")));
     }
 
-    void copy(const Source& source, const std::string& type,
-              const std::function<void(std::string_view)>& print) {
+    Status copy(const Source& source, bool is_stdout) {
+        const auto& print = is_stdout ? io_.out : io_.err;
+        auto& merger = is_stdout ? stdout_lines_ : stderr_lines_;
+        const bool labelled = !source.label.empty();
         auto client = attached_client(client_);
+        // The tasks of a single index count as one source, so that their output stays unchanged.
+        const void* id = labelled ? static_cast<const void*>(&source) : this;
         std::string held;  // the beginning of a line, until its end or a pause
         const auto write = [&](std::string_view data) {
             held += data;
-            const bool all = !whole_lines_ || data.empty() || held.size() > kHeldLineBytesMax;
+            const bool all = !labelled || data.empty() || held.size() > kHeldLineBytesMax;
             const size_t end = all ? held.size() : held.rfind('\n') + 1;
             if (end == 0) return;
             const std::lock_guard lock(output_mutex_);
-            print(std::string_view(held).substr(0, end));
+            const auto text = std::string_view(held).substr(0, end);
+            print(merger.add(id, source.label, text));
             held.erase(0, end);
         };
-        const auto copied = copy_task_log(client, source.logs, type, follow_, write);
+        auto copied = copy_task_log(client, source.logs, is_stdout ? "stdout" : "stderr", follow_, write);
         write("");
-        if (copied) return;
-        complete_ = false;
-        print_run_note(
-            io_, fmt::format("The {} of {} is incomplete: {}", type, source.name, copied.error().message()));
+        const std::lock_guard lock(output_mutex_);
+        if (labelled || (is_stdout ? io_.out_is_terminal : io_.err_is_terminal)) print(merger.finish(id));
+        return copied;
     }
 
     const Streams& io_;
     const api::Client& client_;
+    const RunWatcher& watcher_;  // only for the owner's thread
     const bool follow_;
-    const bool whole_lines_;
     // Only the owner's thread uses these three.
     std::map<TaskKey, Source> sources_;
     std::map<TaskKey, int> attempts_;
@@ -141,6 +169,7 @@ class OutputCopier {
     bool closed_ = false;
 
     std::mutex output_mutex_;
+    LineMerger stdout_lines_, stderr_lines_;
     std::atomic<bool> complete_ = true;
 };
 
@@ -177,10 +206,9 @@ bool track_started_tasks(const RunWatcher& watcher, const std::string& only_task
 
 Result<bool> print_run_output(const Streams& io, const api::Client& client, RunWatcher& watcher, bool follow,
                               const std::string& task) {
-    int64_t indexes = 0;
-    for (const auto& [status, count] : watcher.run().counts()) indexes += count;
-    OutputCopier copier(io, client, follow, indexes > 1);
+    OutputCopier copier(io, client, watcher, follow);
     for (;;) {
+        if (follow) watcher.report_repeats();
         const bool active = track_started_tasks(watcher, task, copier);
         const bool ended = watcher.run().ended();
         if (!follow || (ended && !active)) return copier.finish();

@@ -42,6 +42,51 @@ Result<int64_t> memory_flag(const Invocation& in, int64_t gpus) {
     return static_cast<int64_t>(*bytes >> 20);
 }
 
+// Parses Slurm's formats: M, M:S, H:M:S, D-H, D-H:M and D-H:M:S. Returns 0 for anything else.
+int64_t parse_slurm_time(std::string_view text) {
+    constexpr std::array<int64_t, 4> kUnitSeconds = {86'400, 3600, 60, 1};
+    const size_t dash = text.find('-');
+    const bool has_days = dash != std::string_view::npos;
+    auto fields = split(text.substr(has_days ? dash + 1 : 0), ':');
+    if (fields.size() > 3) return 0;
+    size_t unit = has_days ? 0 : fields.size() == 3 ? 1 : 2;
+    if (has_days) fields.emplace(fields.begin(), text.substr(0, dash));
+    int64_t seconds = 0;
+    for (const auto& field : fields) {
+        const auto count = parse_uint(field);
+        if (!count || *count > INT32_MAX) return 0;
+        seconds += static_cast<int64_t>(*count) * kUnitSeconds.at(unit++);
+    }
+    return seconds > INT64_MAX / kSecond ? 0 : seconds * kSecond;
+}
+
+// Parses a duration that may begin with days, as in 1d12h, or has one of Slurm's formats. Returns 0 on error.
+int64_t parse_time_limit(const std::string& text) {
+    if (text.find_first_not_of("0123456789:-") == std::string::npos) return parse_slurm_time(text);
+    const size_t d = text.find('d');
+    if (d == std::string::npos) return parse_duration(text).value_or(0);
+    const int64_t day_hours = parse_duration(text.substr(0, d) + "h").value_or(-1);
+    const int64_t rest = d + 1 == text.size() ? 0 : parse_duration(text.substr(d + 1)).value_or(-1);
+    const bool valid = parse_double(text.substr(0, d)) && day_hours >= 0 && rest >= 0;
+    return valid && day_hours <= (INT64_MAX - rest) / 24 ? 24 * day_hours + rest : 0;
+}
+
+// Refuses a pattern that would stay in the file's name, where all runs or indexes would share it.
+Status check_output_patterns(const std::string& path) {
+    for (size_t at = path.find('%'); at < path.size() - 1 && !path.empty(); at = path.find('%', at + 1))
+        if (std::isalnum(static_cast<unsigned char>(path[at + 1])) != 0 &&
+            std::string_view("jAax").find(path[at + 1]) == std::string_view::npos)
+            return invalid_flag("output", path, "only the patterns %j, %A, %a and %x");
+    return {};
+}
+
+std::string local_login_name() {
+    for (const char* name : {"USER", "LOGNAME"})
+        if (const char* value = std::getenv(name); value != nullptr && *value != '\0')
+            return valid_utf8(value);
+    return "nobody";
+}
+
 Status read_resource_flags(const Invocation& in, RunSpec& spec) {
     DROVER_TRY(spec.gpus, count_flag(in, "gpus", 0));
     DROVER_TRY(spec.cores, count_flag(in, "cpus", 1));
@@ -50,9 +95,9 @@ Status read_resource_flags(const Invocation& in, RunSpec& spec) {
     DROVER_TRY(spec.priority, count_flag(in, "priority", 1));
     DROVER_TRY(spec.memory_mb, memory_flag(in, spec.gpus));
     if (!in.given("time")) return {};
-    spec.time_limit_ns = parse_duration(in.text("time")).value_or(0);
+    spec.time_limit_ns = parse_time_limit(in.text("time"));
     if (spec.time_limit_ns <= 0)
-        return invalid_flag("time", in.text("time"), "a duration such as 90m or 48h");
+        return invalid_flag("time", in.text("time"), "a duration such as 90m, 48h, 2d or 1-12:00:00");
     return {};
 }
 
@@ -154,15 +199,15 @@ std::vector<Flag> run_spec_flags() {
         {"name", kText, "The first part of the run's ID. Default: the name of the script or program."},
         {"nodes", kInt, "Run the command on this many nodes at once, until it ends on the first of them."},
         {"output", kText,
-         "Also append the output to this file in a shared volume. %j stands for the run's ID, and %a for the "
-         "index."},
+         "Also append the output to this file in a shared volume. %j and %A stand for the run's ID, "
+         "%x for its name, and %a for the index."},
         {"priority", kInt, "The priority in the queue. Default: the server's, usually 50."},
         {"requeue", kBool, "Run the command again if it is preempted or its node fails."},
         {"retries", kInt, "How often to run the command again if it fails.", "0"},
         {"signal", kText,
          "Signal all processes before the time limit or a preemption: USR1@5m sends SIGUSR1 five minutes "
          "before."},
-        {"time", kText, "The time limit, such as 90m or 48h. Default: the namespace's."},
+        {"time", kText, "The time limit, such as 90m, 2d or 1-12:00:00. Default: the namespace's."},
         {"tty", kBool, "Connect the command, such as a shell, to this terminal."},
     };
 }
@@ -185,6 +230,8 @@ Result<RunSpec> read_run_spec(const Invocation& in, std::string_view unique) {
     spec.image = in.text("image");
     if (in.given("image") && spec.image.empty()) return invalid_flag("image", "", "the name of an image");
     spec.output = in.text("output");
+    DROVER_CHECK(check_output_patterns(spec.output));
+    spec.login = local_login_name();
     spec.tty = in.on("tty");
     spec.requeue = in.on("requeue");
     DROVER_CHECK(read_resource_flags(in, spec));

@@ -19,6 +19,7 @@ struct RunSpec {
     std::string id;
     std::vector<std::string> command;
     std::map<std::string, std::string> env;
+    std::string login;  // the submitter's user name on this machine
     std::string image;
     bool tty = false;
 

@@ -5,7 +5,9 @@
 
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
+#include "cli/job/plain_error.h"
 #include "cli/job/queue_command.h"
+#include "model/interruption_text.h"
 #include "model/status.h"
 #include "proto/cluster/queue.pb.h"
 
@@ -43,6 +45,8 @@ Status RunWatcher::read(int64_t wait_ns) {
     DROVER_TRY(auto allocations,
                get_list<model::AllocationListStub>(client_, job_path(ref_.job_id, "/allocations")));
     DROVER_TRY(run_, select_indexes(std::move(run), ref_.indexes));
+    for (const auto& one : allocations)
+        has_several_groups_ |= one.task_group() != allocations[0].task_group();
     std::erase_if(allocations, [&](const auto& one) {
         return !whole && !std::ranges::binary_search(ref_.indexes, model::alloc_index(one.name()));
     });
@@ -66,7 +70,7 @@ Status RunWatcher::update(int64_t wait_ns) {
         if (status || index_ == 0 || !is_transient_error(status.error())) return status;
         if (!warned)
             print_run_note(io_, fmt::format("The connection is lost, but the run continues; retrying ({})",
-                                            status.error().message()));
+                                            plain_error(status.error())));
         std::this_thread::sleep_for(std::chrono::seconds(1));
     }
 }
@@ -97,6 +101,52 @@ void RunWatcher::report_wait() {
                            ? fmt::format("Place {} of {} in the queue. ", job.position(), queue.length())
                            : "";
     print_run_note(io_, place + wait_explanation(job, io_.clock()).front());
+    if (job.reason() == "never-fits")
+        print_run_note(
+            io_, fmt::format("It waits until that changes. To request less, first: drover job cancel {}",
+                             ref_.job_id));
+}
+
+bool RunWatcher::requeues(const std::string& group) {
+    if (model::Job job; !job_ && client_.get_message(job_path(ref_.job_id, ""), job)) job_ = std::move(job);
+    const auto* found = job_ ? model::find_group(*job_, group) : nullptr;
+    return found != nullptr && !job_->stop() && model::allows_requeue(*found);
+}
+
+void RunWatcher::report_repeats() {
+    for (const auto& alloc : allocations_) {
+        if (reported_allocs_.contains(alloc.id())) continue;
+        std::string note;
+        if (const auto reason = model::describe_interruption(alloc); !reason.empty()) {
+            if (requeues(alloc.task_group()))
+                note = fmt::format("Requeueing {}, because {}", subject_of(alloc), reason);
+        } else if (alloc.client_status() == model::kAllocClientFailed &&
+                   (!alloc.followup_eval_id().empty() || !alloc.next_allocation().empty())) {
+            note =
+                fmt::format("Retrying {}, which failed on node {:?}", subject_of(alloc), alloc.node_name());
+        }
+        if (note.empty()) continue;
+        reported_allocs_.insert(alloc.id());
+        print_run_note(io_, note);
+    }
+}
+
+bool RunWatcher::has_several_indexes() const {
+    int64_t indexes = 0;
+    for (const auto& [status, count] : run_.counts()) indexes += count;
+    return indexes > 1;
+}
+
+std::string RunWatcher::label_of(const model::AllocationListStub& alloc) const {
+    const auto index = model::runs_on_every_node(alloc.job_type())
+                           ? alloc.node_name()
+                           : std::to_string(model::alloc_index(alloc.name()));
+    return has_several_groups_ ? fmt::format("{} {}", alloc.task_group(), index) : index;
+}
+
+std::string RunWatcher::subject_of(const model::AllocationListStub& alloc) const {
+    if (!has_several_indexes()) return "the command";
+    return fmt::format("{} {}", run_.gang() && !has_several_groups_ ? "rank" : "index", label_of(alloc));
 }
 
 }  // namespace drover::cli

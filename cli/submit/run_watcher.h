@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Watches a run for the commands that stay attached to it, and reports its place in the queue.
 #pragma once
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -8,6 +10,7 @@
 #include "cli/framework/command.h"
 #include "cli/job/run_ref.h"
 #include "proto/model/allocation.pb.h"
+#include "proto/model/job.pb.h"
 
 namespace drover::cli {
 
@@ -29,6 +32,16 @@ class RunWatcher {
     Status update(int64_t wait_ns = 10 * kSecond);
     // Reports why the run waits, if that has changed.
     void report_wait();
+    // Reports each attempt that has ended and will be repeated, once.
+    void report_repeats();
+
+    // Returns true if the selection has more than one index.
+    bool has_several_indexes() const;
+    // Returns the allocation's index, such as "3", with its group if there are several. The indexes of a
+    // sysbatch job are its nodes.
+    std::string label_of(const model::AllocationListStub& alloc) const;
+    // Returns "index 3", "rank 3" or "the command".
+    std::string subject_of(const model::AllocationListStub& alloc) const;
 
     // These two cover only the selected indexes.
     const model::Run& run() const { return run_; }
@@ -38,6 +51,7 @@ class RunWatcher {
 
  private:
     Status read(int64_t wait_ns);
+    bool requeues(const std::string& group);
 
     const Streams& io_;
     api::Client client_;
@@ -49,6 +63,9 @@ class RunWatcher {
     Backoff queue_backoff_{kSecond / 4, 30 * kSecond};
     int64_t next_queue_read_at_ = 0;  // 0 while the run does not wait
     std::string reported_;
+    bool has_several_groups_ = false;
+    std::set<std::string> reported_allocs_;
+    std::optional<model::Job> job_;  // read at the first interruption
 };
 
 }  // namespace drover::cli

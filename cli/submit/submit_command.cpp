@@ -10,6 +10,7 @@
 #include "base/uuid.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "cli/job/plain_error.h"
 #include "cli/submit/interrupt_handler.h"
 #include "cli/submit/run_output.h"
 #include "cli/submit/terminal_session.h"
@@ -60,8 +61,8 @@ Result<std::string> register_run(api::Client& client, const std::string& job_fil
         const bool refused = sent.error().code() == Code::Internal && !is_transient_error(stored.error());
         if (refused && ++refusals == kRegisterRefusalsMax) return sent.error();
         if (mono_now() > deadline)
-            return make_error(sent.error().code(), "{}\nThe run may exist all the same: drover job status {}",
-                              sent.error().message(), id);
+            return make_error(sent.error().code(), "{}. The run may exist all the same: drover job status {}",
+                              plain_error(sent.error()), id);
         std::this_thread::sleep_for(std::chrono::nanoseconds(backoff.next()));
     }
 }
@@ -82,6 +83,9 @@ void report_outcome(const Streams& io, const RunSpec& spec, const RunWatcher& wa
                                        spec.memory_mb));
     const auto counts = spec.array_size > 1 ? fmt::format(" ({})", describe_counts(run)) : "";
     print_run_note(io, fmt::format("Run {} {}{}", spec.id, describe_run(run), counts));
+    if (!spec.tty && (run.status() == model::kRunPreempted || run.status() == model::kRunInterrupted))
+        print_run_note(io, fmt::format("To run it again: drover job retry {}{}", spec.id,
+                                       spec.requeue ? "" : " (submit with -requeue to make this automatic)"));
 }
 
 int stay_attached(Invocation& in, api::Client& client, const RunSpec& spec,
@@ -102,7 +106,7 @@ int stay_attached(Invocation& in, api::Client& client, const RunSpec& spec,
     };
     if (const auto followed = follow(); !followed) {
         fail(in, "Error following the run: {}\nIt may still be running: drover job status {}",
-             followed.error().message(), spec.id);
+             plain_error(followed.error()), spec.id);
         return kExitNoResult;
     }
     report_outcome(in.io, spec, watcher);
@@ -112,7 +116,7 @@ int stay_attached(Invocation& in, api::Client& client, const RunSpec& spec,
 // Exits with kExitNoResult for its own errors, to tell them from the usual exit codes of a command.
 int submit_run(Invocation& in) {
     const auto refuse = [&](const Error& error) {
-        fail(in, "Error submitting the run: {}", error.message());
+        fail(in, "Error submitting the run: {}", plain_error(error, "submit-job"));
         return kExitNoResult;
     };
     const auto uuid = new_uuid();

@@ -3,11 +3,16 @@
 
 #include "base/files.h"
 #include "base/strings.h"
+#include "cli/job/plain_error.h"
+#include "cli/output/diff_text.h"
+#include "cli/submit/line_merger.h"
 #include "cli/submit/log_copy.h"
 #include "cli/submit/workspace.h"
 #include "cli/testing/fake_agent.h"
 #include "model/canonicalize.h"
 #include "model/validate.h"
+#include "proto/cluster/runs.pb.h"
+#include "proto/model/diff.pb.h"
 
 namespace drover::cli {
 namespace {
@@ -72,7 +77,7 @@ TEST_F(Submit, EachRunIsNewAndRunsOnce) {
 TEST_F(Submit, FlagsBecomeJobFields) {
     auto job = submitted(
         "-array 9 -retries 2 -requeue -memory 32G -cpus 4 -time 90m -priority 20 -after a -after any:b "
-        "-signal usr1@5m -output /usr/%j-%a.out true");
+        "-signal usr1@5m -output /usr/%j-%a-%A-%x.out true");
     auto group = job.task_groups(0);
     EXPECT_EQ(group.count(), 9);
     EXPECT_EQ(group.max_concurrent(), 9);
@@ -83,7 +88,8 @@ TEST_F(Submit, FlagsBecomeJobFields) {
     EXPECT_EQ(group.warning().before(), 5 * kMinute);
     EXPECT_EQ(group.tasks(0).resources().memory_mb(), 32768);
     EXPECT_EQ(group.tasks(0).resources().cores(), 4);
-    EXPECT_EQ(group.tasks(0).log_config().output(), "/usr/" + job.id() + "-${NOMAD_ALLOC_INDEX}.out");
+    EXPECT_EQ(group.tasks(0).log_config().output(),
+              fmt::format("/usr/{0}-${{NOMAD_ALLOC_INDEX}}-{0}-true.out", job.id()));
     EXPECT_EQ(job.priority(), 20);
     EXPECT_EQ(job.dependencies(0).after() + job.dependencies(1).after(), "successany");
 
@@ -99,6 +105,89 @@ TEST_F(Submit, FlagsBecomeJobFields) {
     EXPECT_TRUE(task.identity().env());
 }
 
+TEST_F(Submit, TimeLimitsTakeDaysAndSlurmsFormats) {
+    for (const auto& [text, limit] : std::map<std::string, int64_t>{{"2d", 48 * kHour},
+                                                                    {"1d12h", 36 * kHour},
+                                                                    {"90", 90 * kMinute},
+                                                                    {"1:30", 90 * kSecond},
+                                                                    {"4:00:00", 4 * kHour},
+                                                                    {"1-12", 36 * kHour},
+                                                                    {"1-0:30", 1470 * kMinute},
+                                                                    {"2-01:00:05", 49 * kHour + 5 * kSecond}})
+        EXPECT_EQ(submitted("-time " + text + " true").task_groups(0).max_run_duration(), limit) << text;
+}
+
+TEST_F(Submit, RefusalsArePlainSentences) {
+    const auto refusal = [&](const Error& error) {
+        cluster_.on<cluster::JobRegisterRequest, cluster::JobRegisterResponse>(
+            "Job.Register", [error](const auto&) -> Result<cluster::JobRegisterResponse> { return error; });
+        Console console;
+        EXPECT_EQ(run_command_line({"submit", "true"}, console.streams), 125);
+        return console.err;
+    };
+    set_job_exists(false);
+    shows(refusal(Error(Code::InvalidArgument, "2 errors occurred:\n\t* one (1)\n\t* two\n")),
+          "Error submitting the run: one (1); two\n");
+    shows(refusal(Error(Code::PermissionDenied, "Permission denied")),
+          "run: Permission denied: this needs a token with the capability submit-job");
+    EXPECT_EQ(plain_error(Error(Code::Unknown, "rpc error: code = Unknown desc = no shell")), "no shell");
+}
+
+TEST_F(Submit, ARequeueAndItsCauseAreReportedOnce) {
+    const auto reads = std::make_shared<std::atomic<uint64_t>>(0);
+    cluster_.on<cluster::RunGetRequest, cluster::RunGetResponse>(
+        "Runs.Get", [reads](const auto&) -> Result<cluster::RunGetResponse> {
+            cluster::RunGetResponse response;
+            response.mutable_meta()->set_index(++*reads);
+            auto& run = *response.mutable_run();
+            run.set_ended(*reads > 2);
+            run.set_status(run.ended() ? "failed" : "waiting");
+            run.set_gang(true);
+            run.set_exit_code(7);
+            run.set_description("rank 0 on node \"b\"");
+            (*run.mutable_counts())[run.status()] = 2;
+            return response;
+        });
+    cluster::AllocListResponse allocs;
+    auto& lost = *allocs.add_allocs();
+    lost.set_id(testing::kId);
+    lost.set_name("j.run[1]");
+    lost.set_task_group("run");
+    lost.set_node_name("a");
+    lost.set_client_status("lost");
+    answer<cluster::JobAllocationsRequest>("Job.Allocations", allocs);
+    cluster::JobGetResponse job;
+    *job.mutable_job() = submitted("-nodes 2 -requeue true");
+    answer<cluster::JobGetRequest>("Job.Get", job);
+    Console console;
+    EXPECT_EQ(run_command_line(split("submit -nodes 2 -requeue true", ' '), console.streams), 7);
+    shows(console.err, "\n==> Requeueing rank 1, because node \"a\" went down\n==> Run true-");
+    EXPECT_EQ(console.err.find("Requeueing"), console.err.rfind("Requeueing"));
+    shows(console.err, "failed with exit code 7: rank 0 on node \"b\"\n");
+}
+
+TEST(PlanDiff, ShowsATimeLimitWithUnits) {
+    model::JobDiff diff;
+    auto& group = *diff.add_task_groups();
+    group.set_type("Edited");
+    auto& field = *group.add_fields();
+    field.set_type("Edited");
+    field.set_name("MaxRunDuration");
+    field.set_old(std::to_string(kHour));
+    field.set_new_(std::to_string(90 * kMinute));
+    shows(diff_text(diff, {}), R"(MaxRunDuration: "1h0m0s" => "1h30m0s")");
+}
+
+TEST(LineMerger, NoLineMixesTwoSources) {
+    LineMerger merger;
+    const int a = 0, b = 1;
+    EXPECT_EQ(merger.add(&a, "[0] ", "one\n\ntw"), "[0] one\n[0] \n[0] tw");
+    EXPECT_EQ(merger.add(&a, "[0] ", "o"), "o");
+    EXPECT_EQ(merger.add(&b, "[1] ", "three"), "\n[1] three");
+    EXPECT_EQ(merger.finish(&a), "");
+    EXPECT_EQ(merger.finish(&b), "\n");
+}
+
 TEST_F(Submit, PrintsTheJobInsteadOfSubmittingIt) {
     shows(output({"submit", "-print-hcl", "echo", "-n"}), "\n        args     = [\"-n\"]\n");
     EXPECT_TRUE(requests_.empty());
@@ -111,7 +200,12 @@ TEST_F(Submit, BadInputIsExplained) {
              {"-array 5%0 true", "a count such as 100"},
              {"-array 2 -nodes 2 true", "cannot be combined"},
              {"-tty -detach sh", "cannot be combined"},
-             {"-time 4:00:00 true", "a duration such as"},
+             {"-time 1:2:3:4 true", "a duration such as"},
+             {"-time 1h2d true", "a duration such as"},
+             {"-time 999999-0 true", "a duration such as"},
+             {"-time 999999d true", "a duration such as"},
+             {"-time 1m -signal USR1@5m true", "shorten -signal, or raise -time"},
+             {"-output /usr/%N.out true", "only the patterns"},
              {"-memory lots true", "a size such as"},
              {"-gpus -1 true", "a number from 0"},
              {"-signal USR1 true", "such as USR1@5m"},

@@ -86,9 +86,13 @@ done
 
 drover job run examples/hello.nomad.hcl
 until drover alloc logs -job hello | grep 'hello 0 from'; do sleep 0.1; done
+
+echo 'echo "submitted by $USER"; exit 7' > trial.sh
+runuser -u nobody -- "$PWD/build/release/bin/drover" submit -- sh trial.sh || echo "submit exits with $?"
 up down
 """)
         self.assertNotIn("NOBODY ANSWERS", out)
+        self.assertRegex(out, r"(?s)submitted by nobody\n.*submit exits with 7\n")
 
     def test_down_after_the_agent_was_killed(self):
         out = self.run_script("""

@@ -48,7 +48,9 @@ class Runs(unittest.TestCase):
         self.assertIn("failed with exit code 7", self.team.cli("job", "wait", "swe", ok=False).stdout)
 
         self.node.agent.cli("system", "gc")
-        shown = self.team.cli("runs", "sweep").stdout
+        refused = self.team.cli("job", "retry", "swe", ok=False).stderr
+        self.assertRegex(refused, '^Cannot retry "swe": run "sweep" has ended')
+        shown = self.team.cli("runs", "swe").stdout
         self.assertRegex(shown, r"Submitter += alice\nOutcome += failed\nExit Code += 7\n")
         self.assertRegex(shown, r"\n1 +\w+ +failed +7 +2 .*\n2 +\w+ +cancelled ")
         self.assertIn("have been collected", shown)
@@ -77,6 +79,8 @@ class Runs(unittest.TestCase):
         self.assertIn("0 of 1 complete, 1 timed-out", done.stdout)
         self.assertEqual(self.team.cli("job", "wait", "slow", ok=False).returncode, 124)
         again = self.team.cli("job", "run", "-wait", "-", stdin=text, ok=False)
+        self.register(script_job("slower", "true"))
+        self.assertIn("matches several runs", self.team.cli("job", "cancel", "slo", ok=False).stderr)
         self.assertIn("nothing is started. To run it again: drover job retry slow", again.stdout + again.stderr)
 
     def test_dispatcher_cancels_only_its_own_children(self) -> None:

@@ -8,6 +8,7 @@ import tempfile
 import unittest
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from drover import DEADLINE, DROVER, Agent, wait_for
 from exec_test import Terminal
@@ -105,6 +106,9 @@ class DevAgent(SubmitCase):
     def test_failures_are_explained(self) -> None:
         missing = self.start("submit", "no-such-program")
         greedy = self.start("submit", "-memory", "32M", "tail", "/dev/zero")
+        no_shell = self.start("submit", "-tty", "no-such-shell")
+        self.assertEqual(no_shell.result(), (125, ""))
+        no_shell.reported('Cannot start command "no-such-shell": not found\\. Check')
         self.assertEqual((missing.result(), greedy.result()), ((125, ""), (137, "")))
         self.assertRegex(missing.err.read_text(), '"no-such-program": not found')
         self.assertIn("raise -memory", greedy.err.read_text())
@@ -133,6 +137,17 @@ class DevAgent(SubmitCase):
         self.assertEqual(self.agent.get(f"/v1/run/{hung_up.run_id()}")["Status"], "running")
         self.cancel(hung_up.run_id())
 
+    def test_cancelling_signals_the_children_of_a_script_once(self) -> None:
+        child = 'trap "echo stopping; left=10" INT; echo ready; until [ $((left -= 1)) = 0 ]; do sleep 0.05; done'
+        run = self.start("submit", "sh", "-c", 'sh -c "$0"; echo not reached', child)
+        run.printed("ready")
+        self.cancel(run.run_id())
+        self.assertEqual(run.result(), (125, "ready\nstopping\n"))
+
+    def test_user_is_set(self) -> None:
+        with mock.patch.dict(self.agent.env, USER="ada"):
+            self.assertEqual(self.start("submit", "printenv", "USER").result(), (0, "ada\n"))
+
     def test_ctrl_c_cancels_although_it_breaks_the_pipe(self) -> None:
         command = ["env", "--default-signal", DROVER, "submit", "-address", self.agent.address, "sh", "-c",
                    "trap exit INT; echo $NOMAD_JOB_ID; seq 200000; " + UNTIL_GO]
@@ -145,12 +160,14 @@ class DevAgent(SubmitCase):
         self.assertEqual(self.outcome(run_id), "cancelled")
 
     def test_an_array_with_a_retry(self) -> None:
-        script = "echo $NOMAD_ALLOC_INDEX; [ $NOMAD_ALLOC_INDEX != 1 ] || exit 3"
+        script = "printf i$NOMAD_ALLOC_INDEX; [ $NOMAD_ALLOC_INDEX != 1 ] || exit 3"
         run = self.start("submit", "-array", "3%2", "-retries", "1", "sh", "-c", script)
         skipped = self.start("submit", "-after", run.run_id(), "echo", "never")
         code, output = run.result()
-        self.assertEqual((code, sorted(output.split())), (3, ["0", "1", "1", "2"]))
-        self.assertEqual(self.start("job", "logs", f"{run.run_id()}[1]").result(), (0, "1\n1\n"))
+        self.assertEqual((code, sorted(output.splitlines(True))), (3, [f"[{n}] i{n}\n" for n in (0, 1, 1, 2)]))
+        run.reported("Retrying index 1, which failed on node")
+        run.reported("failed with exit code 3: index 1 on node")
+        self.assertEqual(self.start("job", "logs", f"{run.run_id()}[1]").result(), (0, "i1i1"))
         self.assertEqual(skipped.result(), (125, ""))
 
     def test_a_terminal_session(self) -> None:

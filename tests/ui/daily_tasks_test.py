@@ -126,6 +126,20 @@ class DailyTasks(AclPageTest):
         child = self.api("GET", "/v1/job/" + quote(page.text("h1")))
         self.assertEqual((child["Payload"], child["Priority"], child["Meta"]["format"]), ("w6k=", 70, "csv"))
 
+    def test_run_card(self) -> None:
+        script = f"[ $NOMAD_ALLOC_INDEX = 0 ] || [ -e {self.browser.dir}/fixed ] || exit 7"
+        self.register(job("sweep", [shell(script)], "batch", 2, MaxConcurrent=2,
+                          RestartPolicy={"Attempts": 0, "Mode": "fail"},
+                          ReschedulePolicy={"Attempts": 0, "Unlimited": False}))
+        page = self.visit("/ui/jobs/sweep@default")
+        page.see("Outcome", "1 failed", "1 succeeded", "index 1 on node", "Bootstrap Token")
+        self.assertRegex(page.text('[aria-label="Indexes"]'), r"0\s+g\s+succeeded\s+0\s+1\s(?s:.*)1\s+g\s+failed\s+7\s")
+        self.assert_read_only("1 failed")
+        Path(page.dir, "fixed").touch()
+        page.click("Retry")
+        page.see("2 succeeded")
+        page.wait_gone("Retry")
+
     def test_action_by_keyboard(self) -> None:
         page = self.visit("/ui/jobs/web@default")
         self.assert_read_only("web.g[0]")
