@@ -6,7 +6,7 @@ FROM ${BASE}
 
 COPY drover_*.deb /tmp/
 RUN apt-get update \
- && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates tini /tmp/drover_*.deb \
+ && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates skopeo tini /tmp/drover_*.deb \
  && cp /usr/share/drover/container.hcl /etc/drover.d/agent.hcl \
  && rm -rf /tmp/drover_*.deb /var/lib/apt/lists/*
 

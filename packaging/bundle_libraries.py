@@ -14,7 +14,7 @@ GLIBC = re.compile(r"(ld-linux.*|lib(c|m|dl|rt|pthread|resolv))\.so\.\d+")
 BUNDLED_IN_DEB = re.compile(r"libcgroup\.so\.\d+")
 # One file of each header library or runtime that is compiled in, as a pattern for dpkg-query.
 COMPILED_IN = ["/usr/include/boost/version.hpp", "/usr/include/fmt/format.h", "/usr/include/nlohmann/json.hpp",
-               "/usr/include/tl/expected.hpp", "/usr/lib/*-linux-*/libc.a"]
+               "/usr/include/tl/expected.hpp", "/usr/include/toml++/toml.h", "/usr/lib/*-linux-*/libc.a"]
 COMMON_LICENCES = Path("/usr/share/common-licenses")
 
 

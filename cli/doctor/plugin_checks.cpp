@@ -38,7 +38,7 @@ std::string driver_fix(const agent::DriverStatus& driver) {
     if (driver.name == "java") return "Run `apt install runc default-jre-headless`.";
     if (driver.name == "oci" && mentions(driver.description, "overlayfs"))
         return "Put the data directory on a volume with ext4, XFS or Btrfs.";
-    if (driver.name == "oci") return "Run `apt install runc skopeo`.";
+    if (driver.name == "oci") return "Run `apt install runc`.";
     if (driver.name == "qemu") return "Run `apt install qemu-system-x86`.";
     if (driver.name == "docker")
         return "Install and start Docker (`apt install docker.io`), or correct the plugin's endpoint.";

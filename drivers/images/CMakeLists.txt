@@ -5,19 +5,32 @@ drover_room(NAME drivers_registry ROOM drivers DEPS base plugin-sdk SUBS drivers
     image_ref.cpp
     registry_auth.cpp
 )
-drover_room(NAME drivers_images ROOM drivers DEPS base crypto SUBS drivers_registry LIBS PkgConfig::ARCHIVE
+pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
+pkg_check_modules(TOML REQUIRED tomlplusplus)  # only its headers are used
+drover_room(NAME drivers_images ROOM drivers DEPS base crypto http SUBS drivers_registry
+  LIBS PkgConfig::ARCHIVE PkgConfig::ISAL
   SRCS
     catalog.cpp
+    challenge.cpp
     collector.cpp
+    decompress.cpp
+    downloads.cpp
     image.cpp
     layer.cpp
     manifest.cpp
     pull.cpp
+    registries_conf.cpp
+    registry.cpp
+    resolve.cpp
+    signature_policy.cpp
     skopeo.cpp
     store.cpp
     unpack_command.cpp
     work_lock.cpp
 )
+# toml++ is slow to compile.
+set_source_files_properties(registries_conf.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+drover_test(NAME image_formats SRCS formats_test.cpp LIBS drover_drivers_images)
 drover_fuzz(NAME image SRCS image_fuzz.cpp LIBS drover_drivers_images SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/image)
 drover_fuzz(NAME image_ref DEPS base
   SRCS

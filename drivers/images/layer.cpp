@@ -3,6 +3,7 @@
 
 #include <archive.h>
 #include <archive_entry.h>
+#include <fcntl.h>
 #include <sys/stat.h>
 
 #include <climits>
@@ -21,6 +22,15 @@ namespace {
 bool is_directory(const std::string& path) {
     struct stat info {};
     return ::lstat(path.c_str(), &info) == 0 && S_ISDIR(info.st_mode);
+}
+
+constexpr uint64_t kEarlyWritebackBytes = 1u << 20;
+
+// Lets the disk work during the extraction, so that little is left for the sync after it. Unlike
+// sync_file_range(), this call passes through overlayfs.
+void start_writeback(const std::string& path) {
+    const UniqueFd file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+    if (file) ::posix_fadvise(file.get(), 0, 0, POSIX_FADV_DONTNEED);
 }
 
 // Keeps file capabilities and user attributes. Others could steer overlayfs or a security module.
@@ -50,7 +60,7 @@ class LayerWriter {
                                                        ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_XATTR);
         if (archive_read_open_fd(in_.get(), tar_fd, 128u << 10) != ARCHIVE_OK)
             return archive_error(in_.get()).context("not a tar archive");
-        for (size_t count = 0;; ++count) {
+        for (size_t count = 0; !ended_; ++count) {
             archive_entry* entry = nullptr;
             const int got = archive_read_next_header(in_.get(), &entry);
             if (got == ARCHIVE_EOF) break;
@@ -103,30 +113,42 @@ class LayerWriter {
             return make_error(Code::ResourceExhausted, "the layer is larger than {} GiB",
                               kLayerBytesMax >> 30);
         bytes_ += size;
+        const auto type = archive_entry_filetype(entry);
+        bool is_device = type == AE_IFCHR || type == AE_IFBLK;
         if (const char* link = archive_entry_hardlink(entry)) {
             DROVER_TRY(const LayerPath linked, parse_layer_path(link).context("hard link"));
             if (linked.path == path) return {};
+            is_device = devices_.contains(hash_(linked.path));
             archive_entry_set_hardlink(entry, linked.path.c_str());
         }
-        const auto type = archive_entry_filetype(entry);
         if (path_exists(path) && !(type == AE_IFDIR && is_directory(path))) DROVER_CHECK(remove_tree(path));
-        if (type == AE_IFCHR || type == AE_IFBLK) return {};  // devices come from the runtime
+        if (is_device) {  // devices come from the runtime
+            devices_.insert(hash_(path));
+            return {};
+        }
+        devices_.erase(hash_(path));
         for (std::string_view rest = path; written_.insert(hash_(rest)).second;)
             rest = rest.substr(0, rest.rfind('/'));
 
         archive_entry_set_pathname(entry, path.c_str());
         filter_attributes(entry);
         DROVER_CHECK(check(archive_write_header(out_.get(), entry)));
-        DROVER_CHECK(copy_data());
-        return check(archive_write_finish_entry(out_.get()));
+        DROVER_CHECK(copy_data(size));
+        DROVER_CHECK(check(archive_write_finish_entry(out_.get())));
+        if (type == AE_IFREG && size >= kEarlyWritebackBytes) start_writeback(path);
+        return {};
     }
 
-    Status copy_data() {
+    Status copy_data(uint64_t file_size) {
         const void* block = nullptr;
         size_t size = 0;
-        for (int64_t offset = 0;;) {
+        int64_t offset = 0;
+        for (uint64_t copied_to = 0;; copied_to = static_cast<uint64_t>(offset) + size) {
             const int got = archive_read_data_block(in_.get(), &block, &size, &offset);
             if (got == ARCHIVE_EOF) return {};
+            // Only the padding is missing, which some tools omit after the last file.
+            ended_ = got == ARCHIVE_FATAL && copied_to == file_size;
+            if (ended_) return {};
             if (got != ARCHIVE_OK) return archive_error(in_.get());
             DROVER_CHECK(check(archive_write_data_block(out_.get(), block, size, offset)));
         }
@@ -142,7 +164,9 @@ class LayerWriter {
     const std::unique_ptr<archive, int (*)(archive*)> out_{archive_write_disk_new(), archive_write_free};
     std::hash<std::string_view> hash_;
     std::unordered_set<size_t> written_;  // this layer's paths and their parents, hashed to bound memory
+    std::unordered_set<size_t> devices_;  // the skipped device nodes, hashed likewise
     uint64_t bytes_ = 0;
+    bool ended_ = false;
 };
 
 }  // namespace

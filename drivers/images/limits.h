@@ -15,8 +15,14 @@ constexpr size_t kLayerEntriesMax = 4'000'000;
 constexpr size_t kPathDepthMax = 256;
 constexpr uint64_t kUnpackMemoryBytes = 1u << 30;
 
+constexpr size_t kParallelDownloadsMax = 3;               // per pull
+constexpr size_t kManifestRequestsMax = 8;                // an image's manifest and the indexes above it
+constexpr int kManifestAttemptsMax = 5;                   // about three seconds
+constexpr int kBlobAttemptsMax = 15;                      // in a row without progress: about a minute
+constexpr int64_t kRefreshRetryAfterMaxNs = 5 * kSecond;  // the task can start from the cache instead
+
 constexpr int64_t kPrefetchHoldNs = 15 * kMinute;
-constexpr int64_t kResumeNs = 10 * kMinute;  // how long an interrupted pull's complete layers are kept
+constexpr int64_t kResumeNs = 10 * kMinute;  // how long an interrupted pull's files are kept
 constexpr int64_t kCollectIntervalNs = kMinute;
 // Low disk space spares an image or a pull for this long after its last use, for a restarting task.
 constexpr int64_t kRestartGraceNs = kMinute;

@@ -7,23 +7,21 @@
 
 #include <algorithm>
 #include <csignal>
-#include <thread>
+#include <future>
 
 #include "base/escape.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "drivers/images/downloads.h"
+#include "drivers/images/resolve.h"
+#include "drivers/images/signature_policy.h"
 #include "drivers/images/unpack_command.h"
-#include "drivers/images/work_lock.h"
 
 namespace drover::drivers::images {
 namespace {
 
-uint64_t file_bytes(const std::string& path) {
-    struct stat info {};
-    return ::stat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode) ? static_cast<uint64_t>(info.st_size)
-                                                                     : 0;
-}
+constexpr int64_t kPullTickNs = 100 * kMillisecond;
 
 Result<UniqueFd> open_readable(const std::string& path) {
     UniqueFd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
@@ -31,131 +29,325 @@ Result<UniqueFd> open_readable(const std::string& path) {
     return file;
 }
 
+Status remove_all_but(const std::string& dir, const std::set<std::string>& kept) {
+    DROVER_TRY(const auto names, list_dir(dir));
+    for (const std::string& name : names)
+        if (!kept.contains(name)) DROVER_CHECK(remove_tree(join_path(dir, name)));
+    return {};
+}
+
+// Staged layers are not synced, so they are valid only until the machine restarts.
+std::string staging_name() {
+    return "staged-" + std::string(trim(read_file("/proc/sys/kernel/random/boot_id").value_or(new_uuid())));
+}
+
 class Puller {
  public:
-    Puller(const Catalog& catalog, const Pull& pull) : catalog_(catalog), pull_(pull) { copy_.dir = dir_; }
+    Puller(const Catalog& catalog, const Pull& pull) : catalog_(catalog), pull_(pull) {}
 
     Result<std::string> run() {
-        DROVER_CHECK(prepare_directory());
-        DROVER_CHECK(copy_.archive_fd >= 0 ? decompress_archive() : add_placeholders());
-        do {
-            DROVER_CHECK(download());
-        } while (remove_unusable_placeholders());
-        for (size_t index = 0; index < record_.blobs.size(); ++index) {
-            const std::string layer = fmt::format("layer {} of {}", index + 1, record_.blobs.size());
-            progress_ = "unpacking " + layer;
-            DROVER_CHECK(add_layer(index).context(layer));
+        DROVER_CHECK(make_dirs(blobs_));
+        DROVER_CHECK(remove_all_but(dir_, {"blobs", staging_}));
+        DROVER_CHECK(make_dirs(join_path(dir_, staging_)));
+        record_.name = pull_.source.name;
+        if (pull_.source.archive_fd >= 0) {
+            DROVER_CHECK(read_archive());
+        } else {
+            DROVER_TRY(const bool changed, find_image());
+            if (!changed) return record_.digest;
+            DROVER_CHECK(start_downloads());
         }
-        record_.name = copy_.name;
-        record_.digest = digest_;
-        DROVER_TRY(const auto lock, catalog_.lock(LOCK_SH));
-        DROVER_CHECK(catalog_.write_record(pull_.key, record_));
-        return digest_;
+        for (size_t index = 0; index < record_.blobs.size(); ++index) {
+            step_ = "unpacking " + layer_label(index);
+            Status added = add_layer(index);
+            if (downloads_) DROVER_CHECK(downloads_->status());
+            DROVER_CHECK(std::move(added).context(layer_label(index)));
+        }
+        DROVER_CHECK(publish());
+        return record_.digest;
     }
 
  private:
-    // Keeps only the complete blobs of an earlier attempt.
-    Status prepare_directory() const {
-        DROVER_CHECK(make_dirs(blobs_));
-        DROVER_TRY(const auto names, list_dir(dir_));
-        for (const std::string& name : names)
-            if (name != "blobs") DROVER_CHECK(remove_tree(join_path(dir_, name)));
-        DROVER_TRY(const auto blobs, list_dir(blobs_));
-        for (const std::string& blob : blobs)
-            if (file_bytes(blobs_ + blob) == 0) DROVER_CHECK(remove_tree(blobs_ + blob));
-        return {};
+    // ---- the manifest and the configuration
+
+    // Fills `record_` from the registry. Returns false if the stored record is up to date.
+    Result<bool> find_image() {
+        DROVER_TRY(const ImageRef image, parse_image(pull_.source.name));
+        DROVER_TRY(const auto sources, find_sources(image));
+        const bool restricted = needs_policy_check(image);
+        const std::string known = restricted ? "" : hold_stored_image();
+        if (known.empty()) pull_.report("Downloading image");
+        DROVER_TRY(resolved_, resolve(sources, known));
+        record_.digest = resolved_.digest;
+        if (resolved_.manifest_digest.empty()) return false;
+        if (!known.empty()) pull_.report("Downloading image");
+        if (restricted) DROVER_CHECK(check_policy(sources));
+
+        const Manifest& manifest = resolved_.manifest;
+        std::set<std::string> listed{manifest.config.digest};
+        for (const Blob& layer : manifest.layers) listed.insert(layer.digest);
+        DROVER_CHECK(remove_all_but(blobs_, listed));  // the tag may have moved since an earlier attempt
+        DROVER_CHECK(download({{manifest.config, blobs_ + manifest.config.digest, "image configuration"}}));
+        DROVER_CHECK(await_download(manifest.config.digest));
+        DROVER_CHECK(read_configuration(manifest));
+        return true;
     }
 
-    // Debian 12's skopeo fails on gzipped archives.
-    Status decompress_archive() {
+    // Returns the digest of the stored image, or "" unless it is complete.
+    std::string hold_stored_image() const {
+        const auto lock = catalog_.lock(LOCK_SH);
+        const auto stored = catalog_.read_record(pull_.key);
+        if (!lock || !stored) return "";
+        const auto exists = [&](const std::string& id) { return path_exists(catalog_.layer_path(id)); };
+        return std::ranges::all_of(stored->parsed.chain_ids, exists) && hold(*stored) ? stored->digest : "";
+    }
+
+    // The caller holds the catalog's lock.
+    Status hold(const Record& record) const {
+        return catalog_.write_hold("pull-" + pull_.key, {dir_, pull_.key, record.parsed.chain_ids});
+    }
+
+    Result<Resolved> resolve(const std::vector<Source>& sources, const std::string& known_digest) {
+        transfer_.note_activity();
+        auto result = std::async(std::launch::async, [&] {
+            return resolve_image(sources, pull_.credentials, known_digest, transfer_);
+        });
+        while (result.wait_for(std::chrono::nanoseconds(kPullTickNs)) != std::future_status::ready) {
+            Status status = check_activity();
+            if (status) status = tick();
+            if (status) continue;
+            transfer_.canceller().cancel();
+            return std::move(status).error();
+        }
+        return result.get();
+    }
+
+    // Has skopeo copy the image by its name, which a signature may be tied to, but without the layers: it
+    // skips a blob if a file has its name.
+    Status check_policy(const std::vector<Source>& sources) {
+        step_ = "checking the signature policy";
+        Copy copy = pull_.source;
+        copy.dir = dir_ + "/policy";
+        DROVER_CHECK(make_dirs(copy.dir + "/blobs/sha256"));
+        for (const Blob& layer : resolved_.manifest.layers)
+            DROVER_CHECK(write_file(copy.dir + "/blobs/sha256/" + layer.digest, ""));
+        std::map<std::string, Credentials> logins;
+        for (const Source& source : sources)
+            logins[source.image.repository] = pull_.credentials(source.image.registry);
+        copy.auth_json = auth_file(logins);
+        auto copied = run_skopeo(copy);
+        http::Retrier retrier = transfer_.retrier({.attempts_max = kManifestAttemptsMax});
+        for (; !copied && copied.error().code() == Code::Unavailable; copied = run_skopeo(copy))
+            DROVER_CHECK(retrier.wait(copied.error()).context("signature policy"));
+        DROVER_TRY(const std::string accepted, std::move(copied).context("signature policy"));
+        transfer_.note_activity();
+        step_.clear();
+        if (accepted == resolved_.manifest_digest) return {};
+        return make_error(
+                   Code::PermissionDenied,
+                   "the signature policy accepted sha256:{}, but the registry served sha256:{}; the tag "
+                   "may have just moved",
+                   accepted, resolved_.manifest_digest)
+            .with_retry(Retry::Yes);
+    }
+
+    Status read_archive() {
+        step_ = "reading the archive";
+        Copy copy = pull_.source;
+        copy.dir = dir_;
+        UniqueFd plain;  // Debian 12's skopeo fails on gzipped archives
         char magic[2] = {};
-        if (::pread(copy_.archive_fd, magic, 2, 0) != 2 || std::string_view(magic, 2) != "\x1f\x8b")
-            return {};
-        progress_ = "decompressing the archive";
-        ::lseek(copy_.archive_fd, 0, SEEK_SET);
-        const std::string scratch = join_path(dir_, new_uuid());
-        DROVER_CHECK(unpack("file", copy_.archive_fd, scratch));
-        DROVER_TRY(archive_, open_readable(scratch + "/file"));
-        copy_.archive_fd = archive_.get();
-        return {};
+        if (::pread(copy.archive_fd, magic, 2, 0) == 2 && std::string_view(magic, 2) == "\x1f\x8b") {
+            ::lseek(copy.archive_fd, 0, SEEK_SET);
+            const std::string scratch = join_path(dir_, new_uuid());
+            DROVER_CHECK(unpack({"file", scratch, "0"}, copy.archive_fd));
+            DROVER_TRY(plain, open_readable(scratch + "/file"));
+            copy.archive_fd = plain.get();
+        }
+        DROVER_TRY(record_.digest, run_skopeo(copy));
+        DROVER_TRY(const auto text,
+                   read_file(blobs_ + record_.digest, kDocumentBytesMax).context("manifest"));
+        DROVER_TRY(const Manifest manifest, parse_manifest(text));
+        return read_configuration(manifest);
     }
 
-    // Makes skopeo skip the cached layers that this task may use, by creating empty files under their names.
-    // Any manifest can list a private layer's digest, so all others must be downloaded. Layers of the same
-    // repository qualify, because the registry grants access to them together with the manifest.
-    Status add_placeholders() {
+    Result<std::string> run_skopeo(const Copy& copy) {
+        auto digest =
+            copy_image(copy, [&](const std::vector<std::string>& argv, const CommandOptions& options) {
+                return supervise("skopeo", argv, options);
+            });
+        // skopeo's error quotes the image, so only the file system can confirm a full disk.
+        if (!digest && digest.error().message().find("no space left on device") != std::string::npos)
+            DROVER_CHECK(check_space());
+        return digest;
+    }
+
+    // Fills `record_` and holds its layers.
+    Status read_configuration(const Manifest& manifest) {
+        DROVER_TRY(
+            record_.configuration,
+            read_file(blobs_ + manifest.config.digest, kDocumentBytesMax).context("image configuration"));
+        DROVER_TRY(record_.parsed, parse_configuration(record_.configuration));
+        for (const Blob& layer : manifest.layers) record_.blobs.push_back(layer.digest);
+        if (record_.blobs.size() != record_.parsed.diff_ids.size())
+            return make_error(Code::DataLoss, "the manifest lists {} layers, but the image configuration {}",
+                              record_.blobs.size(), record_.parsed.diff_ids.size());
+        if (!record_.parsed.foreign_platform.empty())
+            pull_.report(
+                fmt::format("The image is built for {}, but this node is {}; its programs may not run",
+                            record_.parsed.foreign_platform, node_platform()));
+        DROVER_TRY(const auto lock, catalog_.lock(LOCK_SH));
+        return hold(record_);
+    }
+
+    // ---- the layers
+
+    // Returns the diff IDs of the cached blobs that this task may use. Any manifest can list a private
+    // layer's digest, so all others must be downloaded. Layers of the same repository qualify, because the
+    // registry grants access to them together with the manifest.
+    Result<std::map<std::string, std::string>> usable_blobs() const {
+        std::map<std::string, std::string> diff_ids;
         DROVER_TRY(const auto keys, list_dir(catalog_.record_path()));
         for (const std::string& key : keys) {
             const auto other = catalog_.read_record(key);
             if (!other) continue;
             if (other->repository != pull_.repository &&
-                std::count(pull_.identities.begin(), pull_.identities.end(), other->identity) == 0)
+                std::ranges::count(pull_.identities, other->identity) == 0)
                 continue;
-            for (size_t index = 0; index < other->blobs.size(); ++index) {
-                const std::string& blob = other->blobs[index];
-                if (path_exists(blobs_ + blob)) continue;
-                DROVER_CHECK(write_file(blobs_ + blob, ""));
-                placeholders_[blob] = other->parsed.diff_ids[index];
+            for (size_t index = 0; index < other->blobs.size(); ++index)
+                diff_ids[other->blobs[index]] = other->parsed.diff_ids[index];
+        }
+        return diff_ids;
+    }
+
+    Status start_downloads() {
+        DROVER_TRY(const auto usable, usable_blobs());
+        std::vector<Downloads::Item> items;
+        for (size_t index = 0; index < record_.blobs.size(); ++index) {
+            const Blob& blob = resolved_.manifest.layers[index];
+            const auto known = usable.find(blob.digest);
+            if (known != usable.end() && path_exists(layer_path(index))) {
+                DROVER_CHECK(verify(index, known->second).context(layer_label(index)));
+                present_.insert(index);
+            } else if (path_exists(staged_path(index))) {
+                present_.insert(index);
+            } else if (download_sizes_.emplace(blob.digest, blob.size).second) {
+                items.push_back({blob, blobs_ + blob.digest, layer_label(index)});
             }
         }
+        return download(std::move(items));
+    }
+
+    Status download(std::vector<Downloads::Item> items) {
+        for (const Downloads::Item& item : items) DROVER_CHECK(make_private_file(item.path));
+        downloads_.emplace(*resolved_.registry, transfer_, std::move(items));
         return {};
     }
 
-    // Returns whether a skipped blob is needed after all, because its layer has been collected meanwhile or
-    // was unpacked on top of different layers.
-    bool remove_unusable_placeholders() {
-        const size_t before = placeholders_.size();
-        for (size_t index = 0; index < record_.blobs.size(); ++index)
-            if (!path_exists(layer_path(index)) && placeholders_.erase(record_.blobs[index]) > 0)
-                ::unlink((blobs_ + record_.blobs[index]).c_str());
-        return placeholders_.size() < before;
+    Status await_download(const std::string& digest) {
+        while (downloads_ && !downloads_->wait(digest, kPullTickNs)) DROVER_CHECK(watch());
+        return {};
     }
 
-    // Runs skopeo, fills `record_` and holds its layers.
-    Status download() {
-        const auto run_skopeo = [&](const std::vector<std::string>& argv, const CommandOptions& options) {
-            active_at_ = mono_now();
-            return supervise("skopeo", argv, options, &Puller::watch_download);
-        };
-        const auto copied = copy_image(copy_, run_skopeo);
-        if (!copied) {
-            // skopeo's error quotes the registry, so only the file system can confirm a full disk.
-            if (copied.error().message().find("no space left on device") != std::string::npos)
-                DROVER_CHECK(check_space());
-            return copied.error();
+    // Unpacks a layer while it downloads, and stages it once both of its digests are verified.
+    Status add_layer(size_t index) {
+        if (present_.contains(index)) return {};
+        const std::string &blob = record_.blobs[index], scratch = join_path(dir_, new_uuid());
+        DROVER_TRY(const auto input, open_readable(blobs_ + blob));
+        // If the layer exists, the digest proves that this image contains it.
+        const bool exists = path_exists(layer_path(index));
+        std::vector<std::string> arguments{exists ? "digest" : "layer", scratch,
+                                           std::to_string(download_sizes_[blob])};
+        for (size_t lower = 0; !exists && lower < index; ++lower)
+            arguments.push_back(path_exists(layer_path(lower)) ? layer_path(lower) : staged_path(lower));
+        const auto digest = unpack(arguments, input.get());
+        // Damage in transit is the better explanation for a layer that cannot be unpacked.
+        if (digest || digest.error().code() == Code::DataLoss) DROVER_CHECK(await_download(blob));
+        if (!digest) return digest.error();
+        DROVER_CHECK(verify(index, *digest));
+        if (!exists && ::rename(writable_layer(scratch).c_str(), staged_path(index).c_str()) != 0)
+            return Error::from_errno("rename to " + staged_path(index));
+        // A blob that is deleted early enough is never written to the disk.
+        if (std::find(record_.blobs.begin() + static_cast<ptrdiff_t>(index) + 1, record_.blobs.end(), blob) ==
+            record_.blobs.end())
+            ::unlink((blobs_ + blob).c_str());
+        return {};
+    }
+
+    // Moves the staged layers into the catalog, after one sync for all of them.
+    Status publish() const {
+        bool synced = false;
+        for (size_t index = 0; index < record_.blobs.size(); ++index) {
+            if (path_exists(layer_path(index))) continue;
+            if (!std::exchange(synced, true)) {
+                DROVER_TRY(const auto dir, open_readable(dir_));
+                if (::syncfs(dir.get()) != 0) return Error::from_errno("sync " + dir_);
+            }
+            if (::renameat2(AT_FDCWD, staged_path(index).c_str(), AT_FDCWD, layer_path(index).c_str(),
+                            RENAME_NOREPLACE) != 0 &&
+                errno != EEXIST)
+                return Error::from_errno("rename to " + layer_path(index));
         }
-        digest_ = *copied;
-        DROVER_TRY(const auto text, read_file(blobs_ + digest_, kDocumentBytesMax).context("manifest"));
-        DROVER_TRY(const Manifest manifest, parse_manifest(text));
-        DROVER_TRY(record_.configuration,
-                   read_file(blobs_ + manifest.config, kDocumentBytesMax).context("image configuration"));
-        DROVER_TRY(record_.parsed, parse_configuration(record_.configuration));
-        record_.blobs = manifest.blobs;
-        if (record_.blobs.size() != record_.parsed.diff_ids.size())
-            return make_error(Code::DataLoss, "the manifest lists {} layers, but the image configuration {}",
-                              record_.blobs.size(), record_.parsed.diff_ids.size());
         DROVER_TRY(const auto lock, catalog_.lock(LOCK_SH));
-        return catalog_.write_hold("pull-" + pull_.key, {dir_, pull_.key, record_.parsed.chain_ids});
+        return catalog_.write_record(pull_.key, record_);
     }
 
-    // skopeo reports no progress without a terminal, so this measures its files.
-    Status watch_download() {
-        uint64_t bytes = 0;
-        for (const std::string& dir : {dir_, blobs_}) {
-            DROVER_TRY(const auto names, list_dir(dir));
-            for (const std::string& name : names)
-                if (!placeholders_.contains(name)) bytes += file_bytes(join_path(dir, name));
-        }
-        if (std::exchange(downloaded_, bytes) != bytes) active_at_ = mono_now();
-        if (bytes > kDownloadBytesMax)
-            return make_error(Code::ResourceExhausted, "the image is larger than {} GiB",
-                              kDownloadBytesMax >> 30);
-        if (pull_.activity_timeout_ns > 0 && mono_now() - active_at_ > pull_.activity_timeout_ns)
-            return make_error(Code::Unavailable, "no data received within pull_activity_timeout ({})",
-                              format_duration(pull_.activity_timeout_ns))
+    Status verify(size_t index, const std::string& diff_id) const {
+        return verify_digest(diff_id, record_.parsed.diff_ids[index]);
+    }
+
+    // See unpack_command.h for the arguments.
+    Result<std::string> unpack(std::vector<std::string> arguments, int input) {
+        DROVER_CHECK(make_dirs(arguments[1]));
+        arguments.insert(arguments.begin(), {"/proc/self/exe", "unpack"});
+        const std::vector<std::string> environment;
+        DROVER_TRY(const auto result, supervise("the unpacker", arguments,
+                                                {.environment = &environment, .inherited_fd = input}));
+        if (result.exit_code == 0) return result.output;
+        if (result.exit_code == kDiskFullExitCode) return Error::from_errno(catalog_.dir(), ENOSPC);
+        return Error(Code::DataLoss,
+                     visible(replace_all(trim(result.error_output).substr(0, 1000), "\n", "; ")));
+    }
+
+    std::string layer_label(size_t index) const {
+        return fmt::format("layer {} of {}", index + 1, record_.blobs.size());
+    }
+    std::string layer_path(size_t index) const {
+        return catalog_.layer_path(record_.parsed.chain_ids[index]);
+    }
+    // The name includes the blob, because the record vouches that this blob has this content.
+    std::string staged_path(size_t index) const {
+        return fmt::format("{}/{}/{}-{}", dir_, staging_, record_.parsed.chain_ids[index],
+                           record_.blobs[index]);
+    }
+
+    // ---- supervision
+
+    // Runs a command until it exits or watch() fails.
+    Result<CommandOutput> supervise(std::string_view name, const std::vector<std::string>& argv,
+                                    CommandOptions options) {
+        Status status;
+        options.timeout_ns = 24 * kHour;  // `tick` enforces the task's timeout
+        options.death_signal = SIGKILL;
+        options.given_up = [&] {
+            if (status) status = watch();
+            return !status;
+        };
+        auto result = run_command(argv, options);
+        DROVER_CHECK(status);
+        if (result && result->exit_code > 128)
+            return make_error(Code::Aborted, "{} was killed by signal {}", name, result->exit_code - 128)
                 .with_retry(Retry::Yes);
-        progress_ = fmt::format("{:.1f} MiB received", static_cast<double>(bytes) / (1 << 20));
-        return watch();
+        return result;
+    }
+
+    Status watch() {
+        if (downloads_) {
+            DROVER_CHECK(downloads_->status());
+            if (!downloads_->finished()) DROVER_CHECK(check_activity());
+        }
+        DROVER_CHECK(check_space());
+        return tick();
     }
 
     Status check_space() const {
@@ -163,104 +355,49 @@ class Puller {
         return {};
     }
 
-    Status watch() {
-        DROVER_CHECK(check_space());
+    Status check_activity() const {
+        if (pull_.activity_timeout_ns <= 0 || transfer_.inactive_ns() <= pull_.activity_timeout_ns) return {};
+        const std::string cause = transfer_.retry_cause();
+        return make_error(Code::Unavailable, "no data received within pull_activity_timeout ({}){}{}",
+                          format_duration(pull_.activity_timeout_ns), cause.empty() ? "" : ": ", cause)
+            .with_retry(Retry::Yes);
+    }
+
+    Status tick() const {
         ::utimensat(AT_FDCWD, dir_.c_str(), nullptr, 0);  // the collector's grace period starts here
-        return pull_.tick(progress_);
-    }
-
-    Status add_layer(size_t index) {
-        const std::string& blob = record_.blobs[index];
-        if (const auto known = placeholders_.find(blob); known != placeholders_.end())
-            return verify(index, known->second);
-        if (!path_exists(blobs_ + blob))
-            return make_error(Code::Unimplemented, "layers stored outside the registry are not supported");
-        DROVER_TRY(const auto input, open_readable(blobs_ + blob));
-
-        // The name includes the blob, so that an image with a false diff ID cannot delay the true one.
-        WorkLock lock(catalog_.lock_path(record_.parsed.chain_ids[index] + "-" + blob));
-        for (;; std::this_thread::sleep_for(std::chrono::milliseconds(50))) {
-            DROVER_TRY(const auto state, lock.try_lock());
-            if (state == WorkLock::State::Owned) break;
-            DROVER_CHECK(watch());
-        }
-        // If the layer exists, the digest proves that this image contains it.
-        const bool exists = path_exists(layer_path(index));
-        const std::string scratch = join_path(dir_, new_uuid());
-        DROVER_TRY(const auto digest, exists ? unpack("digest", input.get(), scratch)
-                                             : unpack("layer", input.get(), scratch, index));
-        DROVER_CHECK(verify(index, digest));
-        if (exists) return {};
-        if (::syncfs(input.get()) != 0) return Error::from_errno("sync " + dir_);
-        if (::renameat2(AT_FDCWD, writable_layer(scratch).c_str(), AT_FDCWD, layer_path(index).c_str(),
-                        RENAME_NOREPLACE) != 0 &&
-            errno != EEXIST)
-            return Error::from_errno("rename to " + layer_path(index));
-        return {};
-    }
-
-    Status verify(size_t index, const std::string& digest) const {
-        if (digest == record_.parsed.diff_ids[index]) return {};
-        return make_error(Code::DataLoss,
-                          "the content does not match its digest: found sha256:{}, expected sha256:{}",
-                          digest, record_.parsed.diff_ids[index]);
-    }
-
-    // See unpack_command.h.
-    Result<std::string> unpack(const char* mode, int input, const std::string& scratch,
-                               size_t lower_layers = 0) {
-        DROVER_CHECK(make_dirs(scratch));
-        std::vector<std::string> argv{"/proc/self/exe", "unpack", mode, scratch};
-        for (size_t index = 0; index < lower_layers; ++index) argv.push_back(layer_path(index));
-        const std::vector<std::string> environment;
-        DROVER_TRY(const auto result,
-                   supervise("the unpacker", argv, {.environment = &environment, .inherited_fd = input},
-                             &Puller::watch));
-        if (result.exit_code == 0) return result.output;
-        if (result.exit_code == kDiskFullExitCode) return Error::from_errno(catalog_.dir(), ENOSPC);
-        return Error(Code::DataLoss,
-                     visible(replace_all(trim(result.error_output).substr(0, 1000), "\n", "; ")));
-    }
-
-    // Runs a command until it exits or `check` fails.
-    Result<CommandOutput> supervise(std::string_view name, const std::vector<std::string>& argv,
-                                    CommandOptions options, Status (Puller::*check)()) {
-        Status status;
-        options.timeout_ns = 24 * kHour;  // `tick` enforces the task's timeout
-        options.death_signal = SIGKILL;
-        options.given_up = [&] {
-            if (status) status = (this->*check)();
-            return !status;
-        };
-        auto result = run_command(argv, options);
-        DROVER_CHECK(status);
-        if (!result || result->exit_code == 0) return result;
-        if (result->exit_code > 128)
-            return make_error(Code::Aborted, "{} was killed by signal {}", name, result->exit_code - 128)
-                .with_retry(Retry::Yes);
-        return result;
-    }
-
-    std::string layer_path(size_t index) const {
-        return catalog_.layer_path(record_.parsed.chain_ids[index]);
+        const auto mib = [](uint64_t bytes) { return static_cast<double>(bytes) / (1 << 20); };
+        std::vector<std::string> parts;
+        if (downloads_ && !download_sizes_.empty())
+            parts.push_back(fmt::format("{:.1f} of {:.1f} MiB received", mib(downloads_->received_bytes()),
+                                        mib(downloads_->total_bytes())));
+        if (!step_.empty()) parts.push_back(step_);
+        if (const std::string cause = transfer_.retry_cause(); !cause.empty())
+            parts.push_back("retrying: " + cause);
+        return pull_.tick(parts.empty() ? "waiting for the registry" : join(parts, ", "));
     }
 
     const Catalog& catalog_;
     const Pull& pull_;
     const std::string dir_ = catalog_.pull_path(pull_.key), blobs_ = dir_ + "/blobs/sha256/";
-    Copy copy_ = pull_.source;
-    UniqueFd archive_;
-    std::map<std::string, std::string> placeholders_;  // blob -> diff ID
+    const std::string staging_ = staging_name();
     Record record_{.repository = pull_.repository, .identity = pull_.identities.front()};
-    std::string digest_, progress_;
-    uint64_t downloaded_ = 0;
-    int64_t active_at_ = 0;
+    // A silent connection is replaced in time for the new one to deliver.
+    Transfer transfer_{pull_.activity_timeout_ns > 0 ? pull_.activity_timeout_ns / 2 : kMinute};
+    Resolved resolved_;
+    std::optional<Downloads> downloads_;              // never set for an archive
+    std::map<std::string, uint64_t> download_sizes_;  // of layers, by digest
+    std::set<size_t> present_;                        // the layers that are cached or staged
+    std::string step_;
 };
 
 }  // namespace
 
 Result<std::string> pull_image(const Catalog& catalog, const Pull& pull) {
-    return Puller(catalog, pull).run();
+    auto digest = Puller(catalog, pull).run();
+    // A damaged blob from an earlier attempt has been deleted; see Downloads::status().
+    if (!digest && digest.error().code() == Code::DataLoss && digest.error().retry() == Retry::Yes)
+        return Puller(catalog, pull).run();
+    return digest;
 }
 
 }  // namespace drover::drivers::images

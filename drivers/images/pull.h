@@ -1,27 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
-// One attempt to download an image and unpack its layers into the catalog.
+// Downloads an image, or reads it from an archive, and unpacks its layers into the catalog.
 #pragma once
 #include <functional>
 #include <string>
 
 #include "drivers/images/catalog.h"
+#include "drivers/images/registry_auth.h"
 #include "drivers/images/skopeo.h"
 
 namespace drover::drivers::images {
 
 struct Pull {
     std::string key;  // of the record to write
-    Copy source;      // without `dir`
+    Copy source;      // without `auth_json` and `dir`
     std::string repository;
     // The identities whose images the task may use. The first is its own.
     std::vector<std::string> identities;
     int64_t activity_timeout_ns = 0;
     // Called ten times a second with a description of the progress. An error ends the pull.
     std::function<Status(const std::string& progress)> tick;
+    // Emits a task event. Like `tick`, it is called on the thread of pull_image().
+    std::function<void(const std::string& message)> report = [](const std::string&) {};
+    FindCredentials credentials = [](const std::string&) { return Credentials(); };
 };
 
-// Writes the image's record and returns its manifest digest. The caller owns the key's WorkLock, and deletes
-// Catalog::pull_path(); until then the layers are held, and another attempt resumes from it.
+// Writes the image's record and returns Record::digest. The caller owns the key's WorkLock, and deletes
+// Catalog::pull_path(); until then the layers are held, and another call resumes from it.
 Result<std::string> pull_image(const Catalog& catalog, const Pull& pull);
 
 }  // namespace drover::drivers::images

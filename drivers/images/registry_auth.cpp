@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/json.h"
+#include "base/log.h"
 #include "base/search_path.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
@@ -127,22 +128,27 @@ std::string auth_header(const Credentials& credentials) {
     return replace_all(replace_all(text, "+", "-"), "/", "_");  // the URL's alphabet
 }
 
-std::string auth_file(const ImageRef& image, const Credentials& credentials,
-                      const DockerPluginConfig& plugin) {
+FindCredentials with_mirror_credentials(std::string registry, Credentials credentials,
+                                        const DockerPluginConfig& plugin) {
+    return [registry = std::move(registry), credentials = std::move(credentials),
+            plugin](const std::string& host) {
+        if (host == registry) return credentials;
+        const auto found = find_credentials(host, DockerTaskConfig(), plugin);
+        // A helper for one cloud's registries fails for every other host.
+        if (!found)
+            log::warn("images", "no credentials for a mirror, trying without",
+                      {{"mirror", host}, {"error", found.error().message()}});
+        return found.value_or(Credentials());
+    };
+}
+
+std::string auth_file(const std::map<std::string, Credentials>& logins) {
     json file;
-    if (plugin.auth && !plugin.auth->config.empty()) {
-        const json config = try_parse_json(read_file(plugin.auth->config, 1 << 20).value_or(""));
-        for (const char* section : {"auths", "credHelpers"}) {
-            const json* entries = member_at(config, section);
-            if (!entries || !entries->is_object()) continue;
-            file[section] = *entries;
-            for (const std::string& key : keys_of(image.registry)) file[section].erase(key);
-        }
-    }
-    if (!credentials.empty())
-        file["auths"][image.repository] = {
-            {"auth", base64_encode(credentials.username + ":" + credentials.password)},
-            {"identitytoken", credentials.identity_token}};
+    for (const auto& [repository, credentials] : logins)
+        if (!credentials.empty())
+            file["auths"][repository] = {
+                {"auth", base64_encode(credentials.username + ":" + credentials.password)},
+                {"identitytoken", credentials.identity_token}};
     return file.is_null() ? "" : dump_json(file);
 }
 

@@ -3,6 +3,8 @@
 // helpers), else the plugin's helper. Runs helpers (docker-credential-NAME), reads files; what is secret goes
 // into no error and no log.
 #pragma once
+#include <functional>
+#include <map>
 #include <string>
 
 #include "base/result.h"
@@ -24,9 +26,14 @@ Result<Credentials> find_credentials(const std::string& registry, const DockerTa
 // For X-Registry-Auth; empty for empty credentials.
 std::string auth_header(const Credentials& credentials);
 
-// Returns a containers-auth.json(5) file with the credentials for a fully qualified image, or "" if it would
-// be empty. It includes the entries of the plugin's config.json for other registries, which may be mirrors.
-std::string auth_file(const ImageRef& image, const Credentials& credentials,
-                      const DockerPluginConfig& plugin);
+// Returns the credentials for a registry or a mirror, or empty ones. May be called on any thread.
+using FindCredentials = std::function<Credentials(const std::string& registry)>;
+
+// Gives `credentials` to `registry` alone. Other hosts, such as its mirrors, get the plugin's.
+FindCredentials with_mirror_credentials(std::string registry, Credentials credentials,
+                                        const DockerPluginConfig& plugin);
+
+// Returns a containers-auth.json(5) file with these credentials by repository, or "" if it would be empty.
+std::string auth_file(const std::map<std::string, Credentials>& logins);
 
 }  // namespace drover::drivers

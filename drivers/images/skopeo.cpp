@@ -10,6 +10,7 @@
 #include "base/search_path.h"
 #include "base/strings.h"
 #include "drivers/images/manifest.h"
+#include "drivers/images/registries_conf.h"
 
 namespace drover::drivers::images {
 namespace {
@@ -77,18 +78,12 @@ std::string fatal_message(std::string_view output) {
     return replace_all(output, "\\\"", "\"");
 }
 
-bool is_loopback(std::string_view registry) {
-    for (const std::string host : {"localhost", "127.0.0.1"})
-        if (registry == host || registry.starts_with(host + ":")) return true;
-    return false;
+Result<std::string> find_skopeo() {
+    if (auto path = find_program("skopeo")) return std::move(*path);
+    return make_error(Code::FailedPrecondition, "skopeo is not in PATH; install it (`apt install skopeo`)");
 }
 
 }  // namespace
-
-Result<std::string> find_skopeo() {
-    if (auto path = find_program("skopeo")) return std::move(*path);
-    return make_error(Code::NotFound, "skopeo is not in PATH; install it (`apt install skopeo`)");
-}
 
 Error explain_skopeo_error(std::string_view output, std::string_view name) {
     constexpr size_t kShownBytes = 600;
@@ -142,7 +137,7 @@ Result<std::string> copy_image(const Copy& copy, const RunCommand& run) {
 
     DROVER_TRY(CommandOutput result, run(argv, options));
     // Docker also accepts plain HTTP on loopback.
-    if (result.exit_code != 0 && is_loopback(copy.registry) &&
+    if (result.exit_code != 0 && is_loopback_registry(copy.registry) &&
         to_lower(result.error_output).find(kPlainHttp) != std::string::npos) {
         argv.emplace_back("--src-tls-verify=false");
         DROVER_TRY(result, run(argv, options));

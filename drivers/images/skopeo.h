@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copies an image into a directory with skopeo, which handles TLS, authentication, mirrors, signatures and
-// multi-platform indexes, and checks each blob against its digest.
+// Copies an image into a directory with skopeo, which enforces the signature policy and reads archives.
 #pragma once
 #include <functional>
 #include <string>
@@ -9,9 +8,6 @@
 #include "base/subprocess.h"
 
 namespace drover::drivers::images {
-
-// Returns skopeo's path, or an error that says how to install it.
-Result<std::string> find_skopeo();
 
 struct Copy {
     std::string registry;

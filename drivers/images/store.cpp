@@ -113,7 +113,7 @@ class Acquisition {
         if (!found && !task_.auth_soft_fail) return found.error();
         if (!found)
             report("No credentials for " + image_.registry + ", trying without: " + found.error().message());
-        pull_.source.auth_json = auth_file(image_, found.value_or(Credentials()), plugin_);
+        pull_.credentials = with_mirror_credentials(image_.registry, found.value_or(Credentials()), plugin_);
         return {};
     }
 
@@ -139,8 +139,8 @@ class Acquisition {
     Result<Image> lead_pull(const WorkLock& lock) {
         if (!must_refresh())  // another pull may have finished since the first lookup
             if (auto cached = hold(pull_.key)) return cached;
-        if (!loads()) report("Downloading image");
         Pull pull = pull_;
+        pull.report = [&](const std::string& message) { report(message); };
         pull.tick = [&](const std::string& progress) {
             lock.set_note(dump_json({{"progress", progress}}));
             return tick(progress);

@@ -66,7 +66,6 @@ sdk::Fingerprint OciDriver::fingerprint() {
     const auto runtime = find_runtime(plugin.runtime);
     if (!runtime) return undetected(runtime.error().message());
     if (::access(runtime->c_str(), X_OK) != 0) return undetected(Error::from_errno(*runtime).message());
-    if (const auto skopeo = images::find_skopeo(); !skopeo) return undetected(skopeo.error().message());
     if (is_on_overlayfs(state_dir()))
         return undetected(
             fmt::format("cannot store layers in {}, which is itself on overlayfs", state_dir()));

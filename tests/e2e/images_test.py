@@ -17,7 +17,7 @@ from image_builder import Entry, Image, busybox_image, compress, digest, directo
 from image_node import ImageJob, ImageNode
 from image_registry import AUTH, OTHER_AUTH, ImageRegistry
 from ports import free_ports
-from registry_proxy import RegistryProxy
+from registry_proxy import Misbehaviour, RegistryProxy
 from require import BUILD, require, require_program
 
 require(os.geteuid() == 0, "needs root")
@@ -33,6 +33,7 @@ node = ImageNode(registry.env, 'gc { image_delay = "1h" }')
 def setUpModule() -> None:
     registry.trust(proxy.host)
     registry.mirror()
+    proxy.retry_after = 3600  # so that a pull gives up at once
     unittest.enterModuleContext(registry)
     unittest.enterModuleContext(proxy)
     unittest.enterModuleContext(node)
@@ -170,7 +171,7 @@ class Cache(unittest.TestCase):
         wait_for("the download", lambda: proxy.requests(top_blob(image)))
         others = [node.run(name) for _ in range(2)]
         for each in (*others, first):
-            each.wait_event("1.0 MiB received")
+            each.wait_event("1.0 of 2.0 MiB received")
         self.assertEqual(proxy.requests(top_blob(image)), 1)
         first.stop()
         wait_for("another task to take over", lambda: proxy.requests(top_blob(image)) > 1)
@@ -236,13 +237,25 @@ class Access(unittest.TestCase):
         source = publish("app:unsigned", named("signed"))
         run("skopeo", "copy", "--sign-by=ci@example.org", f"--authfile={registry.auth_file}", f"docker://{source}",
             f"docker://{scope}:yes")
-        rule = {"type": "signedBy", "keyType": "GPGKeys", "keyPath": f"{home}/key"}
+        rule: dict[str, Any] = {"type": "signedBy", "keyType": "GPGKeys", "keyPath": f"{home}/key"}
         (registry.containers / "policy.json").write_text(
             json.dumps({"default": [{"type": "insecureAcceptAnything"}], "transports": {"docker": {scope: [rule]}}}))
 
         self.assertEqual(node.run(f"{scope}:yes", auth=[AUTH]).output(), "signed")
         self.assertRegex(node.run(registry.push("signed:no", named("unsigned")), auth=[AUTH]).failure(),
                          "signature policy rejects.*no signature exists")
+
+        # A registry must not show the signed image to skopeo, and another one to the plugin.
+        scope = f"{proxy.host}/signed"
+        rule |= {"signedIdentity": {"type": "exactRepository", "dockerRepository": f"{registry.host}/signed"}}
+        (registry.containers / "registries.d/proxy.yaml").write_text(
+            json.dumps({"docker": {scope: {"lookaside": f"file://{home}/signatures"}}}))
+        (registry.containers / "policy.json").write_text(
+            json.dumps({"default": [{"type": "insecureAcceptAnything"}], "transports": {"docker": {scope: [rule]}}}))
+        proxy.faults["/signed/manifests/yes"] = [json.dumps(registry.upload("signed", named("unsigned"))).encode()]
+        self.assertIn("but the registry served", node.run(f"{scope}:yes").failure())
+        proxy.faults["/signed/manifests/yes"] = [Misbehaviour.IGNORE_RANGE, 503]  # the second request is skopeo's
+        self.assertEqual(node.run(f"{scope}:yes").output(), "signed")
 
 
 class BadInput(unittest.TestCase):
@@ -254,7 +267,8 @@ class BadInput(unittest.TestCase):
             self.assertNotIn("bad", node.cached())
 
     def test_transient_errors_are_retried(self) -> None:
-        self.refused(f"127.0.0.1:{free_ports(1)[0]}/unauthorized:1", "the registry is unavailable", True)
+        proxy.faults["/unauthorized/"] = 503
+        self.refused(f"{proxy.host}/unauthorized:1", "the registry is unavailable", True)
         proxy.faults["/limited/"] = 429
         self.refused(f"{proxy.host}/limited:1", "the registry is limiting requests", True)
         image = named("bad", file("slow"))
@@ -276,7 +290,7 @@ class BadInput(unittest.TestCase):
         node.run(name).output()
         respond(503, 404, 403)
         self.assertEqual(node.run(name).output(), "origin")
-        self.refused(name, "the registry is unavailable; mirror: image not found", True, force_pull=True)
+        self.refused(name, "503); mirror: image not found", True, force_pull=True)
         respond(403, 404, 503)
         self.refused(name, "access denied", True)
         respond(404, 404, 403)
@@ -300,7 +314,6 @@ class BadInput(unittest.TestCase):
         proxy.faults[pinned] = json.dumps(registry.upload("app", image)).encode()
         self.refused(f"{proxy.host}/app@{pinned}", "does not match its digest")
         foreign = Image(image.layers, architecture="s390x")
-        self.refused(publish("app:foreign", foreign), "built for linux/s390x")
         registry.push_index("app:foreign", [foreign])
         self.refused(f"{proxy.host}/app:foreign", "not available for this node's platform")
         self.refused(publish("app:diff", Image(image.layers[1:], diff_ids=[digest(b"")])), "does not match its digest")
@@ -327,42 +340,34 @@ class BadInput(unittest.TestCase):
             self.refused(publish(f"app:bad{number}", Image([layer(file("name", "bad"))[:1024] + content])), reason)
         self.assertEqual([(path.name, path.stat().st_nlink) for path in outside.iterdir()], [("kept", 1)])
 
-    def test_a_kill_while_downloading_or_unpacking(self) -> None:
+    def test_a_pull_resumes_after_a_kill(self) -> None:
         own = small_node(self)
-        own.run(publish("app:base", named("base"))).output()
-        for step, victim in [("download", "skopeo"), ("download", "plugin"), ("download", "agent"),
-                             ("unpack", "unpacker"), ("unpack", "plugin")]:
-            with self.subTest(step=step, victim=victim):
-                image = named(step + victim, file("data", os.urandom(MIB)), file("last", "complete"))
-                (plugin,) = own.find_processes("drover-driver-oci")
-                run, worker = self.pause(own, image, step)
+        for victim in ("plugin", "plugin and damage", "agent", "unpacker"):
+            with self.subTest(victim):
+                lower = named(victim)
+                image = lower.extend(file(victim, os.urandom(MIB)), file("last", "complete"))
+                blob, resume = top_blob(image), stall(image)
+                run = own.run(publish(f"app:{blob[7:]}", image), "cat /last", restarts=int(victim == "unpacker"))
+                wait_for("a partial layer", lambda: list(own.store.glob(f"pulls/*/*/overlay/upper/{victim}")))
+                del proxy.faults[blob]
+                if victim.endswith("damage"):
+                    with open(next(own.store.glob(f"pulls/*/blobs/sha256/{blob[7:]}")), "r+b") as partial:
+                        partial.write(bytes(100))
                 if victim == "agent":
                     own.kill9()
                     own.start()
+                    resume.set()
                 else:
-                    os.kill(plugin if victim == "plugin" else worker, signal.SIGKILL)
+                    pattern = " unpack layer " if victim == "unpacker" else "drover-driver-oci"
+                    os.kill(min(own.find_processes(pattern)), signal.SIGKILL)
                 self.assertEqual(run.output(), "complete")
-                self.assertEqual(own.find_processes("skopeo| unpack "), [])
+                resume.set()
+                self.assertEqual(proxy.requests(top_blob(lower)), 1)
+                if victim != "agent":
+                    self.assertEqual([bool(wanted) for wanted in proxy.ranges(blob)],
+                                     [False, True] + [False] * victim.endswith("damage"))
+                self.assertEqual(own.find_processes(" unpack "), [])
                 self.assertEqual(list(own.store.glob("pulls/*")), [])
-
-    def pause(self, own: ImageNode, image: Image, step: str) -> tuple[ImageJob, int]:
-        """Starts a pull that hangs halfway through a step, and returns the job and the process that hangs."""
-        blob, content = top_blob(image).removeprefix("sha256:"), compress(image.layers[-1])
-        image = image.extend(file(blob))
-        resume = stall(image)
-        run = own.run(publish(f"app:{blob}", image), "cat /last", restarts=2)
-        path = wait_for("the lower blob", lambda: next(own.store.glob(f"pulls/*/blobs/sha256/{blob}"), None))
-        wait_for("the upper blob", lambda: proxy.requests(top_blob(image)))
-        del proxy.faults[top_blob(image)]
-        if step == "download":
-            proxy.faults[f"blobs/sha256:{blob}"] = 404  # the next attempt must not need it again
-            return run, own.wait_processes("skopeo", 1)[0]
-        path.unlink()
-        os.mkfifo(path)
-        resume.set()
-        self.enterContext(open(path, "wb", buffering=0)).write(content[:len(content) // 2])
-        wait_for("a partial layer", lambda: list(own.store.glob("pulls/*/*/overlay/upper/data")))
-        return run, own.wait_processes(" unpack layer ", 2)[0]
 
 
 def small_node(case: unittest.TestCase, config: str = "") -> ImageNode:

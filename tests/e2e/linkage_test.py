@@ -11,8 +11,8 @@ DROVER = Path(BUILD, "bin/drover")
 PROGRAMS = [DROVER, Path(BUILD, "libexec/drover/drover-confined"), *PLUGINS]
 SECURITY_UPDATED = {"libcares", "libcrypto", "libssl", "libz"}
 SAME_SONAME_ON_DEBIAN_12_AND_13 = SECURITY_UPDATED | {
-    "libarchive", "libatomic", "libcjose", "libcrypt", "libgcc_s", "libhwloc", "libjemalloc", "libsqlite3", "libstdc++",
-    "libmnl", "libsnappy", "libxml2", "libyaml-0"}
+    "libarchive", "libatomic", "libcjose", "libcrypt", "libgcc_s", "libhwloc", "libisal", "libjemalloc", "libsqlite3",
+    "libstdc++", "libmnl", "libsnappy", "libxml2", "libyaml-0"}
 
 
 class Linkage(unittest.TestCase):

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Builds container images in memory, from literal files and from the programs that Debian has installed."""
+import bz2
 import dataclasses
 import functools
 import gzip
 import hashlib
 import io
 import json
+import lzma
 import platform
 import re
 import subprocess
@@ -53,6 +55,10 @@ def layer(*entries: Entry) -> bytes:
 def compress(data: bytes, method: str = "gzip") -> bytes:
     if method == "zstd":
         return subprocess.check_output([require_program("zstd"), "-1", "-c"], input=data)
+    if method == "xz":
+        return lzma.compress(data, preset=0)
+    if method == "bzip2":
+        return bz2.compress(data)
     return gzip.compress(data, 1, mtime=0) if method else data
 
 

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// Downloads: fetches blobs into files on background threads, several at a time and in the given order. Each
+// download continues what its file already contains, and resumes after a transient failure. A file only
+// grows, so it can be read meanwhile.
+#pragma once
+#include <condition_variable>
+#include <set>
+#include <thread>
+
+#include "drivers/images/manifest.h"
+#include "drivers/images/registry.h"
+
+namespace drover::drivers::images {
+
+class Downloads {
+ public:
+    struct Item {
+        Blob blob;
+        std::string path;   // of an existing file
+        std::string label;  // for errors
+    };
+
+    Downloads(Registry& registry, Transfer& transfer, std::vector<Item> items);
+    // Cancels the transfer if a download is unfinished.
+    ~Downloads();
+
+    // Returns the first failure. A file that does not match its digest is deleted; that error is DataLoss,
+    // with Retry::Yes if the file had content from before, which a power failure may have damaged.
+    Status status() const;
+    // Waits up to `timeout_ns`, and returns whether the blob is complete and verified.
+    bool wait(const std::string& digest, int64_t timeout_ns) const;
+    bool finished() const;
+    uint64_t received_bytes() const { return received_; }
+    uint64_t total_bytes() const { return total_; }
+
+ private:
+    void work();
+
+    Registry& registry_;
+    Transfer& transfer_;
+    const std::vector<Item> items_;
+    uint64_t total_ = 0;
+    std::atomic<uint64_t> received_ = 0;
+    std::atomic<size_t> next_ = 0;
+    mutable std::mutex mutex_;
+    mutable std::condition_variable changed_;
+    std::set<std::string> verified_;
+    Status status_;
+    std::vector<std::thread> threads_;
+};
+
+}  // namespace drover::drivers::images
