@@ -48,9 +48,10 @@ drover_test(NAME server_leader PCH SERVER DEPS server-lite simulation jobspec
     rpc/rpc_router_test.cpp
     runtime/suspend_detector_test.cpp
 )
-drover_test(NAME server_parts PCH SERVER DEPS server-lite replay simulation
+drover_test(NAME server_parts PCH SERVER DEPS server-lite replay simulation http_testing
   SRCS
     auth/login/claims_test.cpp
+    auth/login/providers_test.cpp
     broker/batch_queue_test.cpp
     broker/eval_broker_test.cpp
     broker/plan_throttle_test.cpp

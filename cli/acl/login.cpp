@@ -57,8 +57,9 @@ Result<model::ACLToken> login_by_oidc(const Invocation& in, api::Client& client,
     DROVER_CHECK(
         api::parse_target("/" + (query == std::string::npos ? "" : where.url().substr(query)), auth_url));
     end.set_state(auth_url.param_or("state", ""));
-    DROVER_TRY(const auto code, callback.wait_for_code(end.state()));
-    end.set_code(code);
+    DROVER_TRY(const auto authorization, callback.wait_for_code(end.state()));
+    end.set_code(authorization.code);
+    end.set_issuer(authorization.issuer);
     end.set_auth_method(method);
     end.set_redirect_uri(begin.redirect_uri());
     end.set_client_nonce(begin.client_nonce());

@@ -72,7 +72,7 @@ Result<LoginCallback> LoginCallback::listen(const std::string& address) {
     return LoginCallback(std::move(listener));
 }
 
-Result<std::string> LoginCallback::wait_for_code(const std::string& state) const {
+Result<LoginCallback::Authorization> LoginCallback::wait_for_code(const std::string& state) const {
     const auto until = mono_now() + kLoginTimeoutNs;
     while (readable(listener_.get(), until)) {
         const UniqueFd browser(::accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC));
@@ -87,7 +87,7 @@ Result<std::string> LoginCallback::wait_for_code(const std::string& state) const
         }
         if (const auto code = request.param_or("code", ""); !code.empty()) {
             respond(browser.get(), "200 OK", "Login received. You can go back to the terminal.\n");
-            return code;
+            return Authorization{code, request.param_or("iss", "")};
         }
         respond(browser.get(), "200 OK", "The login was refused. See the terminal for details.\n");
         return make_error(Code::PermissionDenied, "the provider refuses the login: {} {}",

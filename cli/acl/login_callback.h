@@ -13,9 +13,13 @@ class LoginCallback {
     // Starts listening on `address`, which has the form HOST:PORT.
     static Result<LoginCallback> listen(const std::string& address);
 
-    // Blocks until a redirect with this `state` arrives, and returns its authorization code. Other requests
+    struct Authorization {
+        std::string code;
+        std::string issuer;  // the `iss` parameter; empty if the provider sends none
+    };
+    // Blocks until a redirect with this `state` arrives, and returns its parameters. Other requests
     // get a 404. Fails with DeadlineExceeded after 10 minutes, or PermissionDenied if the provider refuses.
-    Result<std::string> wait_for_code(const std::string& state) const;
+    Result<Authorization> wait_for_code(const std::string& state) const;
 
  private:
     explicit LoginCallback(UniqueFd listener) : listener_(std::move(listener)) {}

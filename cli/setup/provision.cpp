@@ -6,6 +6,7 @@
 #include "base/strings.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
+#include "http/vault.h"
 
 namespace drover::cli {
 namespace {
@@ -29,7 +30,7 @@ Status delete_object(const AdminApi& api, const ProvisionedObject& object) {
 }  // namespace
 
 AdminApi::AdminApi(agent::IntegrationClient::Options options, std::string hint)
-    : options_(std::move(options)), hint_(std::move(hint)), client_(options_.http) {}
+    : options_(std::move(options)), hint_(std::move(hint)) {}
 
 std::string AdminApi::describe() const {
     const auto& socket = options_.http.unix_socket;
@@ -38,16 +39,11 @@ std::string AdminApi::describe() const {
 
 Result<nlohmann::json> AdminApi::call(const std::string& method, const std::string& path,
                                       const nlohmann::json& body) const {
-    http::Request request{.method = method, .url = options_.url + "/v1/" + path, .headers = options_.headers};
+    http::Request request{.method = method, .headers = options_.headers};
     if (!options_.token.empty()) request.headers.emplace_back(options_.token_header, options_.token);
     if (!body.is_null()) request.body = dump_json(body);
-    auto response = client_.call(request, kAdminTimeoutNs);
-    auto origin = options_.url;
-    for (int redirects = 0; response && agent::is_standby_redirect(*response); ++redirects) {
-        DROVER_TRY(origin, agent::redirect_origin(origin, *response, redirects));
-        request.url = origin + "/v1/" + path;
-        response = client_.call(request, kAdminTimeoutNs);
-    }
+    const auto response =
+        http::call_active_server(options_.http, options_.url, "/v1/" + path, request, kAdminTimeoutNs);
     if (!response)
         return make_error(response.error().code(), "cannot reach {}: {}\n{}", describe(),
                           response.error().message(), hint_);

@@ -25,7 +25,6 @@ class AdminApi {
  private:
     const agent::IntegrationClient::Options options_;
     const std::string hint_;
-    const http::Client client_;
 };
 
 struct ProvisionedObject {

@@ -21,6 +21,7 @@ drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
     tls.cpp
     tls_server.cpp
     url.cpp
+    vault.cpp
     wait.cpp
 )
 add_library(drover_http_testing STATIC testing/server.cpp)
@@ -37,5 +38,6 @@ drover_test(NAME http DEPS http_testing
     retry_test.cpp
     tls_test.cpp
     url_test.cpp
+    vault_test.cpp
 )
 drover_fuzz(NAME http SRCS http_fuzz.cpp DEPS http SEEDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz_seeds)

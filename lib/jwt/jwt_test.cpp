@@ -131,6 +131,27 @@ TEST(Jwt, ReadsPemAndJwksKeys) {
         only.algorithms = {"RS256"};
         EXPECT_NE(verify_error(*pem, token, only), "");
     }
+
+    openssl({"genpkey", "-algorithm", "ed25519", "-out", key});
+    const auto der = openssl({"pkey", "-in", key, "-pubout", "-outform", "DER"});
+    const auto jwk =
+        fmt::format(R"({{"kty":"OKP","crv":"Ed25519","x":"{}"}})", url64(der.substr(der.size() - 32)));
+    const auto signed_as = [&](std::string_view algorithm) {
+        const auto plain =
+            url64(fmt::format(R"({{"alg":"{}"}})", algorithm)) + "." + url64(R"({"exp":1700000001})");
+        EXPECT_TRUE(write_file(text, plain));
+        return plain + "." + url64(openssl({"pkeyutl", "-sign", "-rawin", "-inkey", key, "-in", text}));
+    };
+    const auto token = signed_as("EdDSA"), mislabelled = signed_as("RS256");
+    const auto forged = token.substr(0, token.rfind('.')) + mislabelled.substr(mislabelled.rfind('.'));
+    for (const auto& edwards :
+         {PublicKeys::from_jwks(jwk), PublicKeys::from_pem({openssl({"pkey", "-in", key, "-pubout"})})}) {
+        ASSERT_TRUE(edwards) << edwards.error().message();
+        EXPECT_EQ(verify_error(*edwards, token), "");
+        EXPECT_EQ(verify_error(*edwards, forged), "the token's signature is wrong");
+        EXPECT_NE(verify_error(*edwards, mislabelled), "");
+    }
+    EXPECT_NE(verify_error(*pem, token), "");
     EXPECT_TRUE(remove_tree(dir));
 
     // The EC key is from the ES256 example in RFC 7515, appendix A.3.

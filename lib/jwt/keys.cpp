@@ -23,6 +23,7 @@ constexpr size_t kJwksBytesMax = 1u << 20;
 constexpr size_t kKeysMax = 100;
 constexpr size_t kRsaBits = 2048, kRsaBitsMax = 8192;  // larger keys are too slow to verify with
 constexpr size_t kIdBytesMax = 256;
+constexpr size_t kEd25519KeyBytes = 32;
 
 template <class... Args>
 Error bad_key(fmt::format_string<Args...> format, Args&&... args) {
@@ -79,8 +80,18 @@ Result<KeyHandle> from_openssl(const EVP_PKEY* key) {
         spec.x = x.data(), spec.xlen = x.size(), spec.y = y.data(), spec.ylen = y.size();
         made = cjose_jwk_create_EC_spec(&spec, &error);
     }
-    if (!made) return bad_key("the key type must be RSA, P-256, P-384 or P-521");
+    if (!made) return bad_key("the key type must be RSA, P-256, P-384, P-521 or Ed25519");
     return own(made);
+}
+
+// Returns the raw public key, or an empty string for a key of another type.
+std::string raw_ed25519_key(const EVP_PKEY* key) {
+    std::array<unsigned char, kEd25519KeyBytes> raw{};
+    size_t size = raw.size();
+    if (EVP_PKEY_get_base_id(key) != EVP_PKEY_ED25519 ||
+        EVP_PKEY_get_raw_public_key(key, raw.data(), &size) != 1)
+        return {};
+    return {raw.begin(), raw.end()};
 }
 
 // Converts a private key with its prime factors, which make signing several times faster.
@@ -197,7 +208,6 @@ Result<std::string> certificate_thumbprint(std::string_view pem, const std::stri
 }
 
 Status PublicKeys::add(KeyHandle handle) {
-    if (keys_.size() >= kKeysMax) return bad_key("there are more than {} keys", kKeysMax);
     Key key;
     const auto kind = cjose_jwk_get_kty(handle.get(), nullptr);
     const auto bits = cjose_jwk_get_keysize(handle.get(), nullptr);
@@ -208,8 +218,13 @@ Status PublicKeys::add(KeyHandle handle) {
         key.curve = curve == CJOSE_JWK_EC_P_256 ? "P-256" : curve == CJOSE_JWK_EC_P_384 ? "P-384" : "P-521";
     }
     if (const char* id = cjose_jwk_get_kid(handle.get(), nullptr)) key.id = id;
-    if (key.id.size() > kIdBytesMax) return bad_key("a key's id has more than {} bytes", kIdBytesMax);
     key.handle = std::move(handle);
+    return add(std::move(key));
+}
+
+Status PublicKeys::add(Key key) {
+    if (keys_.size() >= kKeysMax) return bad_key("there are more than {} keys", kKeysMax);
+    if (key.id.size() > kIdBytesMax) return bad_key("a key's id has more than {} bytes", kIdBytesMax);
     keys_.push_back(std::move(key));
     return {};
 }
@@ -228,8 +243,12 @@ Result<PublicKeys> PublicKeys::from_jwks(std::string_view json) {
     for (const auto& key : set["keys"]) {
         if (!key.is_object()) continue;
         const auto kind = text_of(key, "kty"), use = text_of(key, "use");
+        if (!use.empty() && use != "sig") continue;
+        if (kind == "OKP" && text_of(key, "crv") == "Ed25519")
+            if (const auto raw = from_base64_url(text_of(key, "x")); raw && raw->size() == kEd25519KeyBytes)
+                DROVER_CHECK(out.add(Key{.id = text_of(key, "kid"), .curve = "Ed25519", .ed25519 = *raw}));
         // Symmetric keys are not accepted: anyone who can verify with one can also sign.
-        if ((kind != "RSA" && kind != "EC") || (!use.empty() && use != "sig")) continue;
+        if (kind != "RSA" && kind != "EC") continue;
         const auto truncated = [&](const char* name) { return is_truncated_base64(text_of(key, name)); };
         if (truncated("n") || truncated("e") || truncated("x") || truncated("y")) continue;
         // Copy only the public key's fields. cjose would also decode the private fields, which were not
@@ -240,7 +259,7 @@ Result<PublicKeys> PublicKeys::from_jwks(std::string_view json) {
         auto handle = import(dump_json(needed));
         if (handle) DROVER_CHECK(out.add(std::move(*handle)));
     }
-    if (out.keys_.empty()) return bad_key("the key set has no RSA or EC key for signatures");
+    if (out.keys_.empty()) return bad_key("the key set has no RSA, EC or Ed25519 key for signatures");
     ERR_clear_error();
     return out;
 }
@@ -271,10 +290,13 @@ Result<PublicKeys> PublicKeys::from_pem(const std::vector<std::string>& texts) {
             OPENSSL_free(header);
             OPENSSL_clear_free(bytes, static_cast<size_t>(size));
             if (!key) return bad_key("\"{}\" is not a valid public key or certificate", visible(what));
-            auto handle = from_openssl(key);
-            EVP_PKEY_free(key);
-            if (!handle) return std::move(handle).error();
-            DROVER_CHECK(out.add(std::move(*handle)));
+            const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> owned(key, EVP_PKEY_free);
+            if (const auto raw = raw_ed25519_key(key); !raw.empty()) {
+                DROVER_CHECK(out.add(Key{.curve = "Ed25519", .ed25519 = raw}));
+                continue;
+            }
+            DROVER_TRY(auto handle, from_openssl(key));
+            DROVER_CHECK(out.add(std::move(handle)));
         }
         ERR_clear_error();
         if (out.keys_.size() == before)

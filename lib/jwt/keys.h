@@ -49,14 +49,16 @@ class PublicKeys {
     static Result<PublicKeys> from_pem(const std::vector<std::string>& texts);
 
     struct Key {
-        std::string id;     // the key ID; if empty, the key is tried regardless of a token's `kid`
-        std::string curve;  // the elliptic curve, such as "P-256"; empty for an RSA key
-        KeyHandle handle;
+        std::string id;       // the key ID; if empty, the key is tried regardless of a token's `kid`
+        std::string curve;    // the elliptic curve, such as "P-256"; empty for an RSA key
+        KeyHandle handle;     // null for an Ed25519 key, which cjose does not support
+        std::string ed25519;  // the raw public key, if `curve` is "Ed25519"
     };
     const std::vector<Key>& all() const { return keys_; }
 
  private:
     Status add(KeyHandle handle);
+    Status add(Key key);
 
     std::vector<Key> keys_;
 };

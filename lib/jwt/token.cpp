@@ -3,6 +3,7 @@
 
 #include <cjose/cjose.h>
 #include <openssl/err.h>
+#include <openssl/evp.h>
 
 #include <algorithm>
 #include <cmath>
@@ -21,9 +22,9 @@ struct Algorithm {
     std::string_view name;
     std::string_view curve;  // the elliptic curve; empty for RSA algorithms
 };
-constexpr Algorithm kAlgorithms[] = {{"RS256", ""},      {"RS384", ""},      {"RS512", ""},
-                                     {"PS256", ""},      {"PS384", ""},      {"PS512", ""},
-                                     {"ES256", "P-256"}, {"ES384", "P-384"}, {"ES512", "P-521"}};
+constexpr Algorithm kAlgorithms[] = {
+    {"RS256", ""}, {"RS384", ""},      {"RS512", ""},      {"PS256", ""},      {"PS384", ""},
+    {"PS512", ""}, {"ES256", "P-256"}, {"ES384", "P-384"}, {"ES512", "P-521"}, {"EdDSA", "Ed25519"}};
 
 template <class... Args>
 Error refused(fmt::format_string<Args...> format, Args&&... args) {
@@ -37,26 +38,50 @@ std::string shown(std::string_view text) {  // makes token content safe for an e
 
 using Jws = std::unique_ptr<cjose_jws_t, decltype(&cjose_jws_release)>;
 
-Jws parse(std::string_view token) {
+// The decoded parts of a token in compact serialization.
+struct TokenParts {
+    nlohmann::json header;
+    std::string payload, signature;
+};
+
+std::optional<TokenParts> parse(std::string_view token) {
+    if (token.size() > kTokenBytesMax || std::ranges::count(token, '.') != 2) return std::nullopt;
+    std::vector<std::string> decoded;
+    for (const auto& part : split(token, '.')) {
+        auto bytes = from_base64_url(part);
+        if (!bytes || is_truncated_base64(part)) return std::nullopt;
+        decoded.push_back(std::move(*bytes));
+    }
+    auto header = try_parse_json(decoded[0]);
+    if (!header.is_object()) return std::nullopt;
+    return TokenParts{std::move(header), std::move(decoded[1]), std::move(decoded[2])};
+}
+
+bool is_ed25519_signature(std::string_view raw_key, std::string_view text, std::string_view signature) {
+    const auto bytes = [](std::string_view view) {
+        return reinterpret_cast<const unsigned char*>(view.data());
+    };
+    const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key(
+        EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, nullptr, bytes(raw_key), raw_key.size()),
+        EVP_PKEY_free);
+    const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> context(EVP_MD_CTX_new(), EVP_MD_CTX_free);
+    return key && context && EVP_DigestVerifyInit(context.get(), nullptr, nullptr, nullptr, key.get()) == 1 &&
+           EVP_DigestVerify(context.get(), bytes(signature), signature.size(), bytes(text), text.size()) == 1;
+}
+
+bool is_signed_by(const PublicKeys::Key& key, std::string_view token, const TokenParts& parts) {
+    if (!key.handle)
+        return is_ed25519_signature(key.ed25519, token.substr(0, token.rfind('.')), parts.signature);
     cjose_err error{};
-    const bool fits = token.size() <= kTokenBytesMax && std::ranges::count(token, '.') == 2 &&
-                      std::ranges::none_of(split(token, '.'), is_truncated_base64);
-    return {fits ? cjose_jws_import(token.data(), token.size(), &error) : nullptr, cjose_jws_release};
+    const Jws jws(cjose_jws_import(token.data(), token.size(), &error), cjose_jws_release);
+    return jws && cjose_jws_verify(jws.get(), key.handle.get(), &error);
 }
 
-std::string key_id_of(cjose_header_t* header) {
-    const char* id = cjose_header_get(header, CJOSE_HDR_KID, nullptr);
-    return id ? id : "";
-}
-
-Result<Claims> read_claims(const cjose_jws_t* jws) {
-    uint8_t* bytes = nullptr;
-    size_t size = 0;
-    if (!cjose_jws_get_plaintext(jws, &bytes, &size, nullptr)) return refused("the token has no claims");
+Result<Claims> read_claims(std::string_view payload) {
     bool deep = false;
-    auto claims = try_parse_json(
-        std::string_view(reinterpret_cast<const char*>(bytes), size),
-        [&](int depth, Claims::parse_event_t, const Claims&) { return !(deep |= depth > kDepthMax); });
+    auto claims = try_parse_json(payload, [&](int depth, Claims::parse_event_t, const Claims&) {
+        return !(deep |= depth > kDepthMax);
+    });
     if (!claims.is_object() || deep) return refused("the token's claims are not a JSON object");
     return claims;
 }
@@ -131,45 +156,45 @@ Result<std::string> sign(const SigningKey& key, const Claims& claims, Headers he
     return std::string(out);
 }
 
+std::vector<std::string> supported_algorithms() {
+    std::vector<std::string> names;
+    for (const auto& algorithm : kAlgorithms) names.emplace_back(algorithm.name);
+    return names;
+}
+
 Result<Claims> verify(const PublicKeys& keys, std::string_view token, const Expected& expected, int64_t now) {
     if (token.size() > kTokenBytesMax) return refused("the token has more than {} bytes", kTokenBytesMax);
-    const Jws jws = parse(token);
-    if (!jws) return refused("the token is not a well-formed signed JWT");
-    auto* header = cjose_jws_get_protected(jws.get());
-    const char* named = cjose_header_get(header, CJOSE_HDR_ALG, nullptr);
-    const std::string_view name = named ? named : "";
+    const auto parts = parse(token);
+    if (!parts) return refused("the token is not a well-formed signed JWT");
+    const auto name = text_at(parts->header, "alg");
     const auto* algorithm = std::find_if(std::begin(kAlgorithms), std::end(kAlgorithms),
                                          [&](const Algorithm& known) { return known.name == name; });
     const auto& wanted = expected.algorithms;
     if (algorithm == std::end(kAlgorithms) ||
         (!wanted.empty() && std::find(wanted.begin(), wanted.end(), name) == wanted.end()))
         return refused("the token is signed by \"{}\", which is not accepted", shown(name));
-    if (char* critical = cjose_header_get_raw(header, "crit", nullptr)) {
-        free(critical);
+    if (parts->header.contains("crit"))
         return refused("the token has extensions (\"crit\") that are not known here");
-    }
-    const auto id = key_id_of(header);
-    cjose_err error{};
+    const auto id = text_at(parts->header, "kid");
     size_t tried = 0;
     bool good = false;
     for (const auto& key : keys.all()) {
         if (key.curve != algorithm->curve || (!id.empty() && !key.id.empty() && key.id != id)) continue;
         ++tried;
-        if ((good = cjose_jws_verify(jws.get(), key.handle.get(), &error))) break;
+        if ((good = is_signed_by(key, token, *parts))) break;
     }
     if (tried == 0)
         return refused("the token is signed by key \"{}\", which is not known (any more)", shown(id));
     if (!good) return refused("the token's signature is wrong");
-    DROVER_TRY(auto claims, read_claims(jws.get()));
+    DROVER_TRY(auto claims, read_claims(parts->payload));
     DROVER_CHECK(check_times(claims, expected, now));
     DROVER_CHECK(check_names(claims, expected));
     return claims;
 }
 
 std::string key_id_of(std::string_view token) {
-    const Jws jws = parse(token);
-    ERR_clear_error();
-    return jws ? key_id_of(cjose_jws_get_protected(jws.get())) : "";
+    const auto parts = parse(token);
+    return parts ? text_at(parts->header, "kid") : "";
 }
 
 }  // namespace drover::jwt

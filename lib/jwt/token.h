@@ -23,11 +23,14 @@ using Headers = std::map<std::string, std::string>;
 // Signs the claims. Unless `headers` sets them, `alg` is RS256, `typ` is JWT and `kid` is the key's ID.
 Result<std::string> sign(const SigningKey& key, const Claims& claims, Headers headers = {});
 
+// Returns the names of the algorithms that verify() supports.
+std::vector<std::string> supported_algorithms();
+
 struct Expected {
     std::string issuer;                  // required `iss`; empty accepts any
     std::vector<std::string> audiences;  // `aud` must contain one of these; empty accepts any
-    // The accepted signature algorithms. Empty accepts all supported ones: RS256, ES256, PS256 and their
-    // 384-bit and 512-bit variants.
+    // The accepted signature algorithms. Empty accepts all supported ones: RS256, ES256, PS256, their
+    // 384-bit and 512-bit variants, and EdDSA with Ed25519.
     std::vector<std::string> algorithms;
     int64_t leeway_ns = 60 * kSecond;  // tolerated clock skew
     // Lifetime of a token without `exp`, counted from `nbf` or `iat`. 0 means unlimited.

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/keyring/transit.h"
 
-#include "base/clock.h"
-#include "base/escape.h"
 #include "base/strings.h"
 #include "http/base_url.h"
-#include "http/client.h"
+#include "http/service_error.h"
+#include "http/vault.h"
 #include "model/integration_env.h"
 #include "model/json/json.h"
 #include "proto/agent/config.pb.h"
@@ -13,9 +12,6 @@
 
 namespace drover::server {
 namespace {
-
-constexpr uint64_t kTransitResponseBytesMax = 16u << 10;
-constexpr int64_t kTransitTimeoutNs = 30 * kSecond;
 
 const model::Value& json_member(const model::Value& object, const std::string& name) {
     const auto& fields = object.map_value().fields();
@@ -29,23 +25,24 @@ struct TransitOperation {
 constexpr TransitOperation kTransitEncrypt{"encrypt", "plaintext", "ciphertext"};
 constexpr TransitOperation kTransitDecrypt{"decrypt", "ciphertext", "plaintext"};
 
-// Sends a POST request to Vault and returns the parsed response. HTTP status 400 becomes InvalidArgument.
+// Sends a POST request that is safe to repeat, and returns the parsed response. HTTP status 400 becomes
+// InvalidArgument.
 Result<model::Value> post_to_vault(const VaultAccess& vault, std::string_view path, std::string body) {
-    http::Request request;
-    request.method = "POST";
     DROVER_TRY(const auto base, http::parse_base_url(vault.address));
-    request.url = fmt::format("{}/v1/{}", base.url, path);
-    request.headers.emplace_back("X-Vault-Token", vault.token);
+    http::Request request{.method = "POST", .body = std::move(body), .canceller = vault.canceller};
+    if (!vault.token.empty()) request.headers.emplace_back("X-Vault-Token", vault.token);
     if (!vault.namespace_name.empty())
         request.headers.emplace_back("X-Vault-Namespace", vault.namespace_name);
-    request.body = std::move(body);
-    request.canceller = vault.canceller;
-    const http::Client client({.unix_socket = base.unix_socket, .tls = vault.tls});
+    const http::ClientOptions options{.unix_socket = base.unix_socket,
+                                      .tls = vault.tls,
+                                      .proxy = http::vault_proxy([](const char* name) {
+                                          return model::cluster_variable(name, "default");
+                                      })};
     DROVER_TRY(const auto response,
-               client.call(std::move(request), kTransitTimeoutNs, kTransitResponseBytesMax));
+               http::call_vault(options, base.url, fmt::format("/v1/{}", path), request));
     if (response.status != 200)
-        return make_error(response.status == 400 ? Code::InvalidArgument : Code::FailedPrecondition,
-                          "status {}: {}", response.status, visible(trim(response.body)));
+        return Error(response.status == 400 ? Code::InvalidArgument : Code::FailedPrecondition,
+                     http::service_error(request, response).message());
     return model::json::parse_value(response.body);
 }
 
@@ -94,7 +91,9 @@ Result<std::string> transit_encrypt(const VaultAccess& vault, const std::string&
 Result<std::string> transit_decrypt(const VaultAccess& vault, const std::string& key,
                                     std::string_view ciphertext) {
     DROVER_TRY(const auto text, call_transit(vault, key, kTransitDecrypt, ciphertext));
-    return base64_decode(text).value_or("");
+    if (auto bytes = base64_decode(text)) return std::move(*bytes);
+    return make_error(Code::FailedPrecondition,
+                      "decrypt with Vault transit key {}: the plaintext is not base64", key);
 }
 
 Result<int64_t> renew_vault_token(const VaultAccess& vault) {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/telemetry/trace_sender.h"
 
-#include <ctime>
-
 #include "base/backoff.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "http/retry.h"
+#include "http/service_error.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/telemetry/server_metrics.h"
 
@@ -28,6 +28,7 @@ std::string traces_url(std::string endpoint) {
 
 http::ClientOptions collector_options(const agentconfig::Telemetry& config) {
     http::ClientOptions options;
+    options.proxy = http::ProxyOptions::from_environment();
     options.tls.ca_file = config.otlp_ca_file();
     options.tls.cert_file = config.otlp_cert_file();
     options.tls.key_file = config.otlp_key_file();
@@ -39,14 +40,6 @@ bool is_retryable_export(const Result<http::Response>& response) {
         return response.error().code() == Code::Unavailable ||
                response.error().code() == Code::DeadlineExceeded;
     return response->status == 429 || (response->status >= 502 && response->status <= 504);
-}
-
-// Returns the delay that a Retry-After header requests, in seconds or as a date; 0 if it is invalid.
-int64_t retry_after_ns(const std::string& header, int64_t now) {
-    int64_t seconds = parse_int(header).value_or(0);
-    if (std::tm date{}; ::strptime(header.c_str(), "%a, %d %b %Y %T GMT", &date))
-        seconds = ::timegm(&date) - now / kSecond;
-    return std::clamp<int64_t>(seconds, 0, kExportDeadlineNs / kSecond) * kSecond;
 }
 
 }  // namespace
@@ -115,13 +108,13 @@ bool TraceSender::deliver(const std::string& body) {
                                           : "traces are dropped until the collector accepts them";
         if (std::exchange(failure_, message) != message)
             log::warn("server.traces", message,
-                      {{"error", response ? fmt::format("the collector returned status {}", response->status)
-                                          : response.error().message()}});
+                      {{"error",
+                        (response ? http::service_error(request, *response) : response.error()).message()}});
         if (!retry) return false;
         int64_t delay = backoff.next(runtime_.random());
-        if (response)
-            delay = std::max(
-                delay, retry_after_ns(std::string(response->header("Retry-After")), runtime_.unix_now()));
+        if (const auto asked =
+                response ? http::retry_after(response->headers, runtime_.unix_now()) : std::nullopt)
+            delay = std::clamp(*asked, delay, kExportDeadlineNs);
         std::unique_lock lock(mutex_);
         runtime_.wait(
             stopping_, lock, [this] { return canceller_.cancelled(); }, delay);

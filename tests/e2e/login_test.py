@@ -86,6 +86,7 @@ class Login(unittest.TestCase):
         self.refused(good, 401, "not known")
         provider.close()
         self.assertEqual(self.login(provider.token(**claims)).returncode, 0)
+        wait_for("an unknown key is an outage", lambda: "502" in self.login(good).stderr)
         self.manage("acl", "auth-method", "update", "jwt", "-config", json.dumps({"JWKSURL": provider.url + "/others"}))
         self.refused(good, 502, "request to http")
         self.manage("acl", "auth-method", "update", "jwt", "-config",
@@ -124,6 +125,11 @@ class Login(unittest.TestCase):
         self.assertEqual(header["kid"], published["kid"])
         padded = pow(int.from_bytes(signature), 65537, int.from_bytes(decoded(published["n"])))
         self.assertEqual(padded.to_bytes(256)[-32:], hashlib.sha256(text).digest())
+
+        # The retry has a new assertion. The first attempt has used up the code, and the error names both failures.
+        provider.failures["/token"] = [503]
+        self.assertRaisesRegex(Exception, "401.*invalid_grant.*after.*503", self.assertion_of_login)
+        self.assertEqual(len({provider.assertions.pop(), provider.assertions.pop()}), 2)
 
         configure("client_secret", ExtraHeaders={"tenant": "a"})  # the placeholder keeps the stored secret
         header, text, signature = self.assertion_of_login()
@@ -171,14 +177,21 @@ class Login(unittest.TestCase):
         self.assertNotIn(provider.SECRET, listed)
         self.assertIn("403", self.cli("", "acl", "auth-method", "info", "oidc").stderr)
 
-        with subprocess.Popen([self.agent.program, "login", "-json", "-oidc-callback-addr", callback], text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                              env=dict(self.agent.env, NOMAD_ADDR=self.agent.address)) as login:
-            assert login.stdout and login.stderr
-            url = next(line.strip() for line in login.stderr if "/login?" in line)
-            with urllib.request.urlopen(url, timeout=30) as page:  # redirects to `drover login`
-                self.assertIn("go back to the terminal", page.read().decode())
-            made = json.loads(login.stdout.read())
+        def browser_login() -> tuple[str, str]:
+            with subprocess.Popen([self.agent.program, "login", "-json", "-oidc-callback-addr", callback], text=True,
+                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                                  env=dict(self.agent.env, NOMAD_ADDR=self.agent.address)) as login:
+                assert login.stdout and login.stderr
+                url = next(line.strip() for line in login.stderr if "/login?" in line)
+                with urllib.request.urlopen(url, timeout=30) as page:  # redirects to `drover login`
+                    self.assertIn("go back to the terminal", page.read().decode())
+                return login.stdout.read(), login.stderr.read()
+
+        provider.callback = {"iss": "https://other.example"}
+        self.assertRegex(browser_login()[1], "401 .*issuer is .*other.example")
+        provider.callback = {}
+        provider.failures = {"/keys": [503], "/userinfo": [429]}
+        made = json.loads(browser_login()[0])
         self.assertEqual((made["Name"], made["Policies"]), ("OIDC-oidc", ["look"]))
         self.cli(made["SecretID"], "job", "status", ok=True)
 

@@ -57,18 +57,42 @@ class SigningKey:
             return self.openssl(*args, file.name, stdin=stdin)
 
 
+class EdwardsKey(SigningKey):
+    """An Ed25519 key."""
+
+    def __init__(self) -> None:
+        self.id = secrets.token_hex(4)
+        self.pem = self.openssl("genpkey", "-algorithm", "ed25519")
+
+    def public(self) -> dict[str, str]:
+        der = self.openssl("pkey", "-pubout", "-outform", "DER", stdin=self.pem)
+        return {"kty": "OKP", "crv": "Ed25519", "use": "sig", "kid": self.id, "x": encoded(der[-32:])}
+
+    def sign(self, claims: dict[str, Any]) -> str:
+        text = ".".join(encoded(json.dumps(part).encode()) for part in ({"alg": "EdDSA", "kid": self.id}, claims))
+        with tempfile.NamedTemporaryFile(buffering=0) as file:  # openssl cannot sign a pipe with Ed25519
+            file.write(text.encode())
+            return text + "." + encoded(self.use("pkeyutl", "-sign", "-rawin", "-in", file.name, "-inkey"))
+
+
 class Provider:
     CLIENT, SECRET = "drover-cluster", "the client's secret"
 
     def __init__(self) -> None:
         self.key = SigningKey()
         self.people: dict[str, Any] = {}  # claims of the user who logs in
+        self.user_info: dict[str, Any] | None = None  # by default, `people` with two groups
+        self.signs_user_info = False
+        self.secret_in_body = False  # the client is registered for client_secret_post, not client_secret_basic
+        self.callback: dict[str, str] = {}  # overrides parameters of the redirect to the client
+        self.failures: dict[str, list[int]] = {}  # statuses for the next requests, by path
         self.codes: dict[str, dict[str, str]] = {}  # parameters of pending logins, by authorization code
         self.asked: list[str] = []
         self.assertions: list[str] = []  # the client assertions received, for the test to verify
         self.server: ThreadingHTTPServer | None = None
         self.port = 0
         self.start()
+        self.issuer = self.url  # the base of all announced URLs
 
     def start(self) -> None:
         provider = self
@@ -100,50 +124,62 @@ class Provider:
     def token(self, **claims: Any) -> str:
         """Returns a signed JWT that is valid for ten minutes."""
         now = int(time.time())
-        return self.key.sign({"iss": self.url, "aud": self.CLIENT, "iat": now, "exp": now + 600, **claims})
+        return self.key.sign({"iss": self.issuer, "aud": self.CLIENT, "iat": now, "exp": now + 600, **claims})
 
     def answer(self, request: BaseHTTPRequestHandler, body: str) -> None:
         url = urllib.parse.urlparse(request.path)
-        self.asked.append(url.path)
+        path = url.path.removeprefix(urllib.parse.urlparse(self.issuer).path)
+        self.asked.append(path)
         fields = dict(urllib.parse.parse_qsl(body or url.query))
         status, where = 200, ""
         data: dict[str, Any] = {}
-        if url.path == "/.well-known/openid-configuration":
-            data = {"issuer": self.url, "jwks_uri": self.url + "/keys", "authorization_endpoint": self.url + "/login",
-                    "token_endpoint": self.url + "/token", "userinfo_endpoint": self.url + "/userinfo"}
-        elif url.path == "/keys":
+        if path == "/.well-known/openid-configuration":
+            data = {"issuer": self.issuer, "jwks_uri": self.issuer + "/keys",
+                    "authorization_endpoint": self.issuer + "/login", "token_endpoint": self.issuer + "/token",
+                    "userinfo_endpoint": self.issuer + "/userinfo",
+                    "token_endpoint_auth_methods_supported": ["client_secret_basic", "client_secret_post"],
+                    "authorization_response_iss_parameter_supported": True}
+        elif path == "/keys":
             data = {"keys": [self.key.public()]}
-        elif url.path == "/login":  # always succeeds
+        elif path == "/login":  # always succeeds
             code = secrets.token_hex(8)
             self.codes[code] = fields
             status = 302
-            where = fields["redirect_uri"] + "?" + urllib.parse.urlencode({"code": code, "state": fields["state"]})
-        elif url.path == "/token":
+            where = fields["redirect_uri"] + "?" + urllib.parse.urlencode(
+                {"code": code, "state": fields["state"], "iss": self.issuer, **self.callback})
+        elif path == "/token":
             status, data = self.exchange(fields, request.headers.get("Authorization", ""))
-        elif url.path == "/userinfo":
-            data = {**self.people, "groups": ["staff", "builders"]}
+        elif path == "/userinfo":
+            data = self.user_info or {**self.people, "groups": ["staff", "builders"]}
         else:
             status = 404
-        text = json.dumps(data).encode()
+        if self.failures.get(path):  # the request has taken effect, but its response is lost
+            status, data = self.failures[path].pop(0), {}
+        signed = path == "/userinfo" and self.signs_user_info
+        text = (self.key.sign(data) if signed else json.dumps(data)).encode()
         request.send_response(status)
         if where:
             request.send_header("Location", where)
-        request.send_header("Content-Type", "application/json")
+        request.send_header("Content-Type", "application/jwt" if signed else "application/json")
         request.send_header("Content-Length", str(len(text)))
         request.end_headers()
         request.wfile.write(text)
 
     def exchange(self, fields: dict[str, str], authorization: str) -> tuple[int, dict[str, Any]]:
-        begun = self.codes.pop(fields.get("code", ""), None)
         verifier = encoded(hashlib.sha256(fields.get("code_verifier", "").encode()).digest())
-        client = ":".join(urllib.parse.quote(part, safe="") for part in (self.CLIENT, self.SECRET))
+        basic = base64.b64decode(authorization.removeprefix("Basic ")).decode()
+        client = [urllib.parse.unquote_plus(part) for part in basic.split(":")]
+        if self.secret_in_body:
+            client = [fields.get("client_id", ""), fields.get("client_secret", "")]
         if fields.get("client_assertion_type") == "urn:ietf:params:oauth:client-assertion-type:jwt-bearer":
             if authorization or "client_secret" in fields:
                 return 400, {"error": "invalid_request", "error_description": "two authentication methods"}
             self.assertions.append(fields["client_assertion"])
-        elif authorization != "Basic " + base64.b64encode(client.encode()).decode():
+        elif client != [self.CLIENT, self.SECRET]:
             return 401, {"error": "invalid_client"}
-        if not begun or begun["code_challenge"] != verifier or begun["redirect_uri"] != fields["redirect_uri"]:
+        begun = self.codes.pop(fields.get("code", ""), None)
+        if (not begun or begun["code_challenge"] != verifier
+                or begun["redirect_uri"] != fields["redirect_uri"]):
             return 400, {"error": "invalid_grant", "error_description": "no such code"}
         return 200, {"access_token": "x", "token_type": "Bearer",
                      "id_token": self.token(nonce=begun["nonce"], **self.people)}

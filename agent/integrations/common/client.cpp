@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "http/async.h"
+#include "http/vault.h"
 
 namespace drover::agent {
 namespace {
@@ -17,6 +18,13 @@ Error error_from(const IntegrationClient::Options& service, const http::Response
         classify_response(response),
         fmt::format("{} answers {}{}{}", service.name, response.status, message.empty() ? "" : ": ", message),
         Retry::Yes};
+}
+
+// Recognizes the 404 of a load balancer or web server that has no route to the service. Vault and Consul send
+// neither an HTML page nor Go's default text.
+bool is_unrouted(const http::Response& response) {
+    return response.status == 404 && (response.header("Content-Type").starts_with("text/html") ||
+                                      trim(response.body) == "404 page not found");
 }
 
 void log_reachability(const IntegrationClient::Options& service, std::atomic<bool>& unreachable,
@@ -44,9 +52,9 @@ void send_to(const std::string& origin, const std::shared_ptr<RedirectableCall>&
     call->request.request.url = origin + call->path;
     http::async_call(call->strand, call->client, call->request,
                      [origin, call](Result<http::Response> response) {
-                         if (!response || !is_standby_redirect(*response))
+                         if (!response || !http::is_standby_redirect(*response))
                              return call->done(std::move(response));
-                         auto next = redirect_origin(origin, *response, call->redirects++);
+                         auto next = http::redirect_origin(origin, *response, call->redirects++);
                          if (!next) return call->done(std::move(next).error().with_retry(Retry::Yes));
                          if (auto tcp = call->options->http; !std::exchange(tcp.unix_socket, "").empty())
                              call->client = http::Client(tcp);  // the socket leads only to the standby
@@ -79,6 +87,13 @@ void IntegrationClient::call(const Strand& strand, Request request,
     auto finish = [done = std::move(done), service = options_, unreachable = unreachable_,
                    was_unreachable = unreachable_->load(),
                    canceller = request.canceller](Result<http::Response> response) {
+        if (response && is_unrouted(*response))
+            response =
+                Error(Code::Unavailable,
+                      fmt::format("a server other than {} returned 404: check the address and any load "
+                                  "balancer in front of it",
+                                  service->name),
+                      Retry::Yes);
         // Update the outage state only if it has not changed since this request began. Otherwise the result
         // is outdated.
         if (*unreachable == was_unreachable) log_reachability(*service, *unreachable, response);

@@ -7,13 +7,11 @@
 #include "base/backoff.h"
 #include "base/clock.h"
 #include "base/strings.h"
-#include "http/url.h"
 
 namespace drover::agent {
 namespace {
 
 constexpr int64_t kBackoffMinNs = kSecond, kBackoffMaxNs = 30 * kSecond;
-constexpr int kRedirectsMax = 3;
 
 // Consul and Vault report a leader election as a generic status 500, so check the message.
 bool reports_election(const std::string& body) {
@@ -45,21 +43,6 @@ int64_t RetryBackoff::next(int64_t time_left_ns) {
     const int64_t max = time_left_ns > 0 ? std::min(time_left_ns / 3, kBackoffMaxNs) : kBackoffMaxNs;
     limit_ns_ = std::max(kBackoffMinNs, backoff_delay(limit_ns_, max, /*retries=*/1));
     return with_jitter(limit_ns_, random(), Jitter::Half);
-}
-
-Result<std::string> redirect_origin(const std::string& origin, const http::Response& response, int followed) {
-    if (followed >= kRedirectsMax)
-        return make_error(Code::Unavailable, "no active server after {} redirects", followed);
-    DROVER_TRY(const auto from, http::parse_url(origin));
-    const auto to = http::resolve_url(from, response.header("Location"));
-    if (!to)
-        return make_error(Code::Unavailable, "invalid redirect from {}: {}", origin, to.error().message());
-    if (from.tls && !to->tls)
-        return make_error(
-            Code::FailedPrecondition,
-            "{} redirects to {}, which would expose the token; advertise an https address there", origin,
-            to->origin());
-    return to->origin();
 }
 
 bool is_too_stale(const http::Response& response, int64_t max_stale_ns, uint64_t known_index) {

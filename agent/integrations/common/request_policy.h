@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The retry, redirect and stale-read policy of the Vault and Consul clients.
+// The retry and stale-read policy of the Vault and Consul clients.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -33,15 +33,6 @@ class RetryBackoff {
  private:
     int64_t limit_ns_ = 0;
 };
-
-// A standby redirects to the active server with these statuses, which preserve method and body.
-inline bool is_standby_redirect(const http::Response& response) {
-    return response.status == 307 || response.status == 308;
-}
-// Returns the origin that a redirect points to. The request is repeated there with its token, so a redirect
-// from HTTPS to HTTP is an error. Also fails if `followed`, the number of redirects so far, has reached the
-// limit.
-Result<std::string> redirect_origin(const std::string& origin, const http::Response& response, int followed);
 
 // Whether a stale Consul read must be repeated on the leader: the server lags by more than `max_stale_ns`, or
 // its data is older than `known_index`. Vault needs no such check, since it reports lag with status 412.

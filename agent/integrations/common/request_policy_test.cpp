@@ -26,13 +26,6 @@ TEST(RequestPolicy, BackoffGrowsAndShrinksBeforeExpiry) {
     EXPECT_LE(backoff.next(6 * kSecond), 2 * kSecond);
 }
 
-TEST(RequestPolicy, RedirectsAreLimitedAndKeepTls) {
-    const auto to = [](const char* location) { return http::Response{307, {{"Location", location}}, ""}; };
-    EXPECT_EQ(redirect_origin("https://a:8200", to("https://b:8200/v1/x"), 0).value(), "https://b:8200");
-    EXPECT_FALSE(redirect_origin("https://a:8200", to("http://b:8200/v1/x"), 0));
-    EXPECT_FALSE(redirect_origin("https://a:8200", to("https://b:8200/v1/x"), 3));
-}
-
 TEST(RequestPolicy, AStaleReadIsBoundedAndNeverGoesBack) {
     const http::Response response{200, {{"X-Consul-LastContact", "2000"}, {"X-Consul-Index", "7"}}, ""};
     EXPECT_FALSE(is_too_stale(response, kMinute, 7));

@@ -51,6 +51,19 @@ TEST(ConsulClient, SendsCredentialsAndReturnsConsulErrors) {
     EXPECT_EQ(ask(block, "/secret"), "Consul answers 403: Permission denied");
 }
 
+TEST(ConsulClient, ALoadBalancers404DoesNotMeanAbsent) {
+    const Server server([](Peer& peer) {
+        if (peer.read_request().find("/html") != std::string::npos)
+            peer.answer("<h1>Not Found</h1>", "404 Not Found", "Content-Type: text/html\r\n");
+        else
+            peer.answer("404 page not found\n", "404 Not Found");
+    });
+    agentconfig::Consul block;
+    block.set_address(server.url());
+    for (const char* path : {"/v1/kv/html", "/v1/kv/text"})
+        EXPECT_TRUE(ask(block, path).starts_with("a server other than Consul returned 404")) << path;
+}
+
 TEST(ConsulClient, KeepsThePathPrefixAndSendsTheNamespace) {
     std::string request;
     Server server([&](Peer& peer) {

@@ -25,6 +25,7 @@ Result<IntegrationClient::Options> consul_options(agentconfig::Consul& block) {
         .token = block.token(),
         .timeout_ns = block.timeout() > 0 ? block.timeout() : 5 * kSecond};
     options.http.unix_socket = base.unix_socket;
+    options.http.proxy = http::ProxyOptions::from_environment();
     options.http.tls = {
         .ca_file = block.ca_file(),
         .ca_dir = block.ca_file().empty() ? model::cluster_variable("CONSUL_CAPATH", cluster) : "",

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "http/base_url.h"
+#include "http/vault.h"
 #include "model/integration_env.h"
 #include "model/json/json.h"
 #include "proto/agent/config.pb.h"
@@ -39,9 +40,7 @@ Result<IntegrationClient::Options> vault_options(agentconfig::Vault& block) {
                                        .error_of = vault_errors};
     options.headers.emplace_back("X-Vault-Request", "true");
     options.http.unix_socket = base.unix_socket;
-    auto& proxy = options.http.proxy;
-    for (const char* key : {"VAULT_PROXY_ADDR", "VAULT_HTTP_PROXY"})
-        if (proxy.http.empty()) proxy.http = proxy.https = variable(key);
+    options.http.proxy = http::vault_proxy(variable);
     const bool has_ca = !block.ca_file().empty() || !block.ca_path().empty();
     options.http.tls = {.ca_file = block.ca_file(),
                         .ca_dir = block.ca_path(),

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/auth/login/claims.h"
 
+#include <cmath>
+
 #include "base/json.h"
 #include "base/strings.h"
 #include "model/filter.h"
@@ -15,8 +17,12 @@ const jwt::Claims* find_claim(const jwt::Claims& claims, const std::string& name
         const auto found = claims.find(name);
         return found == claims.end() ? nullptr : &*found;
     }
-    const auto* at = &claims;  // Resolve `name` as a JSON pointer. Array indexes are not supported.
+    const auto* at = &claims;  // Resolve `name` as a JSON pointer.
     for (const auto& part : split(std::string_view(name).substr(1), '/')) {
+        if (const auto index = parse_uint(part); index && at->is_array() && *index < at->size()) {
+            at = &(*at)[*index];
+            continue;
+        }
         const auto found =
             at->is_object() ? at->find(replace_all(replace_all(part, "~1", "/"), "~0", "~")) : at->end();
         if (found == at->end()) return nullptr;
@@ -25,10 +31,17 @@ const jwt::Claims* find_claim(const jwt::Claims& claims, const std::string& name
     return at;
 }
 
-std::optional<std::string> claim_text(const jwt::Claims& claim) {
+// Converts a claim, or an item of a list claim, to a string. As in Nomad, numbers lose their fraction,
+// and arrays become JSON.
+Result<std::string> claim_text(const std::string& name, const jwt::Claims& claim) {
     if (claim.is_string()) return claim.get<std::string>();
-    if (claim.is_number() || claim.is_boolean()) return dump_json_or_throw(claim);
-    return std::nullopt;
+    if (claim.is_number_float())
+        return fmt::format("{:.0f}", std::trunc(claim.get<double>()) + 0.0);  // not "-0"
+    if (claim.is_number() || claim.is_boolean() || claim.is_array()) return dump_json_or_throw(claim);
+    return make_error(Code::Unauthenticated,
+                      "the claim {:?} has a value of type {}, which selectors cannot use: correct "
+                      "the auth method's ClaimMappings or ListClaimMappings",
+                      name, claim.type_name());
 }
 
 using Lookup = std::function<std::optional<std::string>(const std::string& name)>;
@@ -101,17 +114,22 @@ std::string token_name(const model::ACLAuthMethod& method, const model::LoginCla
 
 }  // namespace
 
-model::LoginClaims mapped_claims(const model::ACLAuthMethodConfig& config, const jwt::Claims& claims) {
+Result<model::LoginClaims> mapped_claims(const model::ACLAuthMethodConfig& config,
+                                         const jwt::Claims& claims) {
     model::LoginClaims out;
-    for (const auto& [name, as] : config.claim_mappings())
-        if (const auto* claim = find_claim(claims, name))
-            if (auto text = claim_text(*claim)) (*out.mutable_value())[as] = std::move(*text);
+    for (const auto& [name, as] : config.claim_mappings()) {
+        const auto* claim = find_claim(claims, name);
+        if (!claim || claim->is_null()) continue;
+        DROVER_TRY((*out.mutable_value())[as], claim_text(name, *claim));
+    }
     for (const auto& [name, as] : config.list_claim_mappings()) {
         const auto* claim = find_claim(claims, name);
         if (!claim || claim->is_null()) continue;
         auto& list = (*out.mutable_list())[as];
-        for (const auto& item : claim->is_array() ? *claim : jwt::Claims::array({*claim}))
-            if (auto text = claim_text(item)) list.add_values(std::move(*text));
+        for (const auto& item : claim->is_array() ? *claim : jwt::Claims::array({*claim})) {
+            DROVER_TRY(auto text, claim_text(name, item));
+            if (!text.empty()) list.add_values(std::move(text));
+        }
     }
     return out;
 }

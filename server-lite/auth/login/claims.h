@@ -7,8 +7,9 @@
 
 namespace drover::server {
 
-// Applies the method's claim mappings. Skips claims that are missing or are objects.
-model::LoginClaims mapped_claims(const model::ACLAuthMethodConfig& config, const jwt::Claims& claims);
+// Applies the method's claim mappings. Skips claims that are missing or null. Fails with Unauthenticated for
+// a claim of the wrong type, because skipping it could satisfy a negated selector.
+Result<model::LoginClaims> mapped_claims(const model::ACLAuthMethodConfig& config, const jwt::Claims& claims);
 
 // Validates the placeholders of a bind name or token name: ${value.x}, and in token names also
 // ${auth_method_name} and ${auth_method_type}.

@@ -46,8 +46,9 @@ class Logins : public ::testing::Test {
     }
     // Returns "type policies roles", or the error message.
     std::string gets(const char* claims) {
-        const auto token =
-            token_of_login(state_, method_, mapped_claims(method_.config(), jwt::Claims::parse(claims)));
+        const auto mapped = mapped_claims(method_.config(), jwt::Claims::parse(claims));
+        if (!mapped) return mapped.error().message();
+        const auto token = token_of_login(state_, method_, *mapped);
         if (!token) return token.error().message();
         std::string out = token->type();
         for (const auto& policy : token->policies()) out += " " + policy;
@@ -65,7 +66,10 @@ TEST_F(Logins, FollowTheBindingRules) {
     rule("value.who == \"Ann\" and value.deep == 7", "policy", "look");
     rule("", "policy", "team-${value.who}");
     rule("boss in list.groups", "management", "");
-    EXPECT_EQ(gets(R"({"groups": ["staff", {"x": 1}]})"), "client r1");
+    EXPECT_EQ(gets(R"({"groups": ["staff", 1]})"), "client r1");
+    EXPECT_TRUE(
+        gets(R"({"groups": ["staff", {"x": 1}]})").starts_with("the claim \"groups\" has a value of type"));
+    EXPECT_TRUE(gets(R"({"who": {"a": 1}})").starts_with("the claim \"who\" has a value of type object"));
     EXPECT_EQ(gets(R"({"groups": "staff"})"), "client r1");
     EXPECT_EQ(gets(R"({"who": "Ann", "deep": {"er": 7}})"), "client look");
     EXPECT_EQ(gets(R"({"who": "A"})"), "client team-a");  // bind names are lowercased, and must exist
@@ -76,7 +80,7 @@ TEST_F(Logins, FollowTheBindingRules) {
 TEST_F(Logins, TokenNamesInterpolateClaims) {
     rule("", "management", "");
     const auto name = [&](const std::string& who) {
-        return token_of_login(state_, method_, mapped_claims(method_.config(), {{"who", who}}))->name();
+        return token_of_login(state_, method_, *mapped_claims(method_.config(), {{"who", who}}))->name();
     };
     EXPECT_EQ(name("${value.who} <b>"), "JWT ${value.who} <b>!");
     EXPECT_EQ(name(std::string(251, 'x') + "ä"), "JWT " + std::string(251, 'x'));  // no split character

@@ -24,9 +24,11 @@ std::string string_claim(const jwt::Claims& object, const char* name);  // empty
 void discover(IdentityProviders& providers, const AuthMethodPtr& method, ResultCallback<OidcDiscovery> done);
 
 // Passes the token's claims to `done`. Fails with Unauthenticated if the token is invalid, or with Aborted if
-// the verification keys cannot be fetched. The token must name one of the auth method's bound audiences and
-// one of `audiences`. If either list is empty, that list is not checked.
+// the verification keys cannot be fetched. The token must name one of the method's bound audiences, if any.
 void verify_jwt(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method,
-                std::string token, std::vector<std::string> audiences, ResultCallback<jwt::Claims> done);
+                std::string token, ResultCallback<jwt::Claims> done);
+// Like verify_jwt(), for a signed UserInfo response, which need not have an issuer, audience or expiry.
+void verify_user_info(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method,
+                      std::string token, ResultCallback<jwt::Claims> done);
 
 }  // namespace drover::server

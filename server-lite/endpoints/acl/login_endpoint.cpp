@@ -28,12 +28,11 @@ using cluster::TokenResponse;
 // ---- auth methods
 
 Status check_algorithms(const model::ACLAuthMethodConfig& config) {
-    constexpr std::string_view kKnown[] = {"RS256", "RS384", "RS512", "ES256", "ES384",
-                                           "ES512", "PS256", "PS384", "PS512"};
+    const auto known = jwt::supported_algorithms();
     for (const auto& name : config.signing_algs())
-        if (std::find(std::begin(kKnown), std::end(kKnown), name) == std::end(kKnown))
+        if (std::ranges::find(known, name) == known.end())
             return invalid(
-                fmt::format("SigningAlgs: \"{}\": one of {} is expected", name, fmt::join(kKnown, ", ")));
+                fmt::format("SigningAlgs: \"{}\": one of {} is expected", name, join(known, ", ")));
     return {};
 }
 
@@ -219,7 +218,9 @@ void issue_token(Replica& replica, const model::ACLAuthMethod& method, const clu
         log::info("server.login", "received login claims",
                   {{"method", method.name()}, {"claims", join(names, " ")}});
     }
-    auto token = token_of_login(*replica.store.snapshot(), method, mapped_claims(method.config(), claims));
+    const auto mapped = mapped_claims(method.config(), claims);
+    if (!mapped) return done(mapped.error());
+    auto token = token_of_login(*replica.store.snapshot(), method, *mapped);
     if (!token) return done(std::move(token).error());
     token->set_accessor_id(replica.runtime.new_uuid());
     token->set_secret_id(replica.runtime.new_uuid());
@@ -237,7 +238,7 @@ void jwt_login(Replica& replica, IdentityProviders& providers, const cluster::Jw
     const auto method = method_for(replica, r.auth_method(), "JWT");
     if (!method) return done(method.error());
     if (r.token().empty()) return done(invalid("LoginToken is missing"));
-    verify_jwt(providers, replica.runtime, *method, r.token(), {},
+    verify_jwt(providers, replica.runtime, *method, r.token(),
                [&replica, method = *method, write = r.write(),
                 done = std::move(done)](const Result<jwt::Claims>& claims) {
                    claims ? issue_token(replica, *method, write, *claims, done) : done(claims.error());

@@ -34,6 +34,7 @@ export async function finishOidc() {
   go(pending?.back ?? '/ui/tokens', { replace: true });
   if (!pending) throw new Error('this sign-in did not begin in this browser tab');
   if (query.has('error')) throw new Error(query.get('error_description') ?? query.get('error'));
-  const issued = await call('complete-auth', { ...pending.login, State: query.get('state'), Code: query.get('code') });
+  const callback = { State: query.get('state'), Code: query.get('code'), Iss: query.get('iss') ?? '' };
+  const issued = await call('complete-auth', { ...pending.login, ...callback });
   token.set(issued.SecretID);
 }
