@@ -74,6 +74,7 @@ drover_python_test(NAME identities LABEL e2e SCRIPT identities_test.py TIMEOUT 6
 drover_python_test(NAME visibility LABEL e2e SCRIPT visibility_test.py TIMEOUT 600)
 drover_python_test(NAME audit LABEL e2e SCRIPT audit_test.py TIMEOUT 600)
 drover_python_test(NAME outside_services LABEL e2e SCRIPT outside_services_test.py TIMEOUT 600)
+drover_python_test(NAME integration_proxy LABEL e2e SCRIPT integration_proxy_test.py TIMEOUT 600)
 drover_python_test(NAME login LABEL e2e SCRIPT login_test.py TIMEOUT 600)
 drover_python_test(NAME agent_health LABEL e2e SCRIPT agent_health_test.py TIMEOUT 600)
 drover_python_test(NAME bootstrap_expect LABEL e2e SCRIPT bootstrap_expect_test.py TIMEOUT 600)
