@@ -102,6 +102,7 @@ TEST(ArtifactCredentials, NodeCredentialsNeedPermissionAndATrustedEndpoint) {
     const std::string gcs = "www.googleapis.com/storage/v1/b/k";
     for (const auto& source : {s3, gcs}) EXPECT_EQ(chosen({.source = source}, "prod-a"), "");
     api.environment.variables["AWS_ACCESS_KEY_ID"] = "node";
+    api.environment.variables["AWS_SECRET_ACCESS_KEY"] = "secret";
     api.on({"/default/token "}, R"({"access_token": "node"})");
     for (const auto& source : {s3, gcs}) {
         EXPECT_EQ(chosen({.source = source}, "prod-a"), "node");

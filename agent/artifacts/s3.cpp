@@ -6,6 +6,7 @@
 #include "base/regex.h"
 #include "base/strings.h"
 #include "cloud/aws_request.h"
+#include "cloud/aws_settings.h"
 
 namespace drover::agent {
 namespace {
@@ -116,7 +117,8 @@ Result<std::shared_ptr<const Bucket>> s3_bucket(const Source& source, const clou
 
     const bool amazon = is_amazon_s3(url.host);
     at.trusted = amazon && url.tls && url.port == 443;
-    if (const std::string configured = cloud::aws_endpoint_override(environment, "s3"); !configured.empty()) {
+    DROVER_TRY(const auto settings, cloud::AwsSettings::load(environment));
+    if (const std::string configured = settings.endpoint_override("s3"); !configured.empty()) {
         DROVER_TRY(const http::Url endpoint, http::parse_url(configured).context("the agent's S3 endpoint"));
         if (amazon) at.endpoint = endpoint;
         if (amazon && at.bucket.empty()) at.bucket = host.bucket;

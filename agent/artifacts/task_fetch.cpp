@@ -16,6 +16,7 @@
 #include "base/isolation_rules.h"
 #include "base/strings.h"
 #include "http/download.h"
+#include "http/service_error.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -307,8 +308,8 @@ Result<ObjectPage> TaskFetch::list_page(const Artifact& artifact, const BucketAc
     http::Request request = access.bucket->list(token, credentials);
     request.canceller = &canceller_;
     const auto& client = agent_.downloads_->client(artifact.insecure, wanted_.restricted);
-    DROVER_TRY(const auto response, client.call(std::move(request), timeout_ns, kListBytesMax));
-    if (response.status != 200) return access.credentials.explain(cloud::response_error(response));
+    DROVER_TRY(const auto response, client.call(request, timeout_ns, kListBytesMax));
+    if (response.status != 200) return access.credentials.explain(http::service_error(request, response));
     return access.bucket->parse_page(response.body).context("list objects");
 }
 

@@ -4,6 +4,7 @@ drover_room(NAME cloud DEPS base crypto http SUBS base_regex
     aws_credentials.cpp
     aws_profile.cpp
     aws_request.cpp
+    aws_settings.cpp
     credential_cache.cpp
     discover.cpp
     discover_aws.cpp

@@ -52,21 +52,6 @@ http::Headers signature_headers(const AwsRequest& request, const Credentials& ke
 
 }  // namespace
 
-std::string aws_endpoint_override(const Environment& environment, const std::string& service) {
-    return environment.url({"AWS_ENDPOINT_URL_" + to_upper(service), "AWS_ENDPOINT_URL"});
-}
-
-Result<http::Url> aws_endpoint(const Environment& environment, const std::string& service,
-                               const std::string& region) {
-    if (const auto url = aws_endpoint_override(environment, service); !url.empty())
-        return http::parse_url(url);
-    if (region.empty() || percent_encode(region, "-") != region)
-        return make_error(Code::InvalidArgument, "region is \"{}\", expected a name like \"eu-west-1\"",
-                          visible(region));
-    return http::parse_url(fmt::format("https://{}.{}.amazonaws.com{}", service, region,
-                                       region.starts_with("cn-") ? ".cn" : ""));
-}
-
 http::Request sign_aws_request(const AwsRequest& request, const Credentials& keys, int64_t now_ns) {
     http::Url url = request.endpoint;
     const std::string query = encode_parameters(request.query);

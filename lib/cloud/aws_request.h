@@ -17,12 +17,6 @@ struct AwsRequest {
     http::Headers headers;
 };
 
-// Returns the URL that the environment sets for a service, or an empty string.
-std::string aws_endpoint_override(const Environment& environment, const std::string& service);
-// Returns that URL, or else the service's public endpoint in the region.
-Result<http::Url> aws_endpoint(const Environment& environment, const std::string& service,
-                               const std::string& region);
-
 // The signature is valid for 15 minutes. With anonymous credentials, the request is not signed.
 http::Request sign_aws_request(const AwsRequest& request, const Credentials& keys, int64_t now_ns);
 

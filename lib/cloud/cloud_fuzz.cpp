@@ -3,6 +3,7 @@
 #include "cloud/aws_profile.h"
 #include "cloud/discover.h"
 #include "cloud/session.h"
+#include "http/service_error.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using namespace drover::cloud;
@@ -14,6 +15,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     }
     AwsProfile profile;
     parse_aws_section(text, "a", profile);
-    static_cast<void>(response_error({.status = 400, .body = text}));
+    static_cast<void>(parse_json(text));
+    static_cast<void>(parse_xml(text, ""));
+    static_cast<void>(drover::http::service_error({}, {.status = 400, .body = text}));
     return 0;
 }

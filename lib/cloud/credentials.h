@@ -17,8 +17,11 @@ struct Credentials {
 // Reads AWS_ACCESS_KEY_ID and its companions, which may be unset.
 Credentials aws_environment_credentials(const Environment& environment);
 // Tries the environment, a web identity token, the shared profile, the container role and the instance role.
-// A non-empty `profile` replaces that chain. Returns NotFound only if no source has credentials.
-Result<Credentials> aws_credentials(const Session& session, const std::string& profile = "");
+// A non-empty `profile` replaces that chain. Returns NotFound only if no source is configured and the
+// instance has no role. `region` is that of the request to sign, or empty if unknown; roles are assumed
+// there.
+Result<Credentials> aws_credentials(const Session& session, const std::string& profile = "",
+                                    const std::string& region = "");
 
 // Returns a token from `file` or, if that is empty, from the Application Default Credentials. `scope` is a
 // short name such as "compute.readonly". Returns NotFound only if no source has credentials.
@@ -32,7 +35,9 @@ Result<Credentials> google_credentials_from_key(const Session& session, const st
 struct AzureIdentity {
     std::string authority;  // base URL of Microsoft Entra ID
     std::string tenant_id, client_id;
-    std::string client_secret;  // empty for the instance's managed identity
+    // Without either of these, the instance's managed identity is used.
+    std::string client_secret;
+    std::string federated_token_file;  // of a workload identity
 };
 Result<Credentials> azure_credentials(const Session& session, const AzureIdentity& identity,
                                       const std::string& resource);

@@ -40,7 +40,7 @@ TEST(AwsProfiles, AcceptCommentsNestingAndWindowsFiles) {
         "\xEF\xBB\xBF[ profile  a ] ; note\r\nKey = x#y= # note\r\n#no = 1\r\ns3 =\r\n  key = nested\r\n"
         "quoted=\"q\"\r\n[profile b]\r\nkey = other",
         "profile a", profile);
-    EXPECT_EQ(profile, (AwsProfile{{"key", "x#y="}, {"s3", ""}, {"quoted", "q"}}));
+    EXPECT_EQ(profile, (AwsProfile{{"key", "x#y="}, {"s3", ""}, {"s3.key", "nested"}, {"quoted", "q"}}));
 }
 
 TEST(CachedCredentials, AreRefreshedBeforeTheyExpire) {
@@ -115,9 +115,10 @@ TEST_F(CredentialsTest, AwsSourcesInIncreasingPrecedence) {
             R"({"AccessKeyId": "container", "SecretAccessKey": "s"})");
     EXPECT_EQ(aws(), "container");
 
-    write(".aws/config", "[default]\naws_access_key_id = config");
+    write(".aws/config", "[default]\naws_access_key_id = config\naws_secret_access_key = s");
     EXPECT_EQ(aws(), "config");
-    write(".aws/credentials", "[default]\naws_access_key_id = file\n[b]\naws_access_key_id = named");
+    write(".aws/credentials",
+          "[default]\naws_access_key_id = file\n[b]\naws_access_key_id = named\naws_secret_access_key = s");
     EXPECT_EQ(aws(), "file");
     variables_["AWS_PROFILE"] = "b";
     EXPECT_EQ(aws(), "named");
@@ -127,6 +128,7 @@ TEST_F(CredentialsTest, AwsSourcesInIncreasingPrecedence) {
     serve_role("AssumeRoleWithWebIdentity", {"POST ", "RoleArn=arn%3Aweb", "WebIdentityToken=a.b.c"}, "web");
     EXPECT_EQ(aws(), "web");
     variables_["AWS_ACCESS_KEY_ID"] = "environment";
+    variables_["AWS_SECRET_ACCESS_KEY"] = "s";
     EXPECT_EQ(aws(), "environment");
     EXPECT_EQ(aws("b"), "named");
     EXPECT_EQ(aws("c"), "AWS profile \"c\" does not exist or has no credentials");

@@ -34,7 +34,7 @@ Result<DiscoverQuery> parse_discover_query(std::string_view text);
 std::string redact_discover_query(std::string_view text);
 
 // Returns the IP addresses of the matching instances, without ports or brackets; possibly none. Blocks for at
-// most two minutes, and does not retry. Credentials and endpoints that the query lacks come from the process
+// most two minutes, including retries. Credentials and endpoints that the query lacks come from the process
 // environment and the instance metadata service.
 Result<std::vector<std::string>> discover(const DiscoverQuery& query, http::Canceller& canceller);
 

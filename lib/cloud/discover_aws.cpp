@@ -2,6 +2,7 @@
 // Finds running EC2 instances by tag, with DescribeInstances.
 #include "base/escape.h"
 #include "cloud/aws_request.h"
+#include "cloud/aws_settings.h"
 #include "cloud/metadata.h"
 #include "cloud/providers.h"
 
@@ -13,11 +14,12 @@ Result<http::Url> parse_ec2_endpoint(const std::string& text) {
 }
 
 // Prefers the instance's region to AWS_REGION, which may be set for another service.
-Result<std::string> ec2_region(const DiscoverQuery& query, const Session& session) {
+Result<std::string> ec2_region(const DiscoverQuery& query, const Session& session,
+                               const AwsSettings& settings) {
     if (query.has("region")) return query.get("region");
-    auto region = aws_metadata(session, "placement/region");
-    const std::string fallback = session.environment().get({"AWS_REGION", "AWS_DEFAULT_REGION"});
-    if (!region && !fallback.empty()) return fallback;
+    auto region = aws_instance_region(session, settings);
+    if (!region && region.error().retry() == Retry::No && !settings.default_region.empty())
+        return settings.default_region;
     return std::move(region).context("region is not set");
 }
 
@@ -43,20 +45,24 @@ Status validate_aws(const DiscoverQuery& query) {
                           "service is \"{}\", expected ec2; use exec= for other services", visible(service));
     if (query.has("access_key_id") != query.has("secret_access_key"))
         return make_error(Code::InvalidArgument, "access_key_id and secret_access_key must be set together");
-    if (query.has("region")) DROVER_CHECK(aws_endpoint({}, "ec2", query.get("region")));
+    // Other implementations of the API have region names of their own.
+    if (const std::string region = query.get("region"); percent_encode(region, "-") != region)
+        return make_error(Code::InvalidArgument, R"(region is "{}", expected a name like "eu-west-1")",
+                          visible(region));
     if (query.has("endpoint")) DROVER_CHECK(parse_ec2_endpoint(query.get("endpoint")));
     return {};
 }
 
 Result<Addresses> discover_aws(const DiscoverQuery& query, const Session& session) {
+    DROVER_TRY(const AwsSettings settings, AwsSettings::load(session.environment()));
+    const Session ec2(session, settings.client_options);
     AwsRequest request{.service = "ec2"};
-    DROVER_TRY(request.region, ec2_region(query, session));
-    DROVER_TRY(request.endpoint, query.has("endpoint")
-                                     ? parse_ec2_endpoint(query.get("endpoint"))
-                                     : aws_endpoint(session.environment(), request.service, request.region));
+    DROVER_TRY(request.region, ec2_region(query, session, settings));
+    DROVER_TRY(request.endpoint, query.has("endpoint") ? parse_ec2_endpoint(query.get("endpoint"))
+                                                       : settings.endpoint(request.service, request.region));
     Credentials keys{query.get("access_key_id"), query.get("secret_access_key"), query.get("session_token")};
     if (keys.key_id.empty()) {
-        DROVER_TRY(keys, aws_credentials(session));
+        DROVER_TRY(keys, aws_credentials(session, "", request.region));
     }
     Addresses addresses;
     const auto read_page = [&](const std::string& token) -> Result<std::string> {
@@ -68,7 +74,7 @@ Result<Addresses> discover_aws(const DiscoverQuery& query, const Session& sessio
                          {"Filter.2.Value.1", "running"},
                          {"MaxResults", "500"},
                          {"NextToken", token}};
-        DROVER_TRY(const std::string body, session.call(sign_aws_request(request, keys, unix_now())));
+        DROVER_TRY(const std::string body, ec2.call(sign_aws_request(request, keys, unix_now())));
         DROVER_TRY(const Document page, parse_xml(body, "DescribeInstancesResponse"));
         for (const Document* reservation : page["reservationSet"].all("item"))
             for (const Document* instance : (*reservation)["instancesSet"].all("item"))

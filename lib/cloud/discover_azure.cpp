@@ -76,7 +76,8 @@ Result<Addresses> discover_azure(const DiscoverQuery& query, const Session& sess
         .tenant_id = query.get("tenant_id", environment.get({"ARM_TENANT_ID", "AZURE_TENANT_ID"})),
         .client_id = query.get("client_id", environment.get({"ARM_CLIENT_ID", "AZURE_CLIENT_ID"})),
         .client_secret =
-            query.get("secret_access_key", environment.get({"ARM_CLIENT_SECRET", "AZURE_CLIENT_SECRET"}))};
+            query.get("secret_access_key", environment.get({"ARM_CLIENT_SECRET", "AZURE_CLIENT_SECRET"})),
+        .federated_token_file = environment.get({"AZURE_FEDERATED_TOKEN_FILE"})};
     DROVER_TRY(const auto credentials, azure_credentials(session, identity, cloud.resource_manager));
     Addresses addresses;
     const auto read_page = [&](const std::string& link) -> Result<std::string> {

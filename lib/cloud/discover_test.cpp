@@ -90,7 +90,8 @@ TEST_F(DiscoverTest, Ec2) {
             "<Response><Errors><Error><Code>RequestLimitExceeded</Code><Message>slow</Message></Error></"
             "Errors></Response>",
             "503 Unavailable");
-    EXPECT_EQ(find(aws_), "list EC2 instances: bad response code: 503: RequestLimitExceeded: slow");
+    EXPECT_EQ(find(aws_),
+              "list EC2 instances: bad response code: 503: RequestLimitExceeded: slow (after 6 attempts)");
     api_.on({"NextToken"}, ec2_page("", "a+b"));
     EXPECT_EQ(find(aws_), "list EC2 instances: the API returned the same page twice");
     api_.on({"NextToken"}, "<html/>");

@@ -26,6 +26,14 @@ Result<Credentials> read_access_token(const Result<std::string>& body) {
     return Credentials{.token = token, .expires_ns = unix_now() + seconds * kSecond};
 }
 
+Result<Credentials> request_token(const Session& session, const std::string& url, Parameters grant) {
+    auto body = session.call(form_request(url, std::move(grant)));
+    // A configured source that fails must not look like an absent one.
+    if (!body && body.error().code() == Code::NotFound)
+        body = Error(Code::FailedPrecondition, body.error().message());
+    return read_access_token(body).context("request a token");
+}
+
 Result<Parameters> google_grant(const Document& key, const std::string& scope) {
     const std::string& type = key["type"].text;
     if (type == "authorized_user")
@@ -65,7 +73,7 @@ Result<Credentials> google_credentials_from_key(const Session& session, const st
     DROVER_TRY(const Document key, parse_json(json));
     DROVER_TRY(Parameters grant, google_grant(key, scope));
     const std::string url = session.environment().url({"CLOUDSDK_AUTH_TOKEN_HOST"}, kGoogleTokenUrl);
-    return read_access_token(session.call(form_request(url, std::move(grant)))).context("request a token");
+    return request_token(session, url, std::move(grant));
 }
 
 Result<Credentials> google_credentials(const Session& session, const std::string& scope,
@@ -78,31 +86,44 @@ Result<Credentials> google_credentials(const Session& session, const std::string
         return from_google_file(session, scope, named);
     const auto login = environment.get({"HOME"}) + "/.config/gcloud/application_default_credentials.json";
     if (path_exists(login)) return from_google_file(session, scope, login);
-    auto token = google_metadata(session, "instance/service-accounts/default/token");
-    // Other clouds' metadata services have the same address, and reject this request in various ways.
-    if (!token && token.error().retry() == Retry::No && !session.cancelled())
-        token = Error(Code::NotFound, token.error().message());
+    const auto token = google_metadata(session, "instance/service-accounts/default/token");
+    if (token || token.error().code() != Code::NotFound)
+        return read_access_token(token).context("instance service account");
     return read_access_token(token).context(
         "no Google credentials (set GOOGLE_APPLICATION_CREDENTIALS or attach a service account)");
 }
 
 Result<Credentials> azure_credentials(const Session& session, const AzureIdentity& identity,
                                       const std::string& resource) {
-    if (identity.client_secret.empty()) {
+    if (identity.client_secret.empty() && identity.federated_token_file.empty()) {
+        if (!session.environment().get({"AZURE_CLIENT_CERTIFICATE_PATH"}).empty())
+            return make_error(Code::FailedPrecondition,
+                              "AZURE_CLIENT_CERTIFICATE_PATH is not supported: use a client secret or a "
+                              "workload identity, or unset it to use the managed identity");
         const std::string query = encode_parameters(
             {{"api-version", "2018-02-01"}, {"resource", resource + "/"}, {"client_id", identity.client_id}});
-        return read_access_token(azure_metadata(session, "identity/oauth2/token?" + query))
-            .context("no Azure credentials (set a client secret or assign a managed identity)");
+        const auto token = azure_metadata(session, "identity/oauth2/token?" + query);
+        return read_access_token(token).context(
+            token || token.error().retry() == Retry::Yes
+                ? "managed identity"
+                : "no Azure credentials (set a client secret or assign a managed identity)");
     }
     if (identity.tenant_id.empty() || identity.client_id.empty())
-        return make_error(Code::InvalidArgument, "a client secret needs tenant_id and client_id");
+        return make_error(Code::InvalidArgument, "{} needs tenant_id and client_id",
+                          identity.client_secret.empty() ? "AZURE_FEDERATED_TOKEN_FILE" : "a client secret");
     const auto url =
         fmt::format("{}/{}/oauth2/v2.0/token", identity.authority, http::escape_segment(identity.tenant_id));
-    const Parameters grant{{"grant_type", "client_credentials"},
-                           {"client_id", identity.client_id},
-                           {"client_secret", identity.client_secret},
-                           {"scope", resource + "/.default"}};
-    return read_access_token(session.call(form_request(url, grant))).context("request a token");
+    Parameters grant{{"grant_type", "client_credentials"},
+                     {"client_id", identity.client_id},
+                     {"client_secret", identity.client_secret},
+                     {"scope", resource + "/.default"}};
+    if (identity.client_secret.empty()) {
+        DROVER_TRY(const std::string token,
+                   read_token_file(identity.federated_token_file).context("AZURE_FEDERATED_TOKEN_FILE"));
+        grant.emplace_back("client_assertion", token);
+        grant.emplace_back("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer");
+    }
+    return request_token(session, url, std::move(grant));
 }
 
 }  // namespace drover::cloud

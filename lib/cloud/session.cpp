@@ -8,28 +8,12 @@
 #include <array>
 
 #include "base/escape.h"
+#include "base/files.h"
 #include "base/strings.h"
 #include "cloud/limits.h"
+#include "http/service_error.h"
 
 namespace drover::cloud {
-namespace {
-
-// Extracts the code and message from the error formats of AWS, Google, Azure and OAuth 2.0.
-std::string api_message(const std::string& body) {
-    if (body.size() > kErrorBodyBytesMax) return {};
-    std::vector<std::string> parts;
-    if (const auto json = parse_json(body)) {
-        const Document& error = (*json)["error"];
-        parts = {error.text, (*json)["error_description"].text, error["message"].text};
-    } else if (const auto xml = parse_xml(body, "")) {
-        for (const Document* error : {&*xml, &(*xml)["Error"], &(*xml)["Errors"]["Error"]})
-            parts.insert(parts.end(), {(*error)["Code"].text, (*error)["Message"].text});
-    }
-    std::erase(parts, "");
-    return visible(join(parts, ": ").substr(0, kErrorBytesMax));
-}
-
-}  // namespace
 
 Environment Environment::of_process() {
     Environment out;
@@ -61,6 +45,12 @@ std::string Environment::url(std::initializer_list<std::string> names, const std
     return text.empty() || text.find("://") != text.npos ? text : scheme + "://" + text;
 }
 
+http::ProxyOptions Environment::proxy() const {
+    return {.http = get({"HTTP_PROXY", "http_proxy"}),
+            .https = get({"HTTPS_PROXY", "https_proxy"}),
+            .no_proxy = get({"NO_PROXY", "no_proxy"})};
+}
+
 std::string encode_parameters(Parameters parameters) {
     std::ranges::sort(parameters);
     std::vector<std::string> pairs;
@@ -77,14 +67,12 @@ http::Request form_request(const std::string& url, Parameters parameters) {
             .body = encode_parameters(std::move(parameters))};
 }
 
-Error response_error(const http::Response& response) {
-    const int status = response.status;
-    const Code code = status == 404                    ? Code::NotFound
-                      : status == 401 || status == 403 ? Code::PermissionDenied
-                                                       : Code::Unavailable;
-    const std::string message = api_message(response.body);
-    return {code, fmt::format("bad response code: {}{}{}", status, message.empty() ? "" : ": ", message),
-            status >= 500 || status == 429 ? Retry::Yes : Retry::No};
+Result<std::string> read_token_file(const std::string& path) {
+    const auto text = read_file(path, kCredentialsBytesMax);
+    if (!text) return Error(Code::FailedPrecondition, text.error().message());
+    if (trim(*text).empty())
+        return make_error(Code::FailedPrecondition, "{} is empty, expected a token", path);
+    return std::string(trim(*text));
 }
 
 Status for_each_page(const std::function<Result<std::string>(const std::string&)>& read_page) {
@@ -98,39 +86,36 @@ Status for_each_page(const std::function<Result<std::string>(const std::string&)
     return make_error(Code::ResourceExhausted, "the list has more than {} pages", kPagesMax);
 }
 
-Session::Session(const Environment& environment, http::Canceller& canceller)
+Session::Session(const Environment& environment, http::Canceller& canceller, http::RetryPolicy retry)
     : environment_(environment),
       canceller_(canceller),
-      deadline_(mono_now() + kSessionNs),
-      proxied_({.proxy = {.http = environment.get({"HTTP_PROXY", "http_proxy"}),
-                          .https = environment.get({"HTTPS_PROXY", "https_proxy"}),
-                          .no_proxy = environment.get({"NO_PROXY", "no_proxy"})}}) {}
+      retry_(std::move(retry)),
+      client_({.proxy = environment.proxy()}) {
+    retry_.deadline = std::min(retry_.deadline, mono_now() + kSessionNs);
+}
+
+Session::Session(const Session& other, http::ClientOptions options)
+    : environment_(other.environment_),
+      canceller_(other.canceller_),
+      retry_(other.retry_),
+      client_(std::move(options)) {}
 
 int64_t Session::remaining_ns() const {
-    return std::max<int64_t>(1, deadline_ - mono_now());
+    return std::max<int64_t>(1, retry_.deadline - mono_now());
 }
 
 Result<std::string> Session::call(http::Request request) const {
     request.canceller = &canceller_;
-    DROVER_TRY(auto response, proxied_.call(std::move(request), remaining_ns(), kResponseBytesMax));
-    if (response.status != 200) return response_error(response);
+    request.redirects_max = kRedirectsMax;
+    DROVER_TRY(auto response,
+               http::call_service(client_, request, {.body_bytes_max = kResponseBytesMax, .retry = retry_}));
+    if (response.status != 200) return http::service_error(request, response);
     return std::move(response.body);
 }
 
 Result<Document> Session::call_json(http::Request request) const {
     DROVER_TRY(const std::string body, call(std::move(request)));
     return parse_json(body);
-}
-
-Result<std::string> Session::call_metadata(http::Request request) const {
-    request.canceller = &canceller_;
-    auto response =
-        direct_.call(std::move(request), std::min(remaining_ns(), kMetadataNs), kCredentialsBytesMax);
-    if (!response)
-        return Error(cancelled() ? Code::Cancelled : Code::NotFound,
-                     "metadata service: " + response.error().message(), response.error().retry());
-    if (response->status != 200) return response_error(*response).context("metadata service");
-    return std::move(response->body);
 }
 
 }  // namespace drover::cloud

@@ -10,6 +10,7 @@
 #include "base/result.h"
 #include "cloud/document.h"
 #include "http/client.h"
+#include "http/retry.h"
 
 namespace drover::cloud {
 
@@ -23,6 +24,7 @@ struct Environment {
     // Like get(), for a base URL. Removes trailing slashes, and adds `scheme` to a bare host.
     std::string url(std::initializer_list<std::string> names, const std::string& fallback = "",
                     const std::string& scheme = "https") const;
+    http::ProxyOptions proxy() const;
 };
 
 using Parameters = std::vector<std::pair<std::string, std::string>>;
@@ -31,32 +33,34 @@ using Parameters = std::vector<std::pair<std::string, std::string>>;
 std::string encode_parameters(Parameters parameters);
 http::Request form_request(const std::string& url, Parameters parameters);
 
-// Converts an unsuccessful response to an error that quotes the API's own message.
-Error response_error(const http::Response& response);
+// Reads a token that another program keeps up to date. An empty file is an error.
+Result<std::string> read_token_file(const std::string& path);
 
 // Calls `read_page` with "", and then with each token that it returns, until a token is empty.
 Status for_each_page(const std::function<Result<std::string>(const std::string& token)>& read_page);
 
-// All calls share one deadline, follow no redirects, and fail unless the status is 200.
+// All calls share one deadline, follow redirects, retry transient failures, and fail unless the status is
+// 200.
 class Session {
  public:
-    // Both arguments must outlive the session.
-    Session(const Environment& environment, http::Canceller& canceller);
+    // `environment` and `canceller` must outlive the session.
+    Session(const Environment& environment, http::Canceller& canceller, http::RetryPolicy retry = {});
+    // Continues `other` with another HTTP client.
+    Session(const Session& other, http::ClientOptions options);
 
     const Environment& environment() const { return environment_; }
-    bool cancelled() const { return canceller_.cancelled(); }
+    http::Canceller& canceller() const { return canceller_; }
+    const http::RetryPolicy& retry_policy() const { return retry_; }
     int64_t remaining_ns() const;
 
     Result<std::string> call(http::Request request) const;
     Result<Document> call_json(http::Request request) const;
-    // Calls a metadata service, never through a proxy. Returns NotFound if it is unreachable.
-    Result<std::string> call_metadata(http::Request request) const;
 
  private:
     const Environment& environment_;
     http::Canceller& canceller_;
-    const int64_t deadline_;
-    const http::Client proxied_, direct_;
+    http::RetryPolicy retry_;
+    const http::Client client_;
 };
 
 }  // namespace drover::cloud

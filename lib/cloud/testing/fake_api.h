@@ -26,12 +26,18 @@ class FakeApi {
         std::lock_guard lock(mutex_);
         rules_.push_back({std::move(parts), std::move(body), std::move(status)});
     }
+    // Gives the next request that contains `part` this response instead. An empty status closes the
+    // connection.
+    void once(std::string part, std::string status, std::string body = "", std::string headers = "") {
+        std::lock_guard lock(mutex_);
+        once_.push_back({{std::move(part)}, std::move(body), std::move(status), std::move(headers)});
+    }
     std::string last_request() {
         std::lock_guard lock(mutex_);
         return last_;
     }
     std::string url() const { return server_.url(""); }
-    Session session() { return {environment, canceller}; }
+    Session session() { return {environment, canceller, {.first_delay_ns = kMillisecond}}; }
 
     Environment environment;
     http::Canceller canceller;
@@ -39,25 +45,31 @@ class FakeApi {
  private:
     struct Rule {
         std::vector<std::string> parts;
-        std::string body, status;
+        std::string body, status, headers = {};
     };
     Rule match(const std::string& request) {
         std::lock_guard lock(mutex_);
         last_ = request;
         Rule found{.status = "404 Not Found"};
         const auto present = [&](const std::string& part) { return request.find(part) != request.npos; };
+        const auto applies = [&](const Rule& rule) { return std::ranges::all_of(rule.parts, present); };
         for (const Rule& rule : rules_)
-            if (std::ranges::all_of(rule.parts, present)) found = rule;
+            if (applies(rule)) found = rule;
+        if (const auto first = std::ranges::find_if(once_, applies); first != once_.end()) {
+            found = *first;
+            once_.erase(first);
+        }
         return found;
     }
 
     std::mutex mutex_;
-    std::vector<Rule> rules_;
+    std::vector<Rule> rules_, once_;
     std::string last_;
     http::testing::Server server_{[this](http::testing::Peer& peer) {
         for (std::string request; !(request = peer.read_request()).empty();) {
             const Rule rule = match(request);
-            peer.answer(rule.body, rule.status);
+            if (rule.status.empty()) return;
+            peer.answer(rule.body, rule.status, rule.headers);
         }
     }};
 };
