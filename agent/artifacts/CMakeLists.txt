@@ -8,9 +8,11 @@ drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base cloud crypto http
     gcs.cpp
     git.cpp
     place.cpp
+    requester.cpp
     run_confined.cpp
     s3.cpp
     source.cpp
+    staged_prefix.cpp
     staging.cpp
     task_fetch.cpp
 )
@@ -22,6 +24,7 @@ drover_test(NAME agent_artifacts PCH FULL DEPS agent_artifacts http_testing
     downloads_test.cpp
     place_test.cpp
     run_confined_test.cpp
+    service_faults_test.cpp
     source_test.cpp
 )
 add_dependencies(agent_artifacts_test drover-confined)

@@ -67,14 +67,16 @@ Artifacts::Artifacts(const agentconfig::Client& client, UserPool& users, std::st
 
 Artifacts::~Artifacts() {
     for (const auto& weak : active_)
-        if (const auto fetch = weak.lock()) fetch->cancel();
+        if (const auto fetch = weak.lock()) fetch->discard();
     downloads_->stop();
     pool_->join();
     unpacking_->join();
 }
 
-std::shared_ptr<ArtifactFetch> Artifacts::fetch(TaskArtifacts wanted, std::function<void(Status)> done) {
-    auto fetch = std::make_shared<TaskFetch>(*this, std::move(wanted), std::move(done));
+std::shared_ptr<ArtifactFetch> Artifacts::fetch(TaskArtifacts wanted, std::function<void(Status)> done,
+                                                const ArtifactFetch* previous) {
+    auto fetch = std::make_shared<TaskFetch>(*this, std::move(wanted), std::move(done),
+                                             dynamic_cast<const TaskFetch*>(previous));
     {
         std::lock_guard lock(mutex_);
         std::erase_if(active_, [](const auto& weak) { return weak.expired(); });

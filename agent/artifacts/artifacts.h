@@ -15,6 +15,7 @@
 
 #include "agent/allocdir/alloc_dir.h"
 #include "base/result.h"
+#include "http/retry.h"
 
 namespace boost::asio {
 class thread_pool;
@@ -48,7 +49,8 @@ struct TaskArtifacts {
     int64_t since_ns = INT64_MAX;  // unix time at which the task became eligible to start
     std::string job_namespace;
     bool restricted = false;          // the isolation level, which limits the reachable addresses
-    uint64_t bytes_max = UINT64_MAX;  // of each download
+    uint64_t bytes_max = UINT64_MAX;  // of each file or bucket prefix
+    http::RetryPolicy retry = {};     // the cause given to on_retry begins with the file's name
 
     // Called on any thread while the fetch runs.
     std::function<void(size_t)> on_placed;
@@ -59,6 +61,8 @@ class ArtifactFetch {
  public:
     virtual ~ArtifactFetch() = default;
     virtual void cancel() = 0;  // the `done` callback given to Artifacts::fetch() is still called
+    // Cancels the fetch, and removes in the background what it kept for another attempt.
+    virtual void discard() = 0;
 };
 
 class Artifacts {
@@ -69,8 +73,9 @@ class Artifacts {
     ~Artifacts();  // cancels running fetches
 
     // Starts fetching a task's artifacts, and calls `done` once, on any thread. If one artifact fails, the
-    // others are cancelled.
-    std::shared_ptr<ArtifactFetch> fetch(TaskArtifacts wanted, std::function<void(Status)> done);
+    // others are cancelled. `previous` is the task's last fetch, if any, whose progress is reused.
+    std::shared_ptr<ArtifactFetch> fetch(TaskArtifacts wanted, std::function<void(Status)> done,
+                                         const ArtifactFetch* previous = nullptr);
 
  private:
     friend class TaskFetch;

@@ -37,16 +37,23 @@ class BucketAuth {
           namespaces_(std::move(namespaces)),
           shared_(std::move(shared)) {}
 
-    // Resolves an S3 or GCS source for a job in the namespace. Blocks.
+    // Resolves an S3 or GCS source for a job in the namespace. `retry` applies to credential lookups. Blocks.
     Result<BucketAccess> open(const Artifact& artifact, const Source& source,
-                              const std::string& job_namespace, http::Canceller& canceller);
+                              const std::string& job_namespace, http::Canceller& canceller,
+                              const http::RetryPolicy& retry = {});
 
  private:
     using Lookup = std::function<Result<cloud::Credentials>(const cloud::Session&)>;
-    BucketCredentials cached(const std::string& principal, const Lookup& lookup);
-    std::optional<BucketCredentials> of_job(const Artifact& artifact, const Source& source);
+    bool allows_node_credentials(const std::string& job_namespace) const;
+    Result<std::shared_ptr<const Bucket>> find_bucket(const Source& source,
+                                                      const std::string& job_namespace) const;
+    BucketCredentials cached(const std::string& principal, const std::string& region, const Lookup& lookup,
+                             const http::RetryPolicy& retry);
+    Result<std::optional<BucketCredentials>> of_job(const Artifact& artifact, const Source& source,
+                                                    const http::RetryPolicy& retry);
     Result<BucketCredentials> of_node(const Artifact& artifact, const Source& source, const Bucket& bucket,
-                                      const std::string& job_namespace, http::Canceller& canceller);
+                                      const std::string& job_namespace, http::Canceller& canceller,
+                                      const http::RetryPolicy& retry);
 
     const cloud::Environment environment_;
     const std::vector<std::string> namespaces_;  // patterns from node_credentials_namespaces

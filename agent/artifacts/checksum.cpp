@@ -26,6 +26,8 @@ std::string base_name(std::string_view path) {
 }  // namespace
 
 Result<Checksum> parse_checksum(std::string_view text) {
+    if (text.find("://") != text.npos)  // not quoted, since it may hold credentials
+        return make_error(Code::InvalidArgument, "checksum is a URL: write \"file:\" before it");
     const std::string all = to_lower(trim(text));
     const size_t colon = all.find(':');
     Checksum sum{colon == std::string::npos ? "" : all.substr(0, colon),

@@ -14,7 +14,6 @@
 #include "base/hex.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "base/sys/proc.h"
 #include "crypto/digest.h"
 #include "http/download.h"
 #include "net/tenants.h"
@@ -22,10 +21,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr int kTriesMax = 5;  // a download fails after this many consecutive attempts without progress
-constexpr int64_t kRetryDelayMs = 1000;
 constexpr int64_t kProgressIntervalNs = kSecond;
-constexpr int64_t kRevalidateTimeoutNs = 30 * kSecond;
 constexpr uint64_t kShareOfDisk = 10;  // the cache may use a tenth of the available disk space
 
 std::string version_path(const std::string& path) {
@@ -85,19 +81,20 @@ struct Downloads::Version {
 
 Downloads::Downloads(std::string dir, std::string boot_id, boost::asio::thread_pool& pool,
                      const std::string& shared_bridge)
-    : dir_(std::move(dir)), boot_id_(std::move(boot_id)), pool_(pool) {
-    for (const bool insecure : {false, true}) {
-        http::ClientOptions options{.tls = {.skip_verify = insecure},
-                                    .proxy = http::ProxyOptions::from_environment()};
-        clients_.emplace(std::pair(insecure, false), options);
-        options.check_address = [shared_bridge](const auto& ip) {
-            return net::check_tenant_destination(ip, shared_bridge);
-        };
-        clients_.emplace(std::pair(insecure, true), options);
-    }
-}
+    : dir_(std::move(dir)), boot_id_(std::move(boot_id)), shared_bridge_(shared_bridge), pool_(pool) {}
 
 Downloads::~Downloads() = default;
+
+const http::Client& Downloads::client(bool insecure, bool restricted, const std::string& ca_file) {
+    http::ClientOptions options{.tls = {.ca_file = ca_file, .skip_verify = insecure},
+                                .proxy = http::ProxyOptions::from_environment()};
+    if (restricted)
+        options.check_address = [bridge = shared_bridge_](const auto& ip) {
+            return net::check_tenant_destination(ip, bridge);
+        };
+    const std::lock_guard lock(mutex_);
+    return clients_.try_emplace({insecure, restricted, ca_file}, std::move(options)).first->second;
+}
 
 void Downloads::stop() {
     std::lock_guard lock(mutex_);
@@ -113,6 +110,7 @@ uint64_t Downloads::get(Download wanted, Progress progress, Done done) {
     const std::string form = wanted.decode ? "decoded\n" : "";
     const std::string reach = wanted.restricted ? "restricted\n" : "";  // other tasks may fetch from loopback
     const std::string key = hex(crypto::sha256(reach + trust + form + wanted.identity + '\0' + sum));
+    Waiter waiter{std::move(progress), std::move(done), std::exchange(wanted.retry.on_retry, nullptr)};
     std::lock_guard lock(mutex_);
     const uint64_t number = ++last_number_;
     auto& transfer = transfers_[key];
@@ -123,7 +121,7 @@ uint64_t Downloads::get(Download wanted, Progress progress, Done done) {
         if (stopped_) transfer->canceller->cancel();
         run_on(pool_, [this, transfer] { run(transfer); });
     }
-    transfer->waiters.emplace(number, Waiter{std::move(progress), std::move(done)});
+    transfer->waiters.emplace(number, std::move(waiter));
     return number;
 }
 
@@ -170,10 +168,12 @@ Result<Downloads::File> Downloads::fetch(Transfer& transfer) {
                                                          : cache.create(transfer.key, {}));
     const auto& checksum = transfer.wanted.checksum;
     const bool has_bytes = ::lseek(file.get(), 0, SEEK_END) > 0;
-    const bool good = version.complete
-                          ? checksum || version.came_after(transfer.wanted.wanted_since_ns) ||
-                                is_unchanged(transfer, version)
-                          : checksum && has_bytes && check_file(file.get(), *checksum).has_value();
+    const Requester requester = requester_for(transfer);
+    bool good = version.complete ? checksum || version.came_after(transfer.wanted.wanted_since_ns)
+                                 : checksum && has_bytes && check_file(file.get(), *checksum).has_value();
+    if (!good && version.complete) {
+        DROVER_TRY(good, requester.is_unchanged(transfer.wanted.request, version.content));
+    }
     if (!good) {
         // Download into a new file, since other tasks may still be reading the old one.
         if (version.complete) {
@@ -183,7 +183,7 @@ Result<Downloads::File> Downloads::fetch(Transfer& transfer) {
             version.complete = false;
             version.content = {};
         }
-        DROVER_CHECK(resume(transfer, file, version));
+        DROVER_CHECK(resume(transfer, requester, file, version));
     }
     return finish(transfer, std::move(file), version);
 }
@@ -205,55 +205,47 @@ Result<Downloads::File> Downloads::finish(Transfer& transfer, UniqueFd file, Ver
     return std::make_shared<const UniqueFd>(std::move(file));
 }
 
-// Revalidates the cached file with a conditional request.
-bool Downloads::is_unchanged(Transfer& transfer, const Version& version) {
-    const auto& validator = version.content.validator;
-    if (validator.empty()) return false;
-    auto request = transfer.wanted.request(*transfer.canceller);
-    if (!request) return false;
-    request->canceller = transfer.canceller.get();
-    const bool tag = starts_with(validator, "\"");
-    request->headers.emplace_back(tag ? "If-None-Match" : "If-Modified-Since", validator);
-    const auto response = client(transfer.wanted.insecure, transfer.wanted.restricted)
-                              .begin(std::move(*request), mono_now() + kRevalidateTimeoutNs);
-    return response && (*response)->status() == 304 &&
-           http::location_of(**response, validator) == version.content.location;
+Requester Downloads::requester_for(Transfer& transfer) {
+    http::RetryPolicy policy = transfer.wanted.retry;
+    policy.deadline = mono_now() + transfer.wanted.timeout_ns;
+    policy.on_retry = [this, &transfer](const Error& cause, int64_t delay_ns) {
+        for (const Waiter& waiter : waiters_of(transfer))
+            if (waiter.on_retry) waiter.on_retry(cause, delay_ns);
+    };
+    return {client(transfer.wanted.insecure, transfer.wanted.restricted, transfer.wanted.ca_file),
+            *transfer.canceller, std::move(policy)};
 }
 
-Status Downloads::resume(Transfer& transfer, const UniqueFd& file, Version& version) {
-    const int64_t deadline = mono_now() + transfer.wanted.timeout_ns;
-    for (int tries = 1;; ++tries) {
-        auto saved = version.content;
-        http::DownloadOptions options{
-            .bytes_max = transfer.wanted.bytes_max, .deadline = deadline, .decode = transfer.wanted.decode};
-        options.progress = [&](uint64_t received, uint64_t total) {
-            if (version.content != saved) version.save();
-            saved = version.content;
-            tries = 0;
-            report_progress(transfer, received, total);
-        };
-        DROVER_TRY(http::Request request, transfer.wanted.request(*transfer.canceller));
-        request.canceller = transfer.canceller.get();
-        Status got = http::download(client(transfer.wanted.insecure, transfer.wanted.restricted),
-                                    std::move(request), file.get(), version.content, options);
-        if (got) return {};
+Status Downloads::resume(Transfer& transfer, const Requester& requester, const UniqueFd& file,
+                         Version& version) {
+    auto saved = version.content;
+    const auto save_changes = [&] {
         if (version.content != saved) version.save();
-        if (got.error().retry() == Retry::No || tries >= kTriesMax || mono_now() > deadline) return got;
-        for (int64_t ms = 0; ms < kRetryDelayMs && !transfer.canceller->cancelled(); ms += 50)
-            sys::nap_ms(50);
-    }
+        saved = version.content;
+    };
+    http::DownloadOptions options{.bytes_max = transfer.wanted.bytes_max, .decode = transfer.wanted.decode};
+    options.progress = [&](uint64_t received, uint64_t total) {
+        save_changes();
+        report_progress(transfer, received, total);
+    };
+    Status status = requester.download(transfer.wanted.request, file.get(), version.content, options);
+    if (!status) save_changes();
+    return status;
+}
+
+// Returns a copy, so that callbacks run without the lock.
+std::vector<Downloads::Waiter> Downloads::waiters_of(const Transfer& transfer) {
+    std::vector<Waiter> waiters;
+    std::lock_guard lock(mutex_);
+    for (const auto& [number, waiter] : transfer.waiters) waiters.push_back(waiter);
+    return waiters;
 }
 
 void Downloads::report_progress(Transfer& transfer, uint64_t received, uint64_t total) {
     if (mono_now() - transfer.reported_ns < kProgressIntervalNs) return;
     transfer.reported_ns = mono_now();
-    std::vector<Progress> callbacks;
-    {
-        std::lock_guard lock(mutex_);
-        for (const auto& [number, waiter] : transfer.waiters) callbacks.push_back(waiter.progress);
-    }
-    for (const auto& progress : callbacks)
-        if (progress) progress(received, total);
+    for (const Waiter& waiter : waiters_of(transfer))
+        if (waiter.progress) waiter.progress(received, total);
 }
 
 // Evicts the least recently used files until the cache is within its limit.

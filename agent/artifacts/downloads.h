@@ -15,10 +15,13 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <tuple>
+#include <vector>
 
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/artifacts/checksum.h"
+#include "agent/artifacts/requester.h"
 #include "base/directory.h"
 #include "base/fd.h"
 #include "http/client.h"
@@ -27,16 +30,17 @@ namespace drover::agent {
 
 struct Download {
     std::string identity;  // everything that the content depends on: URL, headers and credentials
-    // Called for each attempt, since credentials and signatures expire.
-    std::function<Result<http::Request>(http::Canceller&)> request;
-    bool decode = false;      // undoes a gzip Content-Encoding
-    bool insecure = false;    // skips TLS certificate verification
-    bool restricted = false;  // for a task at that isolation level
+    RequestFactory request;
+    bool decode = false;       // undoes a gzip Content-Encoding
+    bool insecure = false;     // skips TLS certificate verification
+    bool restricted = false;   // for a task at that isolation level
+    std::string ca_file = {};  // replaces the system's CAs
     std::optional<Checksum> checksum;
     // A cached file that was downloaded after this unix time is used without revalidation.
     int64_t wanted_since_ns = INT64_MAX;
     uint64_t bytes_max = UINT64_MAX;
-    int64_t timeout_ns = 0;  // covers all attempts
+    int64_t timeout_ns = 0;        // covers all attempts
+    http::RetryPolicy retry = {};  // on_retry is called for every request that shares the download
 };
 
 class Downloads {
@@ -57,30 +61,31 @@ class Downloads {
     // Completes the request with Cancelled, and aborts the download unless another request shares it.
     void cancel(uint64_t number);
 
-    const http::Client& client(bool insecure, bool restricted) const {
-        return clients_.at({insecure, restricted});
-    }
+    // Returns a client that lives as long as this object. Only the operator may choose `ca_file`.
+    const http::Client& client(bool insecure, bool restricted, const std::string& ca_file);
 
  private:
     struct Waiter {
         Progress progress;
         Done done;
+        decltype(http::RetryPolicy::on_retry) on_retry;
     };
     struct Transfer;
     struct Version;
     void run(const std::shared_ptr<Transfer>& transfer);
     Result<File> fetch(Transfer& transfer);
     Result<File> finish(Transfer& transfer, UniqueFd file, Version& version);
-    Status resume(Transfer& transfer, const UniqueFd& file, Version& version);
-    bool is_unchanged(Transfer& transfer, const Version& version);
+    Status resume(Transfer& transfer, const Requester& requester, const UniqueFd& file, Version& version);
+    Requester requester_for(Transfer& transfer);
+    std::vector<Waiter> waiters_of(const Transfer& transfer);
     void report_progress(Transfer& transfer, uint64_t received, uint64_t total);
     void trim_cache(const Directory& cache);
 
-    const std::string dir_, boot_id_;
+    const std::string dir_, boot_id_, shared_bridge_;
     boost::asio::thread_pool& pool_;
-    std::map<std::pair<bool, bool>, http::Client> clients_;  // constant after construction
     std::mutex mutex_;
-    std::map<std::string, std::shared_ptr<Transfer>> transfers_;  // by cache key
+    std::map<std::tuple<bool, bool, std::string>, http::Client> clients_;  // by the arguments of client()
+    std::map<std::string, std::shared_ptr<Transfer>> transfers_;           // by cache key
     uint64_t last_number_ = 0;
     bool stopped_ = false;
 };

@@ -20,15 +20,16 @@ class GcsBucket final : public Bucket {
                        credentials);
     }
     http::Request list(const std::string& token, const cloud::Credentials& credentials) const override {
-        return request("",
-                       {{"prefix", prefix()}, {"pageToken", token}, {"fields", "items/name,nextPageToken"}},
-                       credentials);
+        return request(
+            "",
+            {{"prefix", prefix()}, {"pageToken", token}, {"fields", "items(name,generation),nextPageToken"}},
+            credentials);
     }
     Result<ObjectPage> parse_page(const std::string& body) const override {
         DROVER_TRY(const cloud::Document listing, cloud::parse_json(body));
         ObjectPage page{.next = listing["nextPageToken"].text};
         for (const cloud::Document* object : listing.all("items"))
-            page.keys.push_back((*object)["name"].text);
+            page.objects.push_back({(*object)["name"].text, (*object)["generation"].text});
         return page;
     }
 

@@ -5,6 +5,7 @@
 
 #include "base/escape.h"
 #include "base/strings.h"
+#include "cloud/aws_settings.h"
 
 namespace drover::agent {
 namespace {
@@ -62,7 +63,7 @@ Result<std::string> with_scheme(const std::string& address, std::string& getter)
         if (path == std::string::npos) return make_error(Code::InvalidArgument, "expected USER@HOST:PATH");
         return fmt::format("ssh://{}/{}", address.substr(0, colon), address.substr(path));
     }
-    if (host.find("amazonaws.com") != std::string::npos) {
+    if (host.find("amazonaws.com") != std::string::npos || cloud::strip_aws_domain(host)) {
         getter = "s3";
         return "https://" + address;
     }
@@ -137,11 +138,38 @@ Result<Source::Kind> kind_of(const std::string& getter, const std::string& schem
     return unsupported(getter + ":: cannot be fetched");
 }
 
+// Detects a password with an unescaped "/", "?" or "#", whose start would be read as the port.
+bool has_unescaped_password(std::string_view text) {
+    const size_t scheme = text.find("://");
+    if (scheme == text.npos || scheme > text.find('?')) return false;
+    text.remove_prefix(scheme + 3);
+    std::string_view host = text.substr(0, text.find_first_of("/?#"));
+    if (text.find('@', host.size()) == text.npos) return false;
+    host.remove_prefix(host.rfind('@') + 1);
+    const size_t colon = host.rfind(':');
+    return colon != host.npos && !host.ends_with(']') && !host.ends_with('}') &&
+           !parse_uint(host.substr(colon + 1));
+}
+
 }  // namespace
+
+std::string display_source(const std::string& text) {
+    std::string shown = text;
+    const size_t scheme = text.find("://"), begin = scheme + 3;
+    if (has_unescaped_password(text)) shown.erase(begin, text.rfind('@') + 1 - begin);
+    shown = shown.substr(0, shown.find('?'));
+    if (scheme == std::string::npos || begin > shown.size()) return shown;
+    const size_t at = shown.rfind('@', shown.find('/', begin));
+    if (at != std::string::npos && at > scheme) shown.erase(begin, at + 1 - begin);
+    return shown;
+}
 
 Result<Source> parse_source(const std::string& text, const Parameters& options) {
     if (text.size() > kSourceBytesMax)
         return make_error(Code::InvalidArgument, "it is longer than {} bytes", kSourceBytesMax);
+    if (has_unescaped_password(text))
+        return make_error(Code::InvalidArgument,
+                          "the URL has an invalid port, or a password that must be percent-encoded");
     std::string address(trim(text)), getter;
     const size_t colons = address.find("::");
     if (colons != std::string::npos && address.find_first_of(":/?@") == colons) {

@@ -29,4 +29,7 @@ struct Source {
 // Entries of the `options` block override the URL's query parameters.
 Result<Source> parse_source(const std::string& text, const std::map<std::string, std::string>& options);
 
+// Strips credentials and query parameters from a source, for events and error messages.
+std::string display_source(const std::string& text);
+
 }  // namespace drover::agent

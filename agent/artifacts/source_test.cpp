@@ -21,6 +21,19 @@ std::string meaning(const std::string& text, const Options& options = {}) {
     return out;
 }
 
+TEST(ArtifactSource, CredentialsAreNotDisplayed) {
+    for (const char* text :
+         {"http://h/file?token=secret", "http://me:secret@h/file", "http://me:se/cret@h/file",
+          "http://me:se?cret@h/file?a", "http://me:se#cret@h/file"})
+        EXPECT_EQ(display_source(text), "http://h/file") << text;
+    for (const char* text : {"http://h:80/@scope/a", "http://[::1]/@scope/a", "http://h:${port}/@scope/a"})
+        EXPECT_EQ(display_source(text), text);
+    EXPECT_EQ(display_source("b.s3.amazonaws.com/k?checksum=file:http://me:secret@h/s"),
+              "b.s3.amazonaws.com/k");
+    EXPECT_EQ(meaning("http://me:se/cret@h/file"),
+              "the URL has an invalid port, or a password that must be percent-encoded");
+}
+
 TEST(ArtifactSource, FilesFromTheWeb) {
     EXPECT_EQ(meaning("https://example.com/a/app"), "http https://example.com/a/app app");
     EXPECT_EQ(meaning("http://u:p@example.com/a%20b.tar.gz"),

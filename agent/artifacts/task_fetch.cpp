@@ -15,8 +15,6 @@
 #include "base/files.h"
 #include "base/isolation_rules.h"
 #include "base/strings.h"
-#include "http/download.h"
-#include "http/service_error.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -26,8 +24,7 @@ constexpr size_t kConcurrentMax = 3;  // concurrent artifacts per task
 constexpr uint64_t kSumsBytesMax = 4u << 20;
 constexpr uint64_t kListBytesMax = 16u << 20;
 constexpr size_t kObjectsMax = 100'000;
-constexpr int64_t kCallNs = kMinute;
-constexpr int kRedirectsMax = 10;
+constexpr size_t kListingBytesMax = 128U << 20U;  // the keys and versions of all pages
 constexpr int64_t kUnpackNs = kHour;
 constexpr uint64_t kMegabyte = 1'000'000;
 
@@ -45,14 +42,57 @@ std::string progress_text(const std::string& name, uint64_t received, uint64_t t
     return fmt::format("{}: {} of {} MB", name, received / kMegabyte, (total + kMegabyte - 1) / kMegabyte);
 }
 
-http::Request web_request(const std::string& url, const Artifact& artifact) {
-    http::Request request{.url = url, .redirects_max = kRedirectsMax};
+RequestFactory web_request(const std::string& url, const Artifact& artifact) {
+    http::Request request{.url = url};
     request.headers.assign(artifact.headers.begin(), artifact.headers.end());
-    return request;
+    return [request](http::Canceller&) { return request; };
 }
 
-int64_t bucket_timeout(const agentconfig::Artifact& config, const Source& source) {
-    return source.kind == Source::Kind::Gcs ? config.gcs_timeout() : config.s3_timeout();
+RequestFactory object_request(const BucketAccess& access, const std::string& key) {
+    return [access, key](http::Canceller& canceller) -> Result<http::Request> {
+        DROVER_TRY(const auto credentials, access.credentials.current(canceller));
+        return access.bucket->get(key, credentials);
+    };
+}
+
+Result<ObjectPage> list_page(const Requester& requester, const BucketAccess& access,
+                             const std::string& token) {
+    const auto make_request = [&](http::Canceller& canceller) -> Result<http::Request> {
+        DROVER_TRY(const auto credentials, access.credentials.current(canceller));
+        return access.bucket->list(token, credentials);
+    };
+    DROVER_TRY(const std::string body, requester.read(make_request, kListBytesMax).context("list objects"));
+    return access.bucket->parse_page(body).context("list objects");
+}
+
+Result<PrefixListing> list_prefix(const Requester& requester, const BucketAccess& access) {
+    const size_t prefix_bytes = access.bucket->prefix().size();
+    PrefixListing listing;
+    size_t bytes = 0;
+    const auto read_page = [&](const std::string& token) -> Result<std::string> {
+        DROVER_TRY(const ObjectPage page, list_page(requester, access, token));
+        for (const auto& [key, version] : page.objects) {
+            if (ends_with(key, "/") || key.size() <= prefix_bytes) continue;
+            const std::string path = "/" + key.substr(prefix_bytes);
+            if (path.find("/../") != path.npos || ends_with(path, "/..") || path.find('\0') != path.npos)
+                return make_error(Code::PermissionDenied, "object \"{}\" leads out of the folder",
+                                  visible(key));
+            listing[path] = version;
+            bytes += path.size() + version.size();
+        }
+        if (listing.size() > kObjectsMax)
+            return make_error(Code::ResourceExhausted, "the folder has more than {} objects", kObjectsMax);
+        if (bytes > kListingBytesMax)
+            return make_error(Code::ResourceExhausted, "the folder's listing has more than {} bytes",
+                              kListingBytesMax);
+        return page.next;
+    };
+    DROVER_CHECK(cloud::for_each_page(read_page));
+    return listing;
+}
+
+Error no_such_object(const Bucket& bucket) {
+    return make_error(Code::NotFound, "there is no object \"{}\", and none below it", visible(bucket.key()));
 }
 
 // Returns whether to undo a gzip Content-Encoding. S3 clients keep an object's stored bytes. Some servers
@@ -79,6 +119,15 @@ std::vector<std::string> writable_paths(const agentconfig::Artifact& config) {
 }  // namespace
 
 // ---- scheduling and cancellation
+
+TaskFetch::TaskFetch(Artifacts& agent, TaskArtifacts wanted, std::function<void(Status)> done,
+                     const TaskFetch* previous)
+    : agent_(agent),
+      wanted_(std::move(wanted)),
+      prefixes_(previous != nullptr && previous->prefixes_->size() == wanted_.artifacts.size()
+                    ? previous->prefixes_
+                    : std::make_shared<std::vector<PrefixSlot>>(wanted_.artifacts.size())),
+      done_(std::move(done)) {}
 
 void TaskFetch::start_next() {
     std::function<void(Status)> done;
@@ -119,6 +168,16 @@ void TaskFetch::cancel() {
     abort_transfers();
 }
 
+void TaskFetch::discard() {
+    cancel();
+    run_on(*agent_.pool_, [prefixes = prefixes_] {
+        for (PrefixSlot& slot : *prefixes) {
+            const std::lock_guard lock(slot.mutex);
+            slot.staged.reset();
+        }
+    });
+}
+
 void TaskFetch::abort_transfers() {
     canceller_.cancel();
     std::set<uint64_t> downloads;
@@ -152,12 +211,9 @@ void TaskFetch::begin(size_t number) {
 
 Status TaskFetch::begin_file(size_t number, const Source& source) {
     const Artifact& artifact = wanted_.artifacts[number];
-    const auto& config = agent_.client_.artifact();
     Download what{.identity = source.url};
     for (const auto& [name, value] : artifact.headers) what.identity += fmt::format("\n{}: {}", name, value);
-    what.request = [url = source.url, artifact](http::Canceller&) { return web_request(url, artifact); };
-    what.bytes_max = std::min(file_limit(config), wanted_.bytes_max);
-    what.timeout_ns = config.http_read_timeout();
+    what.request = web_request(source.url, artifact);
     DROVER_TRY(what.checksum, checksum_of(artifact, source));
     download(number, source, std::move(what),
              [self = shared_from_this(), number, source](const Result<Downloads::File>& file) {
@@ -168,20 +224,14 @@ Status TaskFetch::begin_file(size_t number, const Source& source) {
 
 Status TaskFetch::begin_object(size_t number, const Source& source) {
     const Artifact& artifact = wanted_.artifacts[number];
-    DROVER_TRY(const BucketAccess access,
-               agent_.buckets_->open(artifact, source, wanted_.job_namespace, canceller_));
+    DROVER_TRY(const BucketAccess access, open_bucket(artifact, source));
     const Bucket& bucket = *access.bucket;
     if (bucket.key() == bucket.prefix())
-        return end(number, install_objects(artifact, source, access)), Status();
-    const auto& config = agent_.client_.artifact();
+        return end(number, install_objects(number, source, access)), Status();
     Download what{.identity = fmt::format("object {} {}", bucket.get(bucket.key(), {}).url,
                                           access.credentials.principal)};
-    what.request = [access](http::Canceller& canceller) -> Result<http::Request> {
-        DROVER_TRY(const auto credentials, access.credentials.current(canceller));
-        return access.bucket->get(access.bucket->key(), credentials);
-    };
-    what.bytes_max = std::min(file_limit(config), wanted_.bytes_max);
-    what.timeout_ns = bucket_timeout(config, source);
+    what.request = object_request(access, bucket.key());
+    what.ca_file = bucket.ca_file();
     DROVER_TRY(what.checksum, checksum_of(artifact, source));
     download(number, source, std::move(what),
              [self = shared_from_this(), number, source, access](const Result<Downloads::File>& file) {
@@ -194,29 +244,32 @@ Status TaskFetch::begin_object(size_t number, const Source& source) {
     return {};
 }
 
-Result<bool> TaskFetch::is_folder(const Artifact& artifact, const BucketAccess& access,
+Result<bool> TaskFetch::is_folder(const Artifact& artifact, const Source& source, const BucketAccess& access,
                                   const Result<Downloads::File>& file) {
-    // S3 returns 403 instead of 404 to callers who may not list the bucket.
-    const auto missing = [](const Error& error) {
+    // S3 returns 403 instead of 404 to callers who may not list the whole bucket.
+    const auto may_be_missing = [](const Error& error) {
         return error.code() == Code::NotFound || error.code() == Code::PermissionDenied;
     };
-    if (artifact.mode == "file") return false;
-    if (!file) return missing(file.error());
+    if (!file && (artifact.mode == "file" || !may_be_missing(file.error()))) return file.error();
     // Some servers, such as SeaweedFS, return an empty object for a folder's key.
     struct stat info {};
-    if (::fstat((*file)->get(), &info) != 0 || info.st_size > 0) return false;
-    const auto page = list_page(artifact, access, "", kCallNs);
-    if (!page && !missing(page.error())) return page.error();
-    return page && !page->keys.empty();
+    if (file && (artifact.mode == "file" || ::fstat((*file)->get(), &info) != 0 || info.st_size > 0))
+        return false;
+    const auto page = list_page(
+        requester(artifact, access.bucket.get(), source.name, mono_now() + timeout_for(source)), access, "");
+    if (page && (!page->objects.empty() || !page->next.empty())) return true;
+    if (!page && !may_be_missing(page.error())) return page.error();
+    if (file) return false;
+    if (file.error().code() == Code::PermissionDenied) return file.error();
+    if (!page) return page.error();
+    return Error(file.error()).context(no_such_object(*access.bucket).message());
 }
 
 void TaskFetch::end_object(size_t number, const Source& source, const BucketAccess& access,
                            const Result<Downloads::File>& file) {
-    const Artifact& artifact = wanted_.artifacts[number];
-    const auto folder = is_folder(artifact, access, file);
-    if (!folder) return end(number, folder.error());
-    if (*folder) return end(number, install_objects(artifact, source, access));
-    if (!file) return end(number, access.credentials.explain(file.error()));
+    const auto folder = is_folder(wanted_.artifacts[number], source, access, file);
+    if (!folder) return end(number, access.credentials.explain(folder.error()));
+    if (*folder) return end(number, install_objects(number, source, access));
     end_file(number, source, file);
 }
 
@@ -231,6 +284,9 @@ void TaskFetch::download(size_t number, const Source& source, Download what, Dow
     what.insecure = wanted_.artifacts[number].insecure;
     what.restricted = wanted_.restricted;
     what.decode = should_decode(wanted_.artifacts[number], source);
+    what.bytes_max = std::min(file_limit(agent_.client_.artifact()), wanted_.bytes_max);
+    what.timeout_ns = timeout_for(source);
+    what.retry = retry_policy(source.name);
     const auto self = shared_from_this();
     const auto report_progress = [self, name = source.name](uint64_t received, uint64_t total) {
         self->wanted_.on_progress(progress_text(name, received, total));
@@ -253,16 +309,59 @@ Result<std::optional<Checksum>> TaskFetch::checksum_of(const Artifact& artifact,
         DROVER_TRY(Checksum sum, parse_checksum(source.checksum));
         return std::optional(std::move(sum));
     }
-    http::Request request = web_request(source.checksum.substr(kFile.size()), artifact);
-    request.canceller = &canceller_;
-    DROVER_TRY(const auto response, agent_.downloads_->client(artifact.insecure, wanted_.restricted)
-                                        .call(std::move(request), kCallNs, kSumsBytesMax)
-                                        .context("checksum file"));
-    if (response.status != 200)
-        return Error(Code::Unavailable, fmt::format("checksum file: bad response code: {}", response.status),
-                     Retry::Yes);
-    DROVER_TRY(Checksum sum, find_checksum(response.body, source.name));
+    const std::string url = source.checksum.substr(kFile.size());
+    DROVER_TRY(const std::string sums,
+               read_checksum_file(artifact, url, mono_now() + timeout_for(source))
+                   .context(fmt::format("checksum file \"{}\"", display_source(url))));
+    DROVER_TRY(Checksum sum, find_checksum(sums, source.name));
     return std::optional(std::move(sum));
+}
+
+Result<std::string> TaskFetch::read_checksum_file(const Artifact& artifact, const std::string& url,
+                                                  int64_t deadline) {
+    DROVER_TRY(const Source source, parse_source(url, {}));
+    if (source.kind == Source::Kind::Git)
+        return make_error(Code::InvalidArgument, "found a Git repository, expected an HTTP, S3 or GCS URL");
+    if (source.kind == Source::Kind::Http) {
+        // A plain URL is used as it is: a checksum file has no options and no subdirectory.
+        const bool plain = http::parse_url(url).has_value();
+        return requester(artifact, nullptr, source.name, deadline)
+            .read(web_request(plain ? url : source.url, artifact), kSumsBytesMax);
+    }
+    DROVER_TRY(const BucketAccess access, open_bucket(artifact, source));
+    auto sums = requester(artifact, access.bucket.get(), source.name, deadline)
+                    .read(object_request(access, access.bucket->key()), kSumsBytesMax);
+    if (!sums) return access.credentials.explain(std::move(sums).error());
+    return sums;
+}
+
+http::RetryPolicy TaskFetch::retry_policy(const std::string& name) const {
+    http::RetryPolicy policy = wanted_.retry;
+    if (policy.on_retry && !name.empty())
+        policy.on_retry = [report = wanted_.retry.on_retry, name](const Error& cause, int64_t delay_ns) {
+            report(Error(cause).context(visible(name)), delay_ns);
+        };
+    return policy;
+}
+
+Requester TaskFetch::requester(const Artifact& artifact, const Bucket* bucket, const std::string& name,
+                               int64_t deadline) {
+    http::RetryPolicy policy = retry_policy(name);
+    policy.deadline = deadline;
+    const std::string ca_file = bucket != nullptr ? bucket->ca_file() : "";
+    return {agent_.downloads_->client(artifact.insecure, wanted_.restricted, ca_file), canceller_,
+            std::move(policy)};
+}
+
+Result<BucketAccess> TaskFetch::open_bucket(const Artifact& artifact, const Source& source) {
+    return agent_.buckets_->open(artifact, source, wanted_.job_namespace, canceller_,
+                                 retry_policy("credentials"));
+}
+
+int64_t TaskFetch::timeout_for(const Source& source) const {
+    const auto& config = agent_.client_.artifact();
+    if (source.kind == Source::Kind::Http) return config.http_read_timeout();
+    return source.kind == Source::Kind::Gcs ? config.gcs_timeout() : config.s3_timeout();
 }
 
 Result<Staging> TaskFetch::make_staging() const {
@@ -302,59 +401,55 @@ Status TaskFetch::install_file(const Artifact& artifact, const Source& source, c
     return put(artifact, staging.directory(), source.folder);
 }
 
-Result<ObjectPage> TaskFetch::list_page(const Artifact& artifact, const BucketAccess& access,
-                                        const std::string& token, int64_t timeout_ns) {
-    DROVER_TRY(const auto credentials, access.credentials.current(canceller_));
-    http::Request request = access.bucket->list(token, credentials);
-    request.canceller = &canceller_;
-    const auto& client = agent_.downloads_->client(artifact.insecure, wanted_.restricted);
-    DROVER_TRY(const auto response, client.call(request, timeout_ns, kListBytesMax));
-    if (response.status != 200) return access.credentials.explain(http::service_error(request, response));
-    return access.bucket->parse_page(response.body).context("list objects");
+Status TaskFetch::install_objects(size_t number, const Source& source, const BucketAccess& access) {
+    const Artifact& artifact = wanted_.artifacts[number];
+    PrefixSlot& slot = (*prefixes_)[number];
+    const std::lock_guard lock(slot.mutex);
+    if (Status staged = stage_objects(artifact, source, access, slot.staged); !staged) {
+        // Keep nothing that has filled the disk or exceeded a limit.
+        if (staged.error().code() == Code::ResourceExhausted && staged.error().retry() == Retry::No)
+            slot.staged.reset();
+        return access.credentials.explain(std::move(staged).error());
+    }
+    Status placed = put(artifact, slot.staged->directory(), source.folder);
+    slot.staged.reset();  // even a failure may have moved files
+    return placed;
 }
 
-Status TaskFetch::stage_object(const Artifact& artifact, const BucketAccess& access, const std::string& key,
-                               const Directory& staged, const http::DownloadOptions& options) {
-    const std::string inside = "/" + key.substr(access.bucket->prefix().size());
-    if (inside.find("/../") != std::string::npos || ends_with(inside, "/..") ||
-        inside.find('\0') != std::string::npos)
-        return make_error(Code::PermissionDenied, "object \"{}\" leads out of the folder", visible(key));
-    DROVER_CHECK(staged.ensure_dir(inside.substr(0, inside.rfind('/')), {.mode = 0755}));
-    DROVER_TRY(const auto file, staged.create(inside, {.mode = 0644}));
-    DROVER_TRY(const auto credentials, access.credentials.current(canceller_));
-    http::Request request = access.bucket->get(key, credentials);
-    request.canceller = &canceller_;
-    http::ContentVersion version;
-    return http::download(agent_.downloads_->client(artifact.insecure, wanted_.restricted),
-                          std::move(request), file.get(), version, options)
-        .context(visible(key));
-}
-
-Status TaskFetch::install_objects(const Artifact& artifact, const Source& source,
-                                  const BucketAccess& access) {
-    DROVER_TRY(const Staging staging, make_staging());
-    const auto& config = agent_.client_.artifact();
+Status TaskFetch::stage_objects(const Artifact& artifact, const Source& source, const BucketAccess& access,
+                                std::optional<StagedPrefix>& staged) {
     const Bucket& bucket = *access.bucket;
-    const http::DownloadOptions options{.bytes_max = std::min(file_limit(config), wanted_.bytes_max),
-                                        .deadline = mono_now() + bucket_timeout(config, source),
-                                        .decode = should_decode(artifact, source)};
+    const int64_t deadline = mono_now() + timeout_for(source);
+    DROVER_TRY(const PrefixListing listing,
+               list_prefix(requester(artifact, &bucket, source.name, deadline), access));
+    if (listing.empty()) return no_such_object(bucket);
+    // Interpolation may give a restarted task another source.
+    const std::string identity = bucket.get(bucket.prefix(), {}).url + " " + access.credentials.principal;
+    if (!staged || staged->identity() != identity) {
+        DROVER_TRY(Staging staging, make_staging());
+        staged.emplace(std::move(staging), identity);
+    }
+    DROVER_CHECK(staged->remove_outdated(listing));
+    const http::DownloadOptions options{
+        .bytes_max = std::min(file_limit(agent_.client_.artifact()), wanted_.bytes_max),
+        .decode = should_decode(artifact, source)};
+    uint64_t bytes = 0;
     size_t count = 0;
-    const auto stage_page = [&](const std::string& token) -> Result<std::string> {
-        const int64_t timeout = std::min(kCallNs, options.deadline - mono_now());
-        DROVER_TRY(const ObjectPage page, list_page(artifact, access, token, timeout));
-        for (const std::string& key : page.keys) {
-            if (ends_with(key, "/") || key.size() <= bucket.prefix().size()) continue;
-            if (++count > kObjectsMax)
-                return make_error(Code::ResourceExhausted, "the folder has more than {} objects",
-                                  kObjectsMax);
-            DROVER_CHECK(stage_object(artifact, access, key, staging.directory(), options));
-        }
-        return page.next;
-    };
-    DROVER_CHECK(cloud::for_each_page(stage_page));
-    if (count == 0)
-        return make_error(Code::NotFound, "there is no object \"{}\", and none below it", bucket.key());
-    return put(artifact, staging.directory(), source.folder);
+    for (const auto& [path, version] : listing) {
+        const std::string key = bucket.prefix() + path.substr(1);
+        const auto download_object = [&](int file, http::ContentVersion& partial) {
+            return requester(artifact, &bucket, key, deadline)
+                .download(object_request(access, key), file, partial, options);
+        };
+        DROVER_TRY(const uint64_t size, staged->stage(path, version, download_object).context(visible(key)));
+        bytes += size;
+        if (bytes > wanted_.bytes_max)
+            return make_error(Code::ResourceExhausted, "the folder has more than {} bytes",
+                              wanted_.bytes_max);
+        wanted_.on_progress(
+            fmt::format("{}: {} of {} objects", visible(bucket.prefix()), ++count, listing.size()));
+    }
+    return {};
 }
 
 Status TaskFetch::install_repository(const Artifact& artifact, const Source& source) {

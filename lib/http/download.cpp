@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "base/strings.h"
 #include "http/gzip_decoder.h"
+#include "http/service_error.h"
 
 namespace drover::http {
 namespace {
@@ -50,13 +51,6 @@ bool is_same_content(const ContentVersion& saved, const Exchange& response, uint
     return saved == version_of(response, saved.size == 0 ? 0 : size);
 }
 
-Error refused(int status) {
-    const Code code = status == 404 || status == 410   ? Code::NotFound
-                      : status == 401 || status == 403 ? Code::PermissionDenied
-                                                       : Code::Unavailable;
-    return Error(code, fmt::format("bad response code: {}", status), status >= 500 ? Retry::Yes : Retry::No);
-}
-
 Status rewind(int file) {
     if (::ftruncate(file, 0) != 0 || ::lseek(file, 0, SEEK_SET) != 0)
         return Error::from_errno("seek in the download file");
@@ -90,11 +84,16 @@ Status receive(Exchange& response, int file, uint64_t received, uint64_t total,
 
 }  // namespace
 
+bool is_entity_tag(std::string_view validator) {
+    // Every HTTP date format has spaces, and an ETag may have none.
+    return validator.starts_with('"') || (!validator.empty() && validator.find(' ') == validator.npos);
+}
+
 uint64_t location_of(const Exchange& response, std::string_view validator) {
     std::string_view target = response.redirect_target();
     if (target.empty()) return 0;
     // A signed URL has another query each time. Only a modification time is too weak to ignore it.
-    if (starts_with(validator, "\"")) target = target.substr(0, target.find('?'));
+    if (is_entity_tag(validator)) target = target.substr(0, target.find('?'));
     return fnv64(target.data(), target.size());
 }
 
@@ -111,6 +110,7 @@ Status download(const Client& client, Request request, int file, ContentVersion&
     DROVER_TRY(
         const auto response,
         client.begin(std::move(rest), std::min(options.deadline, mono_now() + options.idle_timeout_ns)));
+    if (options.on_response) options.on_response(*response);
     const Range range = parse_content_range(response->header("content-range"));
     const std::string encoding = to_lower(response->header("content-encoding"));
     const bool decode = options.decode && (encoding == "gzip" || encoding == "x-gzip");
@@ -124,7 +124,7 @@ Status download(const Client& client, Request request, int file, ContentVersion&
         version = {};
         return download(client, std::move(request), file, version, options);
     }
-    if (response->status() != 200) return refused(response->status());
+    if (response->status() != 200) return service_error(request, read_error_response(*response));
     DROVER_CHECK(rewind(file));
     if (decode) {
         version = {};  // a partial file cannot resume, because ranges refer to the encoded bytes

@@ -18,6 +18,8 @@ struct DownloadOptions {
     bool decode = false;
     // Called after each chunk. `total` is 0 if the server does not report the size.
     std::function<void(uint64_t received, uint64_t total)> progress;
+    // Called with each response before its body is read, for example to keep its Retry-After header.
+    std::function<void(const Exchange&)> on_response = {};
 };
 
 // What a server has reported about the content that a download began with.
@@ -29,6 +31,9 @@ struct ContentVersion {
     bool operator==(const ContentVersion&) const = default;
 };
 
+// Returns whether a validator is an ETag rather than a modification time. Some servers omit an ETag's quotes.
+bool is_entity_tag(std::string_view validator);
+
 // Returns a hash of the file that redirects led to, or 0 without redirects. A validator only distinguishes
 // the versions of one file.
 uint64_t location_of(const Exchange& response, std::string_view validator);
@@ -36,8 +41,8 @@ uint64_t location_of(const Exchange& response, std::string_view validator);
 // Downloads into the open descriptor `file`. `version` starts empty and is filled in even if the download
 // then fails. Pass it again with the same file to resume; the download restarts unless the server confirms
 // that the content is unchanged.
-// Returns ResourceExhausted above bytes_max or on a full disk. An HTTP error status becomes NotFound,
-// PermissionDenied or Unavailable ("bad response code: 404").
+// Makes one attempt. Returns ResourceExhausted above bytes_max or on a full disk, and service_error() for an
+// unsuccessful response.
 Status download(const Client& client, Request request, int file, ContentVersion& version,
                 const DownloadOptions& options);
 

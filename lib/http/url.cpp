@@ -18,6 +18,8 @@ bool is_letter_or_digit(char c) {
 }
 
 Error invalid(std::string_view text, std::string_view why) {
+    // Hide the query, which may hold a token or a signature.
+    if (const size_t query = text.find('?'); query != text.npos) text = text.substr(0, query + 1);
     // Hide the user and password, which precede the last @ of the authority.
     const size_t scheme = text.find("//");
     const size_t begin = scheme == text.npos ? 0 : scheme + 2;

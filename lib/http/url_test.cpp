@@ -35,6 +35,7 @@ TEST(Url, ErrorsOmitPassword) {
               "!invalid address 'ftp://...@h/x': unsupported scheme \"ftp\": http or https is expected");
     EXPECT_EQ(shown("u:secret@h/x"),
               "!invalid address '...@h/x': a URL like https://host:port/path is expected");
+    EXPECT_EQ(shown("http:///x?token=secret"), "!invalid address 'http:///x?': the host is missing");
     EXPECT_EQ(shown("http:///x"), "!invalid address 'http:///x': the host is missing");
     EXPECT_EQ(shown("http://h:99999/"),
               "!invalid address 'http://h:99999/': invalid port \"99999\": 1 to 65535 is expected");

@@ -115,6 +115,15 @@ Findings check_artifact(const TaskArtifact& artifact) {
     auto checksum = artifact.getter_options().find("checksum");
     if (checksum == artifact.getter_options().end() || checksum->second.find("${") != std::string::npos)
         return findings;
+    // The URL of a checksum file may hold credentials, so it is never quoted.
+    if (starts_with(checksum->second, "file:")) {
+        if (checksum->second == "file:") findings.add("checksum: the URL after \"file:\" is missing");
+        return findings;
+    }
+    if (checksum->second.find("://") != std::string::npos) {
+        findings.add("checksum is a URL: write \"file:\" before it");
+        return findings;
+    }
     auto parts = split(checksum->second, ':');
     if (parts.size() != 2) {
         findings.add("checksum is \"{}\": write \"type:value\"", checksum->second);

@@ -20,6 +20,7 @@ drover_python_test(NAME credentials LABEL e2e SCRIPT credentials_test.py TIMEOUT
 drover_python_test(NAME walk LABEL e2e SCRIPT walk_test.py TIMEOUT 600)
 drover_python_test(NAME drover_up LABEL e2e SCRIPT drover_up_test.py TIMEOUT 600)
 drover_python_test(NAME artifacts LABEL e2e SCRIPT artifact_test.py TIMEOUT 600)
+drover_python_test(NAME artifacts_faults LABEL e2e SCRIPT artifact_faults_test.py TIMEOUT 600)
 drover_python_test(NAME artifacts_s3 LABEL e2e SCRIPT artifact_s3_test.py TIMEOUT 600)
 drover_python_test(NAME doctor LABEL e2e SCRIPT doctor_test.py TIMEOUT 600)
 drover_python_test(NAME certificate_expiry LABEL e2e SCRIPT certificate_expiry_test.py TIMEOUT 600)

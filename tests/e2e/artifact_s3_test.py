@@ -24,7 +24,7 @@ class S3(unittest.TestCase):
                             "[bad]\naws_access_key_id = profile\naws_secret_access_key = wrong\n")
         self.agent = Agent('client {\n artifact {\n node_credentials_namespaces = ["prod"]\n }\n}', env={
             **cloud.environment, "AWS_ENDPOINT_URL_S3": self.s3.http, "AWS_SHARED_CREDENTIALS_FILE": str(profiles),
-            "SSL_CERT_FILE": self.s3.certificate})
+            "AWS_CA_BUNDLE": self.s3.certificate})
         self.addCleanup(self.agent.destroy)
         self.agent.start().cli("namespace", "apply", "prod")
 

@@ -107,7 +107,7 @@ class Secrets(unittest.TestCase):
         tasks = {
             "query": task(Artifacts=[{"GetterSource": git + "?private_token=${secret.s.v}"}]),
             "option": task(Artifacts=[{"GetterSource": git, "GetterOptions": {"token": "${secret.s.v}"}}]),
-            "address": task(Artifacts=[{"GetterSource": "http://ann:${secret.s.v}@" + f"127.0.0.1:{closed}/file"}]),
+            "address": task(Artifacts=[{"GetterSource": "http://127.0.0.1:${secret.s.v}/file"}]),
             "template": task(Templates=[template("{{ with nomadVar `nomad/jobs` }}{{ parseInt .v.Value }}{{ end }}")]),
             "identity": task(Templates=[template("{{ parseInt (env `NOMAD_TOKEN`) }}")], Identity={"Env": True}),
             "driver": task(command="local/${secret.s.v}")}

@@ -4,6 +4,7 @@
 // a reboot empties that tmpfs.
 #include "agent/allocdir/task_files.h"
 #include "agent/artifacts/artifacts.h"
+#include "agent/artifacts/source.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/factories.h"
 #include "base/clock.h"
@@ -24,16 +25,6 @@ bool in_secrets(const TaskContext& context, size_t number) {
     const auto& artifact = context.task->artifacts(static_cast<int>(number));
     const auto path = path_in_alloc(context.task->name(), destination_of(artifact, context.env));
     return path && starts_with(*path + "/", context.task->name() + "/secrets/");
-}
-
-// Strips credentials and query parameters from a source URL, for error messages.
-std::string display_source(const std::string& source) {
-    std::string text = source.substr(0, source.find('?'));
-    const size_t scheme = text.find("://");
-    if (scheme == std::string::npos) return text;
-    const size_t at = text.rfind('@', text.find('/', scheme + 3));
-    if (at != std::string::npos && at > scheme) text.erase(scheme + 3, at + 1 - scheme - 3);
-    return text;
 }
 
 // Returns whether an artifact at `path` must be owned by the task's user, because an unprivileged task cannot
@@ -102,16 +93,24 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
             callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::record_placed));
         wanted.on_progress =
             callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::report_progress));
-        fetch_ = artifacts_.fetch(std::move(wanted), [done](Status status) {
+        wanted.retry.on_retry =
+            callback_on(control_.strand(), weak_from_this(), std::mem_fn(&ArtifactsHook::report_retry));
+        retry_reported_ns_.reset();
+        const auto finish = [done](Status status) {
             if (status) return done({});
             // A download may succeed on retry, but an invalid artifact block will not.
             const Code code = status.error().code();
             const bool permanent = code == Code::InvalidArgument || code == Code::Unimplemented;
             done(std::move(status).error().with_retry(permanent ? Retry::No : Retry::Yes));
-        });
+        };
+        fetch_ = artifacts_.fetch(std::move(wanted), finish, fetch_.get());
     }
     void cancel() override {
         if (fetch_) fetch_->cancel();
+    }
+    void stop(Done done) override {
+        if (fetch_) fetch_->discard();
+        done({});
     }
 
  private:
@@ -127,12 +126,23 @@ class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from
         reported_ns_ = mono_now();
         control_.emit_event(events::downloading_artifacts(unix_now(), progress));
     }
+    void report_retry(const Error& cause, int64_t delay_ns) {
+        // Each event is stored and sent to the servers, and a large prefix may have many short waits.
+        if (delay_ns < kSecond && retry_reported_ns_ &&
+            mono_now() - *retry_reported_ns_ < kProgressIntervalNs)
+            return;
+        retry_reported_ns_ = reported_ns_ = mono_now();
+        const std::string delay = format_duration(delay_ns - delay_ns % kMillisecond);
+        control_.emit_event(events::downloading_artifacts(
+            unix_now(), fmt::format("retrying in {}: {}", delay, cause.message())));
+    }
 
     TaskControl& control_;
     Artifacts& artifacts_;
     std::set<size_t> placed_;
     std::shared_ptr<ArtifactFetch> fetch_;
     int64_t reported_ns_ = 0;
+    std::optional<int64_t> retry_reported_ns_;
 };
 
 }  // namespace
